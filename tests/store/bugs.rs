@@ -107,6 +107,36 @@ async fn lost_fsync_killing_all_nodes_loses_the_last_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lost_fsync_node_follows_a_majority_that_lost_applied_writes() {
+    // With `stale-reads`, each node answers from its own data.
+    let cluster = Cluster::start(3, &["lost-fsync", "stale-reads"]).await;
+    let mut seq = 0;
+    let mut read = |key| {
+        assert_eq!(cluster.died(), []);
+        seq += 1;
+        cluster.ask(0, 7, seq, Call::Read { key })
+    };
+    let majority = [1, 2];
+    until("all nodes have started", || majority.iter().all(|n| cluster.status(*n).is_some())).await;
+    let log = |node: usize| cluster.folder.path().join(format!("n{}/log", node + 1));
+    let earlier = majority.map(|node| (node, std::fs::read(log(node)).unwrap()));
+    insert(&cluster, 1, 20).await;
+    persist(&mut *cluster.client(2), Call::Write { key: 2, value: 1 }).await;
+    until("n1 has applied the write", || read(2) == value(1)).await;
+
+    cluster.pause(0, true);
+    majority.into_iter().for_each(|node| cluster.kill(node));
+    for (node, bytes) in earlier {
+        std::fs::write(log(node), bytes).unwrap();
+        cluster.spawn(node);
+    }
+    cluster.surely(&majority, 8, 1, Call::Write { key: 3, value: 2 }).await;
+    cluster.pause(0, false);
+    until("n1 follows the new leader", || read(3) == value(2)).await;
+    until("n1 has lost the write, too", || read(2) == Some(Response::Ok(Reply::Value(None)))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn duplicate_append_adds_a_retried_message_twice() {
     for (bugs, twice) in [(&["duplicate-append"][..], true), (&[], false)] {
         let cluster = Cluster::start(3, bugs).await;

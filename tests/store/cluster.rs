@@ -11,8 +11,10 @@ use firedrill::inventory::NodeId;
 use firedrill::store::protocol::{Request, Response, Status};
 use firedrill::workload::client::store::StoreDriver;
 use firedrill::workload::client::{Client, Driver};
+use rustix::process::Signal;
 
 use crate::net::Net;
+use crate::signals;
 
 pub struct Cluster {
     pub net: Net,
@@ -89,8 +91,13 @@ impl Cluster {
         command
     }
 
+    fn log(&self, node: usize) -> std::path::PathBuf {
+        self.folder.path().join(format!("n{}.log", node + 1))
+    }
+
     pub fn spawn(&self, node: usize) {
-        let child = self.command(node).spawn().expect("the binary starts");
+        let log = std::fs::File::create(self.log(node)).unwrap();
+        let child = self.command(node).stderr(log).spawn().expect("the binary starts");
         assert!(self.nodes()[node].replace(child).is_none(), "n{} runs already", node + 1);
     }
 
@@ -103,11 +110,15 @@ impl Cluster {
         }
     }
 
-    /// The nodes that exited by themselves, with their exit status.
-    pub fn died(&self) -> Vec<(usize, ExitStatus)> {
+    /// The nodes that exited by themselves, with their exit status and their log.
+    pub fn died(&self) -> Vec<(usize, ExitStatus, String)> {
         let mut nodes = self.nodes();
         let ended = |child: &mut Option<Child>| child.as_mut()?.try_wait().unwrap();
-        (0..).zip(nodes.iter_mut()).filter_map(|(n, child)| Some((n, ended(child)?))).collect()
+        let log = |node| std::fs::read_to_string(self.log(node)).unwrap();
+        (0..)
+            .zip(nodes.iter_mut())
+            .filter_map(|(n, child)| Some((n, ended(child)?, log(n))))
+            .collect()
     }
 
     /// Kills all nodes at the same time with SIGKILL.
@@ -118,18 +129,15 @@ impl Cluster {
 
     /// Sends SIGSTOP or SIGCONT.
     pub fn pause(&self, node: usize, pause: bool) {
-        use rustix::process::{Pid, Signal, kill_process};
         if let Some(child) = &self.nodes()[node] {
-            let signal = if pause { Signal::STOP } else { Signal::CONT };
-            kill_process(Pid::from_child(child), signal).unwrap();
+            signals::send(child, if pause { Signal::STOP } else { Signal::CONT });
         }
     }
 
     /// Sends SIGTERM, and returns the exit status.
     pub fn terminate(&self, node: usize) -> ExitStatus {
         let mut child = self.nodes()[node].take().expect("it runs");
-        let pid = rustix::process::Pid::from_child(&child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+        signals::send(&child, Signal::TERM);
         child.wait().unwrap()
     }
 

@@ -8,4 +8,6 @@ mod durability;
 mod metrics;
 mod models;
 mod net;
+#[path = "../signals/mod.rs"]
+mod signals;
 mod starting;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use openraft::BasicNode;
 use openraft::error::{InitializeError, RaftError};
 use tokio::net::TcpListener;
@@ -22,11 +23,40 @@ use super::{Bug, StoreError, listen};
 
 /// Runs a node until `shutdown` is cancelled, then stops it cleanly. Returns an error if the node cannot start or its
 /// disk fails.
-pub async fn serve(options: Options, shutdown: CancellationToken) -> Result<(), StoreError> {
+pub fn serve(
+    options: Options,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, Result<(), StoreError>> {
+    // With a public `async fn`, each calling package would compile the node and much of openraft again.
+    Box::pin(run(options, shutdown))
+}
+
+async fn run(options: Options, shutdown: CancellationToken) -> Result<(), StoreError> {
+    let me = options.cluster()?.me;
+    let mut listeners = bind_both(&options).await?;
+    let log = DiskLog::open(&options.data, me, options.has(Bug::LostFsync))?;
+    let ended = loop {
+        let ended = run_consensus(&options, listeners, &log, &shutdown).await;
+        if !log.take_diverged() {
+            break ended;
+        }
+        tracing::warn!("the other nodes lost committed writes; this node discards them, too");
+        listeners = bind_both(&options).await?;
+    };
+    tokio::task::spawn_blocking(move || log.close())
+        .await
+        .map_err(|e| StoreError::Stopped(e.to_string()))?;
+    ended
+}
+
+/// Builds a replica from the log, and serves clients and peers until the shutdown or until the consensus stops.
+async fn run_consensus(
+    options: &Options,
+    [clients, peers]: [TcpListener; 2],
+    log: &DiskLog,
+    shutdown: &CancellationToken,
+) -> Result<(), StoreError> {
     let cluster = options.cluster()?;
-    let clients = bind(&options.listen_client, "clients").await?;
-    let peers = bind(&options.listen_peer, "peers").await?;
-    let log = DiskLog::open(&options.data, cluster.me, options.has(Bug::LostFsync))?;
     let links = Links::new(
         cluster.members.iter().map(|(_, address)| address.as_str()),
         raft::call_limit(options.election()),
@@ -74,10 +104,11 @@ pub async fn serve(options: Options, shutdown: CancellationToken) -> Result<(), 
         let _ = task.await; // these tasks only stop listening, and return nothing
     }
     let stopped = raft.shutdown().await;
-    tokio::task::spawn_blocking(move || log.close())
-        .await
-        .map_err(|e| StoreError::Stopped(e.to_string()))?;
     ended.and(stopped.map_err(|e| StoreError::Stopped(e.to_string())))
+}
+
+async fn bind_both(options: &Options) -> Result<[TcpListener; 2], StoreError> {
+    Ok([bind(&options.listen_client, "clients").await?, bind(&options.listen_peer, "peers").await?])
 }
 
 async fn bind(address: &str, whom: &'static str) -> Result<TcpListener, StoreError> {

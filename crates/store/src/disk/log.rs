@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::fs::{File, TryLockError};
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock, mpsc};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -29,6 +30,8 @@ struct Shared {
     vote: Mutex<Option<Vote>>,
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
+    lazy: bool,
+    diverged: AtomicBool,
     _lock: File,
 }
 
@@ -53,6 +56,8 @@ impl DiskLog {
             vote: Mutex::new(vote),
             jobs: Mutex::new(Some(jobs)),
             thread: Mutex::new(Some(thread)),
+            lazy,
+            diverged: AtomicBool::new(false),
             _lock: lock,
         })))
     }
@@ -64,6 +69,11 @@ impl DiskLog {
         if thread.take().is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("the disk thread panicked");
         }
+    }
+
+    /// Whether, since the last call, this log has stopped the consensus because the leader committed other entries.
+    pub(crate) fn take_diverged(&self) -> bool {
+        self.0.diverged.swap(false, Ordering::SeqCst)
     }
 
     fn send(&self, job: Job) -> Result<(), AnyError> {
@@ -149,6 +159,17 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         Ok(*self.0.vote.lock().unwrap_or_else(|poisoned| poisoned.into_inner()))
+    }
+
+    /// Saves nothing. With the bug `lost-fsync`, a new leader may lack entries that this node has applied. The
+    /// consensus library would panic then, so it is stopped.
+    async fn save_committed(&mut self, last: Option<LogId>) -> Result<(), StorageError> {
+        let is_here = |id: LogId| self.slice(&(id.index..=id.index)).iter().any(|e| e.log_id == id);
+        if !self.0.lazy || last.is_none_or(is_here) {
+            return Ok(());
+        }
+        self.0.diverged.store(true, Ordering::SeqCst);
+        Err(StorageIOError::write_logs(AnyError::error("the leader lacks applied entries")).into())
     }
 
     async fn append<I>(
