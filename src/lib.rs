@@ -30,6 +30,7 @@ mod proxy;
 #[cfg(feature = "docker")]
 pub mod registry;
 pub mod report;
+mod runtime;
 pub mod scenario;
 pub mod secret;
 pub mod target;

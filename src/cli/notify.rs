@@ -14,6 +14,7 @@ use crate::notify::{
 };
 use crate::probe::web::{Access, Auth};
 use crate::report::{RunReport, metrics, plural};
+use crate::runtime;
 use crate::scenario::{NotifySpec, Scenario};
 use crate::secret::scrub;
 
@@ -45,10 +46,10 @@ impl Notifier {
         Ok(Notifier { outbox, about })
     }
 
-    /// Passes the events of a drill on, and sends notifications about them.
+    /// Passes the events of a drill on until it has ended, and sends notifications about them.
     pub fn follow(&self, events: UnboundedSender<Stamped>) -> UnboundedSender<Stamped> {
         let (sender, seen) = unbounded_channel();
-        tokio::spawn(follow(seen, events, self.outbox.clone(), self.about.clone()));
+        runtime::spawn(follow(seen, events, self.outbox.clone(), self.about.clone()));
         sender
     }
 
@@ -135,7 +136,12 @@ async fn follow(
             };
             outbox.send(&notice);
         }
+        let is_last = matches!(event.event, Event::Ended { .. });
         let _ = events.send(event); // fails only if the view has ended
+        // After a second Ctrl-C, tasks of the target may live on and keep the channel open.
+        if is_last {
+            return;
+        }
     }
 }
 
@@ -174,4 +180,22 @@ fn delivery(spec: &NotifySpec) -> Result<Delivery, String> {
     };
     let (name, url) = (spec.name().to_string(), url.value.clone());
     Ok(Delivery { name, client: access.client(&url)?, url, receiver })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn events_end_with_the_drill_although_a_sender_is_left() {
+        let outbox = Arc::new(Outbox::start(vec![]));
+        let (events, mut shown) = unbounded_channel();
+        let sender = Notifier { outbox, about: About::default() }.follow(events);
+        for event in [Event::Stopping, Event::Ended { left_behind: vec![] }] {
+            let event = Stamped { at: Time(0), event };
+            sender.send(event.clone()).unwrap();
+            assert_eq!(shown.recv().await, Some(event));
+        }
+        assert_eq!(tokio::time::timeout(TIMEOUT, shown.recv()).await, Ok(None));
+    }
 }
