@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
 use super::AgentError;
+use crate::runtime;
 
 /// Maximum line length in bytes: enough for a thousand links with several addresses each.
 const LINE_MAX: usize = 1 << 20;
@@ -110,7 +111,7 @@ pub(super) async fn converse<Node: Obedient>(
     if is_met {
         say.say(hello);
     }
-    let mut writer = tokio::spawn(write(answers));
+    let mut writer = runtime::spawn(write(answers));
     let codec = LinesCodec::new_with_max_length(LINE_MAX);
     let mut lines = FramedRead::new(tokio::io::stdin(), codec);
     // Before the first line the agent holds no fault, and a busy cluster may take a while to report that it runs.

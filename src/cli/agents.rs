@@ -15,6 +15,7 @@ use crate::agent::conversation::{Ended, Manners};
 use crate::agent::network::protocol::Shaping;
 use crate::agent::{self, AgentError};
 use crate::quantity::Span;
+use crate::runtime::Runtime;
 
 /// How an agent can shape links, or why this could not be determined.
 pub(super) type Said = Result<Shaping, String>;
@@ -121,8 +122,7 @@ fn serve(
     agent: impl Future<Output = Result<Ended, AgentError>>,
 ) -> Result<Exit, CliError> {
     let failed = |e: &dyn std::fmt::Display| CliError::Failed(e.to_string());
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|e| failed(&e))?;
+    let runtime = Runtime::current_thread()?;
     let ended = runtime.block_on(agent).map_err(|e| failed(&e));
     // A normal shutdown would wait for a pending read of the input.
     runtime.shutdown_background();

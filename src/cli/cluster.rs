@@ -18,6 +18,7 @@ use crate::control::{self, is_networked, is_shaped};
 use crate::fault::Argv;
 use crate::inventory::{Inventory, Node, NodeId};
 use crate::plan;
+use crate::runtime::Runtime;
 use crate::scenario::{self, PodClients, PullPolicy, Scenario, Target};
 use crate::target::kubernetes::{
     self, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Which,
@@ -172,9 +173,8 @@ pub(super) fn described(spec: &scenario::Kubernetes, file: &Path) -> String {
     which(spec, file).described()
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, Refused> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|e| Refused { why: format!("cannot start the async runtime: {e}"), help: None })
+fn runtime() -> Result<Runtime, Refused> {
+    Runtime::current_thread().map_err(|e| Refused { why: e.to_string(), help: None })
 }
 
 /// The name of the scenario's Kubernetes objects: lower-case letters, digits and `-`. If the name has to be changed

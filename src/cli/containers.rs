@@ -15,6 +15,7 @@ use crate::condition::Condition;
 use crate::control;
 use crate::inventory::{Inventory, Node, NodeId};
 use crate::plan::Plan;
+use crate::runtime::Runtime;
 use crate::scenario;
 use crate::target::docker::{
     self, Compose, Docker, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
@@ -26,9 +27,7 @@ use crate::target::{Refused, Target, TargetError};
 pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<'a>, Refused> {
     let compose = compose(spec, file)?;
     let (which, zones) = (which(spec, compose.as_ref(), "")?, zones(spec));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| TargetError::Other(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::current_thread().map_err(|e| TargetError::Other(e.to_string()))?;
     let asked = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &which, &zones);
     let (nodes, done) = runtime.block_on(asked)?;
     let done = done.into_iter().map(|name| {
@@ -55,9 +54,7 @@ pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<
 
 /// Queries the engine for the containers that the scenario names.
 fn survey(spec: &scenario::Docker) -> Result<docker::Survey, TargetError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| TargetError::Other(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::current_thread().map_err(|e| TargetError::Other(e.to_string()))?;
     let which = which(spec, None, "")?;
     runtime.block_on(docker::survey(spec.engine.as_deref(), &which, &zones(spec)))
 }
@@ -134,9 +131,7 @@ fn zones(spec: &scenario::Docker) -> Zones {
 
 /// Describes the scenario's engine, and the containers to create there, for the user.
 pub(super) fn described(spec: &scenario::Docker, file: &Path) -> Result<String, CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| CliError::Failed(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::current_thread()?;
     let engine = runtime.block_on(docker::described(spec.engine.as_deref()));
     let compose = spec.compose.as_ref().map(|compose| {
         let compose = file.parent().unwrap_or(Path::new("")).join(&compose.value);
@@ -172,8 +167,9 @@ impl OfContainers<'_> {
     /// Whether the engine's kernel may not support all network faults.
     fn is_old(&self) -> bool {
         let ask = || {
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let kernel = runtime.ok()?.block_on(docker::kernel(self.spec.engine.as_deref()));
+            let kernel = Runtime::current_thread()
+                .ok()?
+                .block_on(docker::kernel(self.spec.engine.as_deref()));
             Some(control::is_old_kernel(&kernel?))
         };
         *self.old.get_or_init(|| ask().unwrap_or_default())
@@ -217,8 +213,7 @@ fn ask(engine: Option<&str>) -> Said {
 }
 
 fn ask_anew(engine: Option<&str>) -> Said {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|e| format!("cannot start the async runtime: {e}"))?;
+    let runtime = Runtime::current_thread().map_err(|e| e.to_string())?;
     let said = runtime.block_on(docker::shaping(engine, &super::own_binary()));
     said.map_err(|e| e.to_string())
 }

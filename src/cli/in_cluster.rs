@@ -20,6 +20,7 @@ use super::{
 };
 use crate::drill::Stop;
 use crate::report::json::Document;
+use crate::runtime::Runtime;
 use crate::scenario::Target;
 use crate::secret::files;
 use crate::target::kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO};
@@ -82,9 +83,7 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
     let load = input.plan.load + input.scenario.steady_state.wait.0;
     let limit = (load + BEYOND).saturating_mul(args.repeat) + KEPT;
     let which = cluster::which(spec, file);
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| CliError::Failed(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::multi_thread()?;
     runtime.block_on(async {
         let stop = signals::watch()?;
         let job = tokio::select! {

@@ -18,6 +18,7 @@ use super::exit::Exit;
 use super::inner_args::InPod;
 use super::{CliError, heal, terminal};
 use crate::drill::journal;
+use crate::runtime::Runtime;
 use crate::secret::files;
 use crate::target::kubernetes::KEPT;
 
@@ -52,9 +53,7 @@ pub(super) fn run(command: InPod) -> Result<Exit, CliError> {
 
 /// Runs firedrill with these arguments, forwards SIGTERM to it, and waits until its records are copied.
 fn in_pod(args: Vec<OsString>) -> Result<Exit, CliError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| CliError::Failed(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::current_thread()?;
     let code = runtime.block_on(drill(args))?;
     // [`Exit`] has no code for a drill that a signal ended.
     std::process::exit(code)
@@ -108,8 +107,7 @@ fn stop() -> Result<Exit, CliError> {
 /// then heals what the drill left behind. Retries until [`INHERITS`] has passed.
 fn clean_up() -> Result<Exit, CliError> {
     let failed = |e: std::io::Error| CliError::Failed(format!("the cleanup container: {e}"));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(failed)?.block_on(async {
+    Runtime::current_thread()?.block_on(async {
         signal(SignalKind::terminate()).map_err(failed)?.recv().await;
         Ok::<_, CliError>(())
     })?;

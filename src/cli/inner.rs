@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::exit::Exit;
 use super::{CliError, terminal};
 use crate::drill::watchdog;
+use crate::runtime::{self, Runtime};
 use crate::{agent, store};
 
 #[derive(Debug, Parser)]
@@ -23,17 +24,15 @@ struct Store {
 /// Runs a node of the embedded store until SIGTERM or SIGINT.
 pub(super) fn store(args: Vec<OsString>) -> Result<Exit, CliError> {
     let Store { options } = Store::parse_from(with_name("firedrill store", args));
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime =
-        runtime.map_err(|e| CliError::Failed(format!("cannot start the async runtime: {e}")))?;
+    // Nodes share a few processors, so a second thread costs more than it saves. Disk writes have their own thread.
+    let runtime = Runtime::current_thread()?;
     runtime.block_on(async {
         let failed = |e: std::io::Error| CliError::Failed(format!("cannot handle signals: {e}"));
         let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
         let shutdown = CancellationToken::new();
         let told = shutdown.clone();
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             tokio::select! {
                 _ = terminate.recv() => {}
                 _ = interrupt.recv() => {}

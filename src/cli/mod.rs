@@ -76,6 +76,8 @@ use self::logs::Logs;
 #[cfg(feature = "kubernetes")]
 use self::{in_cluster::run as drill_within, manifests::manifests};
 
+use crate::runtime::StartError;
+
 /// Why a subcommand failed. Determines the exit code.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
@@ -99,6 +101,12 @@ pub enum CliError {
     /// A report cannot be rendered.
     #[error(transparent)]
     Report(#[from] crate::report::ReportError),
+}
+
+impl From<StartError> for CliError {
+    fn from(error: StartError) -> CliError {
+        CliError::Failed(error.to_string())
+    }
 }
 
 impl CliError {

@@ -19,6 +19,7 @@ use crate::drill::watchdog::Watchdog;
 use crate::drill::{self, Ended, Safety, Stop};
 use crate::history::file;
 use crate::report::RunReport;
+use crate::runtime::Runtime;
 use crate::secret::{self, files, scrub};
 
 const PLAN_FILE: &str = "plan.json";
@@ -50,9 +51,7 @@ pub(super) fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Ex
         return Ok(Exit::Invalid);
     }
     fs::create_dir_all(&args.out).map_err(|e| mistaken(CliError::write(&args.out, e)))?;
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| CliError::Failed(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::multi_thread()?;
     let stop = runtime.block_on(async { signals::watch() })?;
     let mut untold: Option<CliError> = None;
     for input in &inputs {

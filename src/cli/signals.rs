@@ -5,6 +5,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{CliError, terminal};
 use crate::drill::Stop;
+use crate::runtime;
 
 /// Starts to watch for signals until the runtime ends. Must be called within a runtime.
 pub(super) fn watch() -> Result<Stop, CliError> {
@@ -14,7 +15,7 @@ pub(super) fn watch() -> Result<Stop, CliError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
     let mut hangup = signal(SignalKind::hangup()).map_err(failed)?;
     let told = stop.clone();
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         loop {
             let name = tokio::select! {
                 _ = interrupt.recv() => "Ctrl-C",

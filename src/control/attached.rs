@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::conversation::{Answer, Request};
+use crate::runtime;
 
 /// Label of an agent's container or pod, with the name of its node.
 pub const NODE_LABEL: &str = "firedrill.node";
@@ -95,7 +96,7 @@ impl<S: Speech> Attached<S> {
         let heard = Heard::new(Mutex::new((Instant::now(), None)));
         let beat = lease / BEATS_PER_LEASE;
         let talk = Talk::<S> { input, lines, told, beat, heard: heard.clone() };
-        tokio::spawn(talk.go(gone.clone()));
+        runtime::spawn(talk.go(gone.clone()));
         Ok(Attached { hello, orders, gone, lease, heard })
     }
 

@@ -12,6 +12,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
 use crate::history::{Call, Outcome, Process, Time};
+use crate::runtime;
 use crate::workload::Clock;
 
 /// Checks operations during the drill.
@@ -68,7 +69,7 @@ impl Alarm {
 pub(super) fn post(live_checker: Box<dyn LiveChecker>, clock: Clock) -> (Sender, Alarm) {
     let (sender, seen) = unbounded_channel();
     let alarm = Alarm::default();
-    tokio::spawn(look(live_checker, clock, seen, alarm.clone()));
+    runtime::spawn(look(live_checker, clock, seen, alarm.clone()));
     (Sender(sender), alarm)
 }
 

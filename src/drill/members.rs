@@ -17,6 +17,7 @@ use super::event::{Event, Stamped};
 use crate::history::file::Writer;
 use crate::history::{NodeEvent, NodeEventKind, Standing, Time};
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::workload::Clock;
 use crate::workload::client::{Driver, STANDINGS_LIMIT};
 
@@ -58,7 +59,7 @@ impl Watch {
         let stop = CancellationToken::new();
         let mut asking = Asking { nodes, driver, told, known: BTreeMap::new(), last: None };
         let until = stop.clone();
-        let task = tokio::spawn(async move {
+        let task = runtime::spawn(async move {
             while !until.is_cancelled() {
                 let before = sender.borrow().full_since;
                 let seen = asking.ask(before).await;

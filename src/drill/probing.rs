@@ -14,6 +14,7 @@ use crate::history::{Sample, SampleValue, Time};
 use crate::probe::Probe;
 #[cfg(feature = "http")]
 use crate::probe::{alerts::Selector, receiver};
+use crate::runtime;
 use crate::workload::Clock;
 
 /// A probe with its schedule.
@@ -49,7 +50,7 @@ impl Receiver {
         let (sender, mut notified) = tokio::sync::mpsc::unbounded_channel();
         receiver::listen(&self.address, sender).await?;
         let (alerts, writer, end) = (self.alerts.clone(), writer.clone(), end.clone());
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             loop {
                 let alert = tokio::select! {
                     biased;
@@ -158,7 +159,7 @@ pub(super) fn start(
 ) {
     for Probing { name, every, probe } in probes.iter().cloned() {
         let (samples, writer, end) = (samples.clone(), writer.clone(), end.clone());
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             let mut tick = tokio::time::interval(every);
             tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {

@@ -15,6 +15,7 @@ use super::{Drill, MakeDriver, probing};
 use crate::history::{FaultSpan, LoadSpan, NodeEvent, NodeEventKind, Time};
 use crate::inventory::{AddressBook, Inventory, NodeId};
 use crate::plan::{Binding, PlannedFault};
+use crate::runtime;
 use crate::workload::client::Driver;
 use crate::workload::{Sink, engine, final_reads};
 
@@ -218,7 +219,7 @@ impl Drill {
         let work = self.options.workload.clone().map(|options| {
             let options = engine::Options { from: began, until: FAR, ..options };
             let sink = self.monitor.clone() as Arc<dyn Sink>;
-            tokio::spawn(engine::run(options, driver.clone(), sink, clock, end_of_load.clone()))
+            runtime::spawn(engine::run(options, driver.clone(), sink, clock, end_of_load.clone()))
         });
         let scheduled = self.schedule(&reconciler, driver.as_ref(), inventory, &mut began).await;
         end_of_load.cancel();
@@ -296,7 +297,7 @@ impl Drill {
             };
             commanded.values().any(by)
         };
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             while let Some(mut notice) = notices.recv().await {
                 let at = clock.at(notice.at);
                 if let NodeEventKind::Died(how) = &notice.kind
@@ -321,7 +322,7 @@ impl Drill {
     /// Records every change of the leader.
     fn watch_leader(&self, driver: Arc<dyn Driver>) -> JoinHandle<()> {
         let (writer, events, clock) = (self.writer.clone(), self.events.clone(), self.clock);
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             let mut known = None;
             loop {
                 let leader = driver.leader().await;

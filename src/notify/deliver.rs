@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Notice, Receiver, Request};
+use crate::runtime;
 use crate::secret::Secret;
 
 /// The pauses between the attempts to deliver a request.
@@ -48,7 +49,7 @@ impl Outbox {
             let (sender, queue) = unbounded_channel();
             outbox.queues.push((delivery.receiver.clone(), sender));
             let name = delivery.name.clone();
-            outbox.tasks.push((name, tokio::spawn(deliver(delivery, queue))));
+            outbox.tasks.push((name, runtime::spawn(deliver(delivery, queue))));
         }
         outbox
     }

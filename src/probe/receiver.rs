@@ -15,6 +15,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::sleep;
 
 use super::alerts::Selector;
+use crate::runtime;
 
 /// The pause after a connection could not be accepted, for example because the process is out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -47,7 +48,7 @@ struct Notification {
 pub async fn listen(address: &str, sender: UnboundedSender<Notified>) -> Result<(), String> {
     let listener = TcpListener::bind(address).await;
     let listener = listener.map_err(|e| format!("cannot listen on {address}: {e}"))?;
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         loop {
             let accepted = tokio::select! {
                 () = sender.closed() => return,
@@ -58,7 +59,7 @@ pub async fn listen(address: &str, sender: UnboundedSender<Notified>) -> Result<
                 continue;
             };
             let sender = sender.clone();
-            tokio::spawn(async move {
+            runtime::spawn(async move {
                 let service = service_fn(|request| answer(request, &sender));
                 let served = hyper::server::conn::http1::Builder::new()
                     .serve_connection(TokioIo::new(stream), service);

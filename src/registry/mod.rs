@@ -15,6 +15,7 @@ use hyper::{Method, StatusCode};
 
 use self::http::{Answer, Http};
 use crate::image::{Blob, Image, Reference};
+use crate::runtime::Runtime;
 
 /// Why a push failed.
 #[derive(Debug, thiserror::Error)]
@@ -80,9 +81,7 @@ impl fmt::Display for Pushed {
 
 /// Pushes an image to the registry in its name. Blocks.
 pub fn push(image: &Image, to: &Reference) -> Result<Pushed, RegistryError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|e| RegistryError::Here(format!("cannot start the async runtime: {e}")))?;
+    let runtime = Runtime::current_thread().map_err(|e| RegistryError::Here(e.to_string()))?;
     runtime.block_on(async {
         let mut http = Http::new(to, credentials::of(&to.registry)?)?;
         let mut pushed = Pushed { sent: 0, there: 0 };

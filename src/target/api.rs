@@ -1,12 +1,13 @@
 //! Calls of a platform's API: from outside async code, and their errors as text.
 
+use crate::runtime::Runtime;
+
 /// Runs async work for a caller outside async code, and blocks until it is done.
 pub(super) fn block_on<T: Send, F: Future<Output = T>>(
     work: impl FnOnce() -> F + Send,
 ) -> Result<T, String> {
     let own = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|e| format!("cannot start the async runtime: {e}"))?;
+        let runtime = Runtime::current_thread().map_err(|e| e.to_string())?;
         Ok(runtime.block_on(work()))
     };
     // A separate thread, because `block_on` panics inside a Tokio runtime, and the caller may be in one.

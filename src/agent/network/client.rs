@@ -8,6 +8,7 @@ use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
 use crate::agent::AgentError;
 use crate::agent::conversation::{Ended, Manners, Obedient, Say, converse};
+use crate::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives.
 pub async fn serve_client(manners: Manners) -> Result<Ended, AgentError> {
@@ -35,14 +36,14 @@ impl Obedient for Client {
         match order {
             Order::Beat => say.answer(id, Ok(Done::Beaten)),
             Order::Connect { to, wait } => {
-                tokio::spawn(async move {
+                runtime::spawn(async move {
                     let (how, took) = connect::connect(to, wait).await;
                     say.answer(id, Ok(Done::Connected { how, took }));
                 });
             }
             Order::Probe(probe) => {
                 let prober = self.prober.clone();
-                tokio::spawn(async move {
+                runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
                     let (over, round_trips) = (times.over(), times.each);
                     say.answer(id, Ok(Done::Probed { sent, round_trips, over }));

@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::protocol::Connect;
+use crate::runtime;
 
 /// Delay before the next `accept` after an error.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -20,7 +21,7 @@ pub(super) async fn accept_all() -> io::Result<u16> {
         Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).await?,
     };
     let port = listener.local_addr()?.port();
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         loop {
             if listener.accept().await.is_err() {
                 sleep(PAUSE).await;

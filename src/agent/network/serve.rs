@@ -15,6 +15,7 @@ use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
 use crate::agent::AgentError;
 use crate::agent::conversation::{Ended, Manners, Obedient, Say, converse};
+use crate::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
 /// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16.
@@ -88,7 +89,7 @@ impl Obedient for Node {
             }
             Order::Connect { to, wait } => {
                 let say = say.clone();
-                tokio::spawn(async move {
+                runtime::spawn(async move {
                     let (how, took) = connect::connect(to, wait).await;
                     say.answer(id, Ok(Done::Connected { how, took }));
                 });
@@ -96,12 +97,12 @@ impl Obedient for Node {
             }
             Order::Addresses { host } => {
                 let say = say.clone();
-                tokio::spawn(async move { say.answer(id, addresses_of(&host).await) });
+                runtime::spawn(async move { say.answer(id, addresses_of(&host).await) });
                 return;
             }
             Order::LookUp { name, wait } => {
                 let say = say.clone();
-                tokio::spawn(async move {
+                runtime::spawn(async move {
                     let result = look_up(&name, wait).await;
                     say.answer(id, result.map(|(how, took)| Done::LookedUp { how, took }));
                 });
@@ -109,7 +110,7 @@ impl Obedient for Node {
             }
             Order::Probe(probe) => {
                 let (prober, say) = (self.prober.clone(), say.clone());
-                tokio::spawn(async move {
+                runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
                     let (over, round_trips) = (times.over(), times.each);
                     let done = Done::Probed { sent, round_trips, over };

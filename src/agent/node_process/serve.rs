@@ -21,6 +21,7 @@ use super::time::Timekeeper;
 use crate::agent::AgentError;
 use crate::agent::conversation::{Ended, Manners, Obedient, Say, converse};
 use crate::condition::{ClockSkew, Resources};
+use crate::runtime;
 
 /// Mount point of the machine's control groups in the agent's container.
 pub const CGROUPS: &str = "/cgroup";
@@ -39,7 +40,7 @@ pub async fn serve(manners: Manners) -> Result<Ended, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
     let hello = Hello { version: env!("CARGO_PKG_VERSION").into() };
     let kept = node.clone();
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         loop {
             tokio::time::sleep(LOOK).await;
             let mut node = kept.lock().await;

@@ -18,6 +18,7 @@ use super::member::Member;
 use super::up::RunningTarget;
 use crate::history::NodeEventKind;
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::target::TargetError;
 use crate::target::managed::{self, NewAgent};
 
@@ -26,7 +27,7 @@ const AGAIN: Duration = Duration::from_millis(200);
 
 /// Until the drill ends, handles the engine's events and the loss of agents.
 pub(super) fn watch(up: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewAgent>) {
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         let lost = |id: &NodeId| {
             if let Some(member) = up.members.get(id) {
                 spawn_visit(&up, member, "lost contact with its agent");
@@ -124,7 +125,7 @@ async fn rediscover(up: &Arc<RunningTarget>) {
 
 fn spawn_visit(up: &Arc<RunningTarget>, member: &Member, why: &'static str) {
     let (up, id) = (up.clone(), member.id.clone());
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         let Some(member) = up.members.get(&id) else { return };
         if let Err(e) = visit(&up, member, why).await {
             tracing::warn!("{e}");
@@ -141,7 +142,7 @@ fn spawn_visit(up: &Arc<RunningTarget>, member: &Member, why: &'static str) {
 
 fn spawn_move(up: &Arc<RunningTarget>, member: &Member) {
     let (up, id) = (up.clone(), member.id.clone());
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         let Some(member) = up.members.get(&id) else { return };
         if let Err(e) = follow(&up, member).await {
             tracing::warn!("{e}");

@@ -182,8 +182,8 @@ impl Mount {
                     target: text(long, "target")?.to_string(),
                     is_folder: kind == "bind",
                     writable: long.get("read_only") != Some(&Value::Bool(true)),
-                    // In long syntax, a missing folder is an error unless `create_host_path` is set.
-                    creates: creates == Some(&Value::Bool(true)),
+                    // Current versions of Compose do not print the default, `true`.
+                    creates: creates != Some(&Value::Bool(false)),
                 })
                 .filter(|_| kind == "bind" || kind == "volume")
             }

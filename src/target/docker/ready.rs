@@ -19,6 +19,7 @@ use crate::agent::network::protocol::{Connect, Done, Order};
 use crate::control::Agent;
 use crate::history::NodeEventKind;
 use crate::inventory::Endpoints;
+use crate::runtime;
 use crate::target::TargetError;
 use crate::target::managed::ready_within;
 
@@ -141,7 +142,7 @@ pub(super) fn find_served(up: &Arc<RunningTarget>) {
     for (id, member) in &up.members {
         if member.ready_port(&up.with).is_none() && !member.ports.is_empty() {
             let (up, id) = (up.clone(), id.clone());
-            tokio::spawn(async move {
+            runtime::spawn(async move {
                 if let Some(member) = up.members.get(&id) {
                     member.find_served(&up).await;
                 }

@@ -21,6 +21,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::process::{ChildStdin, ChildStdout};
 
+use crate::runtime;
+
 /// The maximum number of idle connections.
 const IDLE_MAX: usize = 4;
 /// A request that any engine answers, and that changes nothing.
@@ -185,7 +187,7 @@ impl Remote {
         }
         let (mut sender, connection) = handshake(TokioIo::new(self.connect().await?)).await?;
         // `attach` turns the connection into a plain stream.
-        tokio::spawn(connection.with_upgrades());
+        runtime::spawn(connection.with_upgrades());
         let response = sender.send_request(request).await?;
         idle.give_back(sender);
         Ok(response)
@@ -209,7 +211,7 @@ impl<B: Send + 'static> Idle<B> {
     /// Keeps a connection for the next request once the caller has read the whole response.
     fn give_back(self: &Arc<Self>, mut sender: SendRequest<B>) {
         let idle = Arc::downgrade(self);
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             if sender.ready().await.is_ok()
                 && let Some(idle) = idle.upgrade()
             {

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::objects::Pod;
 use super::pod::State;
 use crate::inventory::Endpoints;
+use crate::runtime;
 
 /// How clients reach the nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -180,7 +181,7 @@ impl Carrier {
 
     fn beside(&self, task: impl Future<Output = ()> + Send + 'static) {
         let ending = self.ending.clone();
-        tokio::spawn(async move { ending.run_until_cancelled(task).await });
+        runtime::spawn(async move { ending.run_until_cancelled(task).await });
     }
 
     async fn carry(self: Arc<Self>, mut stream: TcpStream) {

@@ -12,6 +12,7 @@ use super::watching::Tries;
 use crate::condition::{Condition, Links, Peer};
 use crate::control::judge::Finding;
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::target::{TargetError, managed};
 
 impl RunningTarget {
@@ -54,7 +55,7 @@ impl RunningTarget {
 
     pub(super) fn receive_soon(self: &Arc<RunningTarget>, guest: Arc<Member>) {
         let up = self.clone();
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             let mut tries = Tries::default();
             while let Err(e) = up.receive(&guest).await {
                 tracing::warn!("{e}");
@@ -71,7 +72,7 @@ impl RunningTarget {
         let Some(guest) = self.with.guests.remove(uid) else { return };
         guest.now.send_replace(State::default());
         let up = self.clone();
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             guest.state.lock().await.node_network.leave();
             up.addresses.remove(&guest.id);
             // Another pod may get its address.

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use super::cluster::{Cluster, words};
 use super::controller::{self, Kind};
 use super::objects::Event;
+use crate::runtime;
 use crate::target::News;
 
 /// The maximum number of Events in the queue. More are dropped.
@@ -62,7 +63,7 @@ impl Board {
     pub fn begin(cluster: Cluster, run: String) -> Board {
         let (items, mut handed_in) = mpsc::channel::<Told>(WAITING_MAX);
         let of = run.clone();
-        let writer = tokio::spawn(async move {
+        let writer = runtime::spawn(async move {
             let mut told = BTreeSet::new();
             while let Some(item) = handed_in.recv().await {
                 let written = timeout(WRITING, write(&cluster, &item, &of)).await;

@@ -19,12 +19,13 @@ use super::pod::{State, state};
 use super::up::RunningTarget;
 use crate::history::NodeEventKind;
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::target::TargetError;
 use crate::target::managed::{self, NewAgent};
 
 /// Watches until the end of the drill. `agents` receives each new agent, to replace it when it is gone.
 pub(super) fn watch(up: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewAgent>) {
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         let lost = |id: &NodeId| {
             if let Some(member) = up.members.get(id) {
                 visit_soon(&up, member, "its agent was gone");
@@ -43,7 +44,7 @@ pub(super) fn watch(up: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewA
 /// Runs another task until the watches end.
 pub(super) fn beside(up: &RunningTarget, watch: impl Future<Output = ()> + Send + 'static) {
     let watching = up.watching.clone();
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         tokio::select! {
             () = watching.cancelled() => {}
             () = watch => {}
@@ -253,7 +254,7 @@ impl Tries {
 
 fn visit_soon(up: &Arc<RunningTarget>, member: &Member, why: &'static str) {
     let (up, id): (Arc<RunningTarget>, NodeId) = (up.clone(), member.id.clone());
-    tokio::spawn(async move {
+    runtime::spawn(async move {
         let Some(member) = up.members.get(&id) else { return };
         let mut tries = Tries::default();
         loop {

@@ -21,6 +21,7 @@ use crate::agent::process::{self, Launch, Member, Process, Roster, Spawner};
 use crate::condition::Life;
 use crate::history::NodeEventKind;
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::target::{Notice, TargetError};
 
 /// The number of lines from the end of a log that an error shows.
@@ -139,7 +140,7 @@ impl LocalNode {
     fn watch(&self, mut process: Process, meant: Arc<AtomicBool>) {
         let (notices, node) = (self.notices.clone(), self.launch.node.clone());
         let roster = self.roster.clone();
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             let how = process.wait().await;
             let kind = match meant.load(Ordering::Acquire) {
                 true => NodeEventKind::Ended(how),

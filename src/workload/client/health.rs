@@ -14,6 +14,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::runtime;
+
 /// How long a node may answer no client before the others avoid it. For a slow service, the limit is twice its usual
 /// latency.
 const SILENCE: Duration = Duration::from_millis(250);
@@ -100,7 +102,7 @@ impl Health {
     fn avoid(self: &Arc<Self>, place: usize) {
         // With a single node, clients have no alternative, so a probe is not needed.
         if self.nodes.len() > 1 && !self.nodes[place].avoided.swap(true, Ordering::Relaxed) {
-            tokio::spawn(probe(Arc::downgrade(self), place));
+            runtime::spawn(probe(Arc::downgrade(self), place));
         }
     }
 }

@@ -15,8 +15,10 @@ pub fn operations<'a>(
     record: impl Into<Scene<'a>>,
     operations: impl IntoIterator<Item = &'a Operation>,
 ) -> Vec<String> {
-    let Scene { record, names } = record.into();
-    let mut all: Vec<_> = operations.into_iter().collect();
+    sorted_lines(record.into(), operations.into_iter().collect())
+}
+
+fn sorted_lines(Scene { record, names }: Scene<'_>, mut all: Vec<&Operation>) -> Vec<String> {
     all.sort_by_key(|o| (o.invoked, o.id));
     all.dedup_by_key(|o| o.id);
     let hidden = all.len().saturating_sub(SHOWN);

@@ -31,6 +31,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use self::resolv_conf::ResolvConf;
 use super::netfilter::{Netfilter, Redirection};
 use crate::condition::Dns;
+use crate::runtime;
 pub(super) use look_up::look_up;
 
 const PORT: u16 = 53;
@@ -178,8 +179,8 @@ impl Place {
         let resolver = SocketAddr::new(resolver, PORT);
         let post = Post { resolver, told, under_way: under_way.clone() };
         let serving = [
-            tokio::spawn(datagrams::serve(datagrams, post.clone())),
-            tokio::spawn(streams::serve(listener, post)),
+            runtime::spawn(datagrams::serve(datagrams, post.clone())),
+            runtime::spawn(streams::serve(listener, post)),
         ];
         let _serving = serving.map(AbortOnDropHandle::new);
         Ok(Place { agent, suffers, released: Some(Instant::now()), under_way, _serving })

@@ -88,14 +88,18 @@ fn missing_folder_becomes_a_volume() {
         format!("{}:/a:rw", path("missing")), format!("{}:/b", path("full")),
         format!("{}:/c", path("empty")), format!("{}:/d", path("conf")), format!("{}:/e:ro", path("full")),
         {"type": "bind", "source": path("missing"), "target": "/f", "bind": {"create_host_path": true}},
+        {"type": "bind", "source": path("missing"), "target": "/g", "bind": {}},
+        {"type": "bind", "source": path("missing"), "target": "/h"},
+        {"type": "bind", "source": path("missing"), "target": "/i", "read_only": true,
+         "bind": {"create_host_path": false}},
     ]);
     let model = json!({"services": {"db": {"volumes": volumes}}});
     let Isolated { model, notes } = isolated(model, &Occupied::default()).unwrap();
     let mounts = &model["services"]["db"]["volumes"];
-    assert_eq!(
-        (&mounts[0], &mounts[5]),
-        (&json!("folder-1:/a:nocopy"), &json!("folder-1:/f:nocopy"))
-    );
+    for (at, target) in [(0, "a"), (5, "f"), (6, "g"), (7, "h")] {
+        assert_eq!(mounts[at], json!(format!("folder-1:/{target}:nocopy")));
+    }
+    assert!(mounts[8].is_object(), "Compose reports the missing folder");
     assert_eq!(model["volumes"], json!({"folder-1": {}}));
     assert_eq!(notes, [format!("service db writes to {}, which contains data", path("full"))]);
 }

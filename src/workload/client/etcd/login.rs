@@ -11,6 +11,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::exchange::{Trouble, send};
+use crate::runtime;
 use crate::secret::Secret;
 
 /// The timeout of a login.
@@ -49,7 +50,7 @@ impl Login {
             return Ok(token.clone());
         }
         let (login, http, url) = (Arc::clone(self), http.clone(), url.to_string());
-        let task = tokio::spawn(async move {
+        let task = runtime::spawn(async move {
             let answer = tokio::time::timeout(TIMEOUT, login.authenticate(&http, url)).await;
             let answer = answer.unwrap_or_else(|_| Err(Trouble::definite("login: time-out")));
             *token = answer.as_ref().ok().cloned();

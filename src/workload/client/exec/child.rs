@@ -17,6 +17,7 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::protocol::{Answer, Question};
 use crate::inventory::AddressBook;
+use crate::runtime;
 use crate::secret::Secret;
 
 /// The maximum length of an answer, in bytes.
@@ -101,7 +102,7 @@ impl Child {
         else {
             return Err(format!("`{program}` has no standard input, output or error"));
         };
-        tokio::spawn(log(errors, label.to_string()));
+        runtime::spawn(log(errors, label.to_string()));
         let output = FramedRead::new(output, LinesCodec::new_with_max_length(LONGEST_LINE));
         Ok(Child { process, input, output, greeting, news, last_id: 0, broken: None })
     }

@@ -8,6 +8,7 @@ use tokio_postgres::error::{DbError, Severity, SqlState};
 use tokio_postgres::{Client, Error};
 
 use super::super::{innermost, tls};
+use crate::runtime;
 
 /// A session with one server.
 pub(super) struct Session {
@@ -26,7 +27,7 @@ impl Session {
         client: Client,
         connection: impl Future<Output = Result<(), Error>> + Send + 'static,
     ) -> Session {
-        let work = tokio::spawn(async move {
+        let work = runtime::spawn(async move {
             // Callers that wait for an answer receive the error.
             let _ = connection.await;
         });

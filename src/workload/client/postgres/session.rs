@@ -15,6 +15,7 @@ use super::Login;
 use super::connection::{Session, said};
 use super::encryption::{Access, Refused};
 use crate::inventory::{AddressBook, NodeId};
+use crate::runtime;
 use crate::secret::Secret;
 
 /// Splits an address. Returns `None` if it is not `host:port`.
@@ -123,7 +124,7 @@ pub(super) struct Search(JoinHandle<Result<Found, Missed>>);
 
 impl Search {
     pub(super) fn begin(servers: Arc<Servers>, first: usize, each: Duration) -> Search {
-        Search(tokio::spawn(async move { servers.writable(first, each).await }))
+        Search(runtime::spawn(async move { servers.writable(first, each).await }))
     }
     /// Returns `None` if the search has not finished by the deadline.
     pub(super) async fn wait(&mut self, deadline: Instant) -> Option<Result<Found, Missed>> {

@@ -18,6 +18,7 @@ use super::primary::{Directory, SERVER};
 use super::slots::{Member, Redirection, View, slot};
 use crate::history::{Call, Key, Outcome};
 use crate::inventory::NodeId;
+use crate::runtime;
 
 /// The maximum number of redirections of a command.
 const REDIRECTIONS: usize = 5;
@@ -70,7 +71,7 @@ impl Directory {
     /// Reads the view again in the background, unless this is already happening.
     fn doubt_cluster(self: &Arc<Self>) {
         let directory = Arc::clone(self);
-        tokio::spawn(async move {
+        runtime::spawn(async move {
             if let Ok(_reading) = directory.cluster.reading.try_lock() {
                 directory.update_cluster().await;
             }

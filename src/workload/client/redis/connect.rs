@@ -13,6 +13,7 @@ use super::super::tls;
 use super::super::tls_stream::{Encryption, host_of};
 use super::Login;
 use crate::inventory::NodeId;
+use crate::runtime;
 use crate::secret::Secret;
 
 /// A connection to one server.
@@ -135,7 +136,7 @@ impl Connection {
         let login = RedisConnectionInfo::default().set_skip_set_lib_name();
         let opened = MultiplexedConnection::new_with_config(&login, stream, config).await;
         let (requests, driver) = opened.map_err(|e| format!("no connection: {}", said(&e)))?;
-        Ok(Connection { requests, driver: tokio::spawn(driver) })
+        Ok(Connection { requests, driver: runtime::spawn(driver) })
     }
 
     async fn send(&mut self, command: &Cmd) -> Result<Value, RedisError> {

@@ -92,10 +92,16 @@ impl<O: Object> Search<'_, O> {
     }
 }
 
+/// Orders operations by their ends, with unknown ends last. Not generic, so that the sort is compiled only once.
+fn order_by_return(ends: &[Option<u64>]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..ends.len()).collect();
+    order.sort_by_key(|at| (ends[*at].is_none(), ends[*at]));
+    order
+}
+
 /// Searches for the longest partial linearization.
 pub(super) fn longest<O: Object>(object: &O, ops: &[Op<O::Call>], limits: Limits) -> Partial {
-    let mut by_return: Vec<usize> = (0..ops.len()).collect();
-    by_return.sort_by_key(|at| (end(&ops[*at]).is_none(), end(&ops[*at]), *at));
+    let by_return = order_by_return(&ops.iter().map(end).collect::<Vec<_>>());
     let rank = |at: usize| (end(&ops[at]), at);
     let placed = Mask::default();
     let mut search = Search { object, ops, by_return, placed, left: limits, exact: true };

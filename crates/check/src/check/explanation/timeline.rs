@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use serde::{Deserialize, Serialize};
 
 use super::Limits;
-use super::partial::{end, longest};
+use super::partial::{Partial, end, longest};
 use super::units::{instant, span};
 use crate::check::objects::{Object, Op};
 
@@ -113,7 +113,13 @@ pub fn timeline<O: Object>(
     let ops: Vec<Op<O::Call>> = given
         .map(|(call, op)| Op { call: call.clone(), invoked: op.invoked, returned: op.returned })
         .collect();
-    let found = longest(object, &ops, limits);
+    assemble(longest(object, &ops, limits), operations, faults)
+}
+
+/// The part of [`timeline`] that does not depend on the object, and is therefore compiled only once.
+fn assemble(found: Partial, operations: Vec<Operation>, faults: Vec<Fault>) -> Timeline {
+    let span = |op: &Operation| Op { call: (), invoked: op.invoked, returned: op.returned };
+    let ops: Vec<Op<()>> = operations.iter().map(span).collect();
     let order = points(&ops, &found.order);
     let (stuck, later) = unplaced(&ops, &found.order);
     let interval = found.broken.map(|at| interval(&ops, at));

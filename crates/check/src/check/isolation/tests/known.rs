@@ -7,8 +7,9 @@ use super::super::levels::{self, Level};
 use super::super::*;
 
 fn folder() -> Option<PathBuf> {
-    let named = std::env::var_os("FIREDRILL_HISTORIES").map(PathBuf::from);
-    let folder = named.unwrap_or_else(|| "../shared/histories".into());
+    // The path is relative to the workspace, but tests run in their package's folder.
+    let named = std::env::var_os("FIREDRILL_HISTORIES");
+    let folder = Path::new("../..").join(named.unwrap_or_else(|| "../shared/histories".into()));
     if folder.join("expected.tsv").is_file() {
         return Some(folder);
     }
