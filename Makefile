@@ -13,26 +13,25 @@ drill: ## run a drill: five nodes in three datacenters lose the leader's datacen
 	$(CARGO) run --locked --no-default-features -- run scenarios/leader-datacenter-loss.yaml
 
 # Test programs, grouped by the prefix of their names. The slowest ones start first. Programs after a `+` run alone:
-# docker_untouched compares the state of the whole machine before and after a drill, and kubernetes_anywhere runs three
-# drills at once.
+# docker_untouched compares the state of the whole machine before and after a drill.
 PROGRAMS = $(basename $(notdir $(wildcard tests/*.rs crates/*/tests/*.rs))) \
 	$(notdir $(patsubst %/main.rs,%,$(wildcard tests/*/main.rs crates/*/tests/*/main.rs)))
-LONG = bugs figures agent truth tls_clients etcd_drill monitoring runner_killed
-LOCAL = $(LONG) lib $(filter-out $(LONG) docker% kubernetes%,$(PROGRAMS))
-LONG_DOCKER = docker_killed docker_engine docker_services docker
+LONG = bugs figures agent truth tls_clients etcd_drill monitoring runner_killed lib cli notify redis_client_cluster store
+LOCAL = $(LONG) $(filter-out $(LONG) docker% kubernetes%,$(PROGRAMS))
+LONG_DOCKER = docker_killed docker_engine docker_services docker docker_resources docker_remote docker_safety
 DOCKER = $(LONG_DOCKER) $(filter-out $(LONG_DOCKER) docker_untouched,$(filter docker%,$(PROGRAMS))) + docker_untouched
-LONG_CLUSTER = kubernetes_killed kubernetes_outage kubernetes_machines kubernetes_restricted kubernetes_shipped
-CLUSTER = $(LONG_CLUSTER) $(filter-out $(LONG_CLUSTER) kubernetes_anywhere,$(filter kubernetes%,$(PROGRAMS))) + kubernetes_anywhere
+LONG_CLUSTER = kubernetes_killed kubernetes_outage kubernetes_machines kubernetes_restricted kubernetes_anywhere kubernetes_shipped
+CLUSTER = $(LONG_CLUSTER) $(filter-out $(LONG_CLUSTER),$(filter kubernetes%,$(PROGRAMS)))
 
 test: ## run the tests that need neither Docker nor Kubernetes
 	$(CARGO) test --locked --doc
 	@CARGO="$(CARGO)" tests/run local $(LOCAL)
 
 test-docker: ## run the tests of the Docker target
-	@CARGO="$(CARGO)" JOBS=3 RUST_TEST_THREADS=3 tests/run docker $(DOCKER)
+	@CARGO="$(CARGO)" JOBS=4 RUST_TEST_THREADS=3 tests/run docker $(DOCKER)
 
 test-kubernetes: ## run the tests of the Kubernetes target
-	@CARGO="$(CARGO)" JOBS=2 RUST_TEST_THREADS=2 tests/run kubernetes $(CLUSTER)
+	@CARGO="$(CARGO)" JOBS=3 RUST_TEST_THREADS=3 tests/run kubernetes $(CLUSTER)
 
 lint: ## check formatting, lints, licences and advisories
 	$(CARGO) fmt --all --check

@@ -1,6 +1,7 @@
 //! Tests clock skew on real processes: it is visible, expires with its lease, leaves no trace and crashes no thread.
 
 mod clocks;
+mod ports;
 mod runner;
 
 use std::fs::{self, File};
@@ -378,10 +379,7 @@ fn etcd_written_in_go_logs_the_skewed_time() {
     }
     let folder = tempfile::tempdir().unwrap();
     let log = folder.path().join("log");
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let [client, peer] = [&listener, &std::net::TcpListener::bind("127.0.0.1:0").unwrap()]
-        .map(|l| format!("http://{}", l.local_addr().unwrap()));
-    drop(listener);
+    let [client, peer] = [(); 2].map(|()| format!("http://{}", ports::address()));
     let mut etcd = Command::new("etcd");
     etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
     etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);

@@ -4,6 +4,9 @@
 mod containers;
 mod runner;
 
+use std::path::Path;
+use std::process::Command;
+
 use containers::lone::Lone;
 use containers::{Nodes, docker, engine};
 use runner::eventually;
@@ -80,6 +83,33 @@ fn killed_runner_leaves_running_containers_unchanged() {
             false => Err(nodes.look_at(["n1", "n2", "n3"]).join("\n---\n")),
         }
     });
+    nodes.assert_no_helpers();
+    nodes.home.assert_nothing_left();
+}
+
+/// Debian 12 has Compose 1. Its output differs from that of the current version.
+#[test]
+fn compose_1_works_too() {
+    if !engine() {
+        return;
+    }
+    let old = Path::new("/usr/bin/docker-compose");
+    let version = Command::new(old).args(["version", "--short"]).output();
+    if !version.is_ok_and(|version| version.stdout.starts_with(b"1.")) {
+        println!("skipped: {} is not Compose 1", old.display());
+        return;
+    }
+    let nodes = Nodes::planned("");
+    nodes.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
+    let programs = nodes.home.path("programs");
+    std::fs::create_dir(&programs).unwrap();
+    std::os::unix::fs::symlink(old, programs.join("docker-compose")).unwrap();
+    let drill = || {
+        let mut command = nodes.home.command("run s.yaml");
+        command.env("PATH", &programs);
+        command
+    };
+    nodes.home.conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
     nodes.assert_no_helpers();
     nodes.home.assert_nothing_left();
 }

@@ -2,6 +2,7 @@
 
 mod containers;
 mod images;
+mod ports;
 mod runner;
 
 use std::fs;

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use containers::{Nodes, engine, try_docker};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use runner::many::{at_once, instants};
+use runner::many::{instants, paced};
 use runner::{Going, eventually};
 use rustix::process::Signal;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// How many sets of nodes are drilled at once. More than there are processors, because drills mostly wait.
+/// How many sets of nodes are drilled at once, at most.
 const AT_ONCE: usize = 4;
 /// The duration of each fault, in milliseconds.
 const HOLDS: u64 = 700;
@@ -132,7 +132,7 @@ fn nodes_recover_from_a_runner_killed_at_any_time() {
         return;
     }
     let faults: Vec<_> = FAULTS.iter().enumerate().collect();
-    at_once(AT_ONCE, &faults, |&(i, &(name, inject, restarts))| {
+    paced(AT_ONCE, &faults, |&(i, &(name, inject, restarts))| {
         let (nodes, before, reached) = running(restarts);
         nodes.brief_scenario(&steps(inject, &format!("{HOLDS}ms")));
         let text = nodes.home.read("s.yaml") + "blast_radius: {nodes: 3, zones: 3}\n";
@@ -159,7 +159,7 @@ fn nodes_recover_from_an_agent_killed_at_any_time() {
         return;
     }
     let faults: Vec<_> = HELD.iter().enumerate().collect();
-    at_once(AT_ONCE, &faults, |&(i, &(name, inject))| {
+    paced(AT_ONCE, &faults, |&(i, &(name, inject))| {
         let (nodes, before, reached) = running(false);
         nodes.brief_scenario(&steps(inject, "2s"));
         let mut rng = ChaCha8Rng::seed_from_u64(100 + i as u64);
@@ -210,7 +210,7 @@ fn runner_killed_during_project_startup_leaves_no_containers() {
     }
     let mut rng = ChaCha8Rng::seed_from_u64(200);
     let instants: Vec<u64> = (0..6).map(|i| i * 500 + rng.random_range(0..500)).collect();
-    at_once(AT_ONCE, &instants, |instant| {
+    paced(AT_ONCE, &instants, |instant| {
         let nodes = Nodes::planned("");
         nodes.brief_scenario("  - {at: 600ms, for: 1s, inject: {kill: {nodes: n3}}}\n");
         let mut drill = nodes.home.start("run s.yaml");

@@ -103,11 +103,17 @@ impl Project {
     }
 
     fn container(&self, service: &str) -> String {
-        docker(&format!(
-            "ps --quiet --no-trunc --filter label=com.docker.compose.project={} --filter \
-             label=com.docker.compose.service={service}",
-            self.name
-        ))
+        docker(&format!("ps --quiet --no-trunc {}", self.only(service)))
+    }
+
+    /// The name of a service's container, which depends on the version of Compose.
+    fn name_of(&self, service: &str) -> String {
+        docker(&format!("ps --all --format {{{{.Names}}}} {}", self.only(service)))
+    }
+
+    fn only(&self, service: &str) -> String {
+        let label = "--filter label=com.docker.compose";
+        format!("{label}.project={} {label}.service={service}", self.name)
     }
 }
 
@@ -153,7 +159,8 @@ fn completed_services_and_one_off_containers_are_not_nodes() {
         Project::up(&format!("  a: {{WEB(8000 0 0)}}\n  b: {{WEB(8000 0 0)}}\n{migrate}"));
     project.compose("run --detach a");
     project.scenario("ports: {client: 8000}", CUT);
-    let noted = format!("{}_migrate_1 has exited with code 0, so it is not a node", project.name);
+    let noted =
+        format!("{} has exited with code 0, so it is not a node", project.name_of("migrate"));
     project.home.run("plan s.yaml").expect(0, &["a (default), b (default)", &noted]);
     project.home.at_work("run s.yaml -v").expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
     // Before the project runs, firedrill cannot know which services exit by themselves.
@@ -181,7 +188,7 @@ fn commands_may_stop_a_container_or_close_its_port() {
         return;
     }
     let project = Project::up("  a: {WEB(8000 0 0)}\n  b: {WEB(8000 0 0)}\n");
-    let a = format!("{}_a_1", project.name);
+    let a = project.name_of("a");
     let command = |at, inject: &str, prove: &str, heal: &str| {
         format!(
             "  - at: {at}\n    for: 1s\n    inject:\n      command:\n        nodes: a\n        inject: [docker, \
@@ -216,8 +223,7 @@ fn links_are_measured_on_a_shared_network() {
     if !engine() {
         return;
     }
-    let part = || rand::random_range(1..=250u8);
-    let (net, low) = (format!("10.{}", part()), rand::random_range(1..=120u8));
+    let (net, low) = (containers::free_prefix(), rand::random_range(1..=120u8));
     let networks = format!(
         "networks:\n  front: {{ipam: {{config: [{{subnet: {net}.{}.0/24}}]}}}}\n  back: {{ipam: {{config: \
          [{{subnet: {net}.{low}.0/24}}]}}}}\n",

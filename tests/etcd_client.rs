@@ -1,6 +1,8 @@
 //! Tests the etcd client against real etcd processes on loopback. Skipped with a message if etcd is not installed.
 
-use std::net::TcpListener;
+mod ports;
+mod signals;
+
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,7 +14,7 @@ use firedrill::workload::client::etcd::Etcd;
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine, final_reads};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 /// An etcd cluster; killed on drop, also after a panic.
@@ -31,11 +33,6 @@ impl Drop for Cluster {
     }
 }
 
-fn free_ports(n: usize) -> Vec<u16> {
-    let held: Vec<_> = (0..n).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    held.iter().map(|l| l.local_addr().unwrap().port()).collect()
-}
-
 impl Cluster {
     /// Returns `None` and prints a message if etcd is not installed.
     fn start(size: usize) -> Option<Cluster> {
@@ -44,7 +41,7 @@ impl Cluster {
             return None;
         }
         let data = TempDir::new().unwrap();
-        let ports = free_ports(2 * size);
+        let ports = ports::several(2 * size);
         let peer = |i: usize| format!("http://127.0.0.1:{}", ports[size + i]);
         let all: Vec<_> = (0..size).map(|i| format!("n{}={}", i + 1, peer(i))).collect();
         let (mut members, mut nodes) = (vec![], vec![]);
@@ -84,8 +81,7 @@ impl Cluster {
 
     fn signal(&self, node: &NodeId, signal: Signal) {
         let place = self.inventory.ids().position(|id| id == node).unwrap();
-        let pid = Pid::from_child(&self.members[place]);
-        kill_process(pid, signal).unwrap();
+        signals::send(&self.members[place], signal);
     }
 }
 
@@ -361,7 +357,7 @@ async fn all_members_return_the_same_data_after_the_load() {
 async fn member_is_found_at_its_new_address() {
     let Some(cluster) = Cluster::start(1) else { return };
     let n1 = NodeId::new("n1");
-    let closed = format!("127.0.0.1:{}", free_ports(1)[0]);
+    let closed = ports::address().to_string();
     let book = AddressBook::from_iter([(n1.clone(), closed)]);
     let driver = Etcd::new(&book, Model::Register, 5, 10 * SECOND, "test").unwrap();
     let mut client = driver.client(0).unwrap();

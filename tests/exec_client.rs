@@ -1,5 +1,7 @@
 //! Tests the exec client with child processes that work correctly and with ones that fail.
 
+mod ports;
+
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -316,7 +318,7 @@ async fn python_example_retries_with_the_same_id_after_a_lost_answer() {
 #[tokio::test]
 async fn python_example_fails_definitely_if_no_node_listens() {
     let Some(example) = example() else { return };
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = ports::address().to_string();
     let endpoints = [("client".to_string(), closed)].into();
     let node = Node { id: "n1".into(), zone: "a".into(), endpoints };
     let driver = patient_driver(&["python3", &example], Inventory::new(vec![node]), PATIENT);
@@ -358,7 +360,7 @@ async fn python_example_follows_a_node_to_its_new_address() {
     let Some(example) = example() else { return };
     let store = FakeStore::start();
     let leader = store.inventory.get("n2").unwrap().endpoints.clone();
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let closed = ports::address().to_string();
     let book = AddressBook::from_iter([("n2".into(), closed)]);
     let command = ["python3", &example].map(String::from).into();
     let (model, run) = (Model::Register, "exec-test".into());

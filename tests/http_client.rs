@@ -1,5 +1,6 @@
 //! Tests which responses the http client accepts, and runs a drill of real web servers with it.
 
+mod ports;
 mod runner;
 
 use std::io::{BufRead, BufReader, Write};
@@ -178,7 +179,7 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
     let expected = ["/login", "/a", "/a"].map(|path| format!("POST {path} HTTP/1.1"));
     assert_eq!(*seen.lock().unwrap(), expected);
     // Without a login, the request is never sent.
-    let closed = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed = ports::address();
     let outcome = told(&mut driver(&[closed], options).client(0).unwrap()).await;
     assert_eq!(outcome, Outcome::Fail("n1: POST /login: Connection refused (os error 111)".into()));
 }

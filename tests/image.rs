@@ -3,6 +3,7 @@
 mod certificates;
 mod connect_proxy;
 mod images;
+mod ports;
 mod runner;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -231,7 +232,7 @@ fn invalid_image_commands_are_reported() {
     home.run(&format!("image --tag a:1 --tar x --binary {own} --binary {own}"))
         .expect(2, &["two binaries are for amd64"]);
     // A closed port.
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = ports::one();
     home.run(&format!(
         "image --tag 127.0.0.1:{port}/a:1 --push --binary {}",
         bare(&home).display()

@@ -8,8 +8,8 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use lab::cluster;
-use runner::Home;
-use runner::many::at_once;
+use runner::many::paced;
+use runner::{Home, pace};
 use serde_json::Value;
 
 /// The planned faults of a run. Generic names replace the nodes' names, in the order of their zones.
@@ -38,10 +38,12 @@ fn judged(home: &Home) -> Vec<(String, String)> {
     cases.iter().map(|case| (word(case, "name"), word(case, "status"))).collect()
 }
 
+/// A drill that cordons machines must be the only one in the cluster.
 static ALONE: Mutex<()> = Mutex::new(());
 
 /// Runs a scenario on each target. Returns the target's name and the run's folder.
 fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
+    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     if !containers::engine() {
         return None;
     }
@@ -53,7 +55,7 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
     }
     let members = cluster.members();
     let text = scenario
-        // Three drills run at once on this machine, so reduce the load and increase the timeout.
+        // Up to three drills run at once on this machine, so reduce the load and increase the timeout.
         .replace("rate: 100/s", "rate: 30/s")
         .replace("timeout: 1s", "timeout: 3s")
         .replace(
@@ -73,20 +75,18 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
             members.account("s.yaml --target kubernetes").unwrap()
         });
         let command = || {
+            // Each attempt waits for its turn, because the previous one may have shown that the machine is too busy.
+            pace::end_turn();
+            pace::await_turn();
             let mut command = home.command(&run);
             command.envs(kubeconfig.as_ref().map(|path| ("KUBECONFIG", path)));
             command
         };
-        // A drill that cordons machines must be the only one in the cluster.
-        let alone =
-            (target == "kubernetes").then(|| ALONE.lock().unwrap_or_else(PoisonError::into_inner));
         home.conclusive(command).expect(0, &[said]);
-        drop(alone);
         home.assert_nothing_left();
         (target, home)
     };
-    // The drills mostly wait, so they can run at once.
-    let all = at_once(3, &["local", "docker", "kubernetes"], drill);
+    let all = paced(3, &["local", "docker", "kubernetes"], drill);
     members.assert_no_agents();
     Some(all)
 }
@@ -114,6 +114,7 @@ fn same_plan_and_checks_on_all_targets() {
     let text = ANYWHERE.replace(soon, late).replace(most, some);
     // The `recovery` check waits as long as necessary, and no other check needs the time after the last fault.
     let text = text.replace("recover: 15s", "recover: 5s");
+    let text = text + "steady_state: {success: 50%, rate: 50%}\n";
     let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
     assert_the_same(&all);
 }

@@ -5,7 +5,7 @@ mod runner;
 
 use std::collections::BTreeMap;
 
-use lab::{Members, at, cluster, items, so};
+use lab::{Cluster, Members, at, cluster, items, so};
 use runner::{PATIENCE, eventually};
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ spec:
       - name: store
         image: lab.local/etcd:3.6
         imagePullPolicy: IfNotPresent
-        args: ["--data-dir=/data", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://0.0.0.0:2379"]
+        args: ["--data-dir=/data", "--unsafe-no-fsync", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://0.0.0.0:2379"]
         readinessProbe: {httpGet: {path: "/health?serializable=true", port: 2379}, periodSeconds: 1}
         volumeMounts: [{name: data, mountPath: /data}]
       volumes: [{name: data, emptyDir: {}}]
@@ -36,15 +36,15 @@ spec:
 /// The API path of the Deployment's pods.
 const WEB_PODS: &str = "pods?labelSelector=app=web";
 
-fn prepared(members: &Members, fault: &str) {
-    let manifest = members.home.write("web.yaml", WEB);
-    members.kubectl(&format!("apply -f {}", manifest.display()));
-    members.kubectl("rollout status deployment web --timeout 60s");
+/// Starts the stores, and writes a scenario with this fault.
+fn prepared(cluster: &'static Cluster, fault: &str) -> Members {
+    let members = cluster.system(WEB, "deployments/web");
     members.scenario(fault);
     let text = members.home.read("s.yaml").replace("selector: app=etcd", "deployment: web");
     let (text, _) = text.split_once("checks:").unwrap();
     // The stores are independent, so only the effect on the pods is checked.
     members.home.write("s.yaml", &format!("{text}checks: [{{availability: {{at_least: 1%}}}}]\n"));
+    members
 }
 
 /// The pods that are not being deleted, with their machines.
@@ -58,8 +58,7 @@ fn pods(members: &Members) -> BTreeMap<String, String> {
 #[test]
 fn deployment_node_follows_the_replacement_pod() {
     let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    prepared(&members, "  - {at: 1s, for: 3s, inject: {kill: {nodes: web-2}}}\n");
+    let members = prepared(cluster, "  - {at: 1s, for: 3s, inject: {kill: {nodes: web-2}}}\n");
     let before = pods(&members);
     let (killed, machine) = before.iter().nth(1).unwrap();
     let out = members.home.conclusive(|| members.command("run s.yaml -v"));
@@ -85,8 +84,8 @@ fn deployment_node_follows_the_replacement_pod() {
 #[test]
 fn partition_survives_a_rollout() {
     let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    prepared(&members, "  - {at: 1s, for: 4m, inject: {partition: {isolate: web-2}}}\n");
+    let members =
+        prepared(cluster, "  - {at: 1s, for: 10m, inject: {partition: {isolate: web-2}}}\n");
     let before = pods(&members);
     let machine = before.values().nth(1).unwrap();
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
@@ -126,9 +125,11 @@ fn zone_partition_includes_added_pods() {
         println!("skipped: only the lab's machines can be looked into");
         return;
     };
-    let members = cluster.members();
     // In the lab, each machine is a zone with the same number, and runs one node.
-    prepared(&members, "  - {at: 1s, for: 2m, inject: {datacenter-loss: {zone: dc2, how: cut}}}\n");
+    let members = prepared(
+        cluster,
+        "  - {at: 1s, for: 10m, inject: {datacenter-loss: {zone: dc2, how: cut}}}\n",
+    );
     let places = || {
         let all = members.get(WEB_PODS);
         let place = |pod| (at(pod, "/spec/nodeName"), at(pod, "/status/podIP"));

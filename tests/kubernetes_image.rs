@@ -2,6 +2,7 @@
 
 mod images;
 mod lab;
+mod ports;
 mod runner;
 
 use images::{bare, for_arm64, name};

@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 use lab::{Cluster, Members, cluster, items, running_agents, so};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use runner::many::{at_once, instants};
+use runner::many::{instants, paced};
 use runner::{Going, PATIENCE, within};
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// How many groups of members are tested at once.
-const AT_ONCE: usize = 3;
+/// How many groups of members are tested at once, at most.
+const AT_ONCE: usize = 4;
 /// The duration of each fault in milliseconds when the runner is killed.
 const HOLDS: u64 = 700;
 /// The duration when an agent is killed. It is long enough for a new agent to start.
@@ -76,7 +76,8 @@ fn scenario(members: &Members, inject: &str, holds: u64) {
     let text = members.home.read("s.yaml");
     let text = text
         .replace("window: 900ms, success: 60%, rate: 30%", "window: 500ms, success: 1%, rate: 1%");
-    let text = text.replace("recover: 4s", "recover: 1s");
+    // These drills test the cleanup, so a short and light load is enough.
+    let text = text.replace("recover: 2s", "recover: 1s").replace("rate: 30/s", "rate: 10/s");
     members.home.write("s.yaml", &text.replace("selector: app=etcd", "statefulset: etcd"));
 }
 
@@ -86,6 +87,10 @@ fn look(
     members: &Members,
     (pod_stays, process_stays): (bool, bool),
 ) -> Result<Vec<String>, String> {
+    // The cheapest question first, because tests repeat this while a pod starts.
+    let pods = members.get("pods");
+    let ready = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| Ok((pod, ready_pod(&pods, pod)?)));
+    let ready = ready.into_iter().collect::<Result<Vec<_>, String>>()?;
     let mut all = vec![];
     let machines = members.cluster.get("nodes");
     let mut add = |kind: &str, object: &Value| {
@@ -99,19 +104,12 @@ fn look(
         all.push(format!("{kind} {} {own}", about["name"]));
     };
     items(&machines).iter().for_each(|machine| add("nodes", machine));
-    let pods = members.get("pods");
     items(&pods).iter().for_each(|pod| add("pods", pod));
     for kind in ["statefulsets", "services", "endpointslices", "configmaps", "secrets", "jobs"] {
         items(&members.get(kind)).iter().for_each(|object| add(kind, object));
     }
-    for pod in ["etcd-0", "etcd-1", "etcd-2"] {
-        let Some(it) = items(&pods).iter().find(|object| object["metadata"]["name"] == pod) else {
-            return Err(format!("{pod} is not there"));
-        };
+    for (pod, it) in ready {
         let container = &it["status"]["containerStatuses"][0];
-        if container["ready"] != true || !it["metadata"]["deletionTimestamp"].is_null() {
-            return Err(format!("{pod} is not ready"));
-        }
         if pod_stays || pod != "etcd-2" {
             all.push(it["metadata"]["uid"].to_string());
         }
@@ -139,6 +137,16 @@ fn look(
         all.push(if pod_stays { rest } else { filters(&rest) });
     }
     Ok(all)
+}
+
+fn ready_pod<'a>(pods: &'a Value, name: &str) -> Result<&'a Value, String> {
+    let pod = items(pods).iter().find(|pod| pod["metadata"]["name"] == name);
+    let pod = pod.ok_or_else(|| format!("{name} is not there"))?;
+    let is_ready = pod["status"]["containerStatuses"][0]["ready"] == true;
+    so(is_ready && pod["metadata"]["deletionTimestamp"].is_null(), || {
+        format!("{name} is not ready")
+    })?;
+    Ok(pod)
 }
 
 /// Only the rules that filter, shape or redirect traffic.
@@ -278,5 +286,5 @@ fn cluster_is_restored_after_sigkill_at_any_time() {
     let of_runners = (0..FAULTS.len()).map(|number| (number, killed_at_any_instant as Strike));
     let of_agents = (0..HELD.len()).map(|number| (number, agent_killed_at_any_instant as Strike));
     let all: Vec<(usize, Strike)> = of_runners.chain(of_agents).collect();
-    at_once(AT_ONCE, &all, |(number, strike)| strike(cluster, *number));
+    paced(AT_ONCE, &all, |(number, strike)| strike(cluster, *number));
 }

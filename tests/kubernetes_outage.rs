@@ -12,6 +12,7 @@ use lab::{Cluster, Members, at, cluster, items, so};
 use runner::many::at_once;
 use runner::{Going, Ran, eventually};
 use rustix::process::Signal;
+use serde_json::json;
 
 fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
@@ -52,7 +53,7 @@ fn replace_api_server(seconds: u32) {
         network=$(ip netns identify "$pid")
         kill -KILL "$pid"
         sleep "$1"
-        nsenter --net="/run/netns/$network" setsid "${command[@]}" >/dev/null 2>&1 </dev/null &"#;
+        nsenter --net="/run/netns/$network" setsid tests/frugal "${command[@]}" >/dev/null 2>&1 </dev/null &"#;
     let mut command = std::process::Command::new("bash");
     command.args(["-c", script]).arg(program).arg(seconds.to_string());
     assert!(command.status().unwrap().success(), "no API server to replace");
@@ -108,6 +109,15 @@ fn await_cut(members: &Members) {
     });
 }
 
+/// Lets the cluster evict the current pod of etcd-1 one second after its machine is marked as lost.
+fn allow_eviction(members: &Members) {
+    let changes = [0, 1].map(|toleration| {
+        let path = format!("/spec/tolerations/{toleration}/tolerationSeconds");
+        json!({"op": "replace", "path": path, "value": 1})
+    });
+    members.kubectl(&format!("patch pod etcd-1 --type json --patch {}", json!(changes)));
+}
+
 /// Waits until the cluster considers a machine lost, and deletes etcd-1 from it.
 fn await_given_up(members: &Members) {
     eventually("the cluster gives its pod up", || {
@@ -122,7 +132,9 @@ fn await_given_up(members: &Members) {
 fn drills_survive_an_api_server_outage() {
     let Some((cluster, _alone)) = lab_of_its_own() else { return };
     let [cut, closed, left] =
-        &at_once(3, &[(); 3], |()| cluster.members()).try_into().expect("three sets of members");
+        &at_once(3, &[(); 3], |()| cluster.members_that_stay_on_lost_machines())
+            .try_into()
+            .expect("three sets of members");
     let pod = cut.get("pods/etcd-1");
     let (machine, address) = (at(&pod, "/spec/nodeName"), at(&pod, "/status/podIP"));
     let before = cut.networks();
@@ -181,9 +193,10 @@ fn drills_survive_an_api_server_outage() {
 #[test]
 fn drill_survives_a_kubelet_outage() {
     let Some((cluster, _alone)) = lab_of_its_own() else { return };
-    let members = cluster.members_that_leave_lost_machines();
+    let members = cluster.members_that_stay_on_lost_machines();
     let machine = members.machine_of("etcd-1");
     let drill = cut_off(&members);
+    allow_eviction(&members);
     let signal = |signal: &str, members: &Members| {
         members.inside(&machine, &format!("pkill {signal} -f '[b]in/kubelet'"));
     };
@@ -203,9 +216,10 @@ fn drill_survives_a_kubelet_outage() {
 #[test]
 fn rebooted_machine_has_no_faults_left() {
     let Some((cluster, _alone)) = lab_of_its_own() else { return };
-    let members = cluster.members_that_leave_lost_machines();
+    let members = cluster.members_that_stay_on_lost_machines();
     let machine = members.machine_of("etcd-1");
     let drill = cut_off(&members);
+    allow_eviction(&members);
     cluster.node("kill", machine.trim_start_matches('n'));
     await_given_up(&members);
     cluster.node("start", machine.trim_start_matches('n'));
@@ -221,7 +235,7 @@ fn rebooted_machine_has_no_faults_left() {
 #[test]
 fn monitoring_resumes_after_an_api_server_outage() {
     let Some((cluster, _alone)) = lab_of_its_own() else { return };
-    let members = cluster.members();
+    let members = cluster.members_that_stay_on_lost_machines();
     members.scenario("  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n");
     members.allow_what_it_needs();
     let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
@@ -240,7 +254,7 @@ fn monitoring_resumes_after_an_api_server_outage() {
 #[test]
 fn sidecar_uncordons_after_a_killed_scheduled_drill() {
     let Some((cluster, _alone)) = lab_of_its_own() else { return };
-    let members = cluster.members();
+    let members = cluster.members_that_stay_on_lost_machines();
     members.scenario("  - {at: 1s, for: 10m, inject: {cordon: {nodes: etcd-1}}}\n");
     members.allow_what_it_needs();
     let printed = members.as_admin("manifests cronjob s.yaml").output().unwrap();

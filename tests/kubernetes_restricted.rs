@@ -6,7 +6,6 @@ mod runner;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
@@ -63,8 +62,7 @@ fn api_server_is_reached_through_the_configured_proxy() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
-    let text = cluster.kubectl("config view --raw --flatten --minify --output json");
-    let mut config: serde_json::Value = serde_json::from_str(&text).unwrap();
+    let mut config = cluster.configuration();
     let url = config["clusters"][0]["cluster"]["server"].as_str().unwrap().to_string();
     let server = url.strip_prefix("https://").unwrap();
     let (host, _) = server.rsplit_once(':').unwrap();
@@ -106,7 +104,7 @@ fn restricted() -> Option<Members> {
         println!("skipped: only the lab has the image");
         return None;
     };
-    cluster.bring(&busybox(), "lab.local/busybox:1");
+    cluster.bring_busybox();
     let home = Home::new();
     home.run("new s.yaml --target kubernetes").expect(0, &["kubectl apply -f s-pods.yaml"]);
     let members =
@@ -121,11 +119,6 @@ fn restricted() -> Option<Members> {
         .home
         .write("s.yaml", &text.replace("recovery: {within: 10s}", "recovery: {within: 40s}"));
     Some(members)
-}
-
-fn busybox() -> PathBuf {
-    let found = ["/usr/bin/busybox", "/bin/busybox"].map(PathBuf::from);
-    found.into_iter().find(|path| path.exists()).expect("busybox (Debian: busybox-static)")
 }
 
 #[test]

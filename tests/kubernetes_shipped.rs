@@ -80,7 +80,7 @@ fn stateless_service_is_upgraded_without_outage() {
         println!("skipped: the lab's machines alone have the image");
         return;
     };
-    cluster.bring(&busybox(), "lab.local/busybox:1");
+    cluster.bring_busybox();
     let members = brought_up(cluster, "manifests/web.yaml", "deployments/web", "web-upgraded.yaml");
     let home = &members.home;
     members.allow_what_it_needs();
@@ -95,9 +95,4 @@ fn stateless_service_is_upgraded_without_outage() {
         let left = members.get("jobs");
         so(items(&left).is_empty(), || left.to_string())
     });
-}
-
-fn busybox() -> std::path::PathBuf {
-    let found = ["/usr/bin/busybox", "/bin/busybox"].map(std::path::PathBuf::from);
-    found.into_iter().find(|path| path.exists()).expect("busybox (Debian: busybox-static)")
 }

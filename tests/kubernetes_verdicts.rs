@@ -232,7 +232,8 @@ fn unusable_pods_ports_and_names_are_refused() {
     });
     let said = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
     run(&members, "plan s.yaml").expect(2, &said);
-    // `run` waits for the pod until the timeout, and then reports why it did not start.
+    // `run` refuses a pod that has been pending for longer than the timeout. It would wait for a younger one.
+    std::thread::sleep(std::time::Duration::from_secs(2));
     change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
     run(&members, "run s.yaml").expect(2, &said);
 }

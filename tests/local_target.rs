@@ -8,6 +8,7 @@ mod etcd;
 mod life;
 #[path = "local_target/links.rs"]
 mod links;
+mod ports;
 #[path = "local_target/start.rs"]
 mod start;
 #[path = "local_target/streams.rs"]

@@ -1,8 +1,8 @@
 //! Drills etcd while Debian's Prometheus and Alertmanager watch it.
 
+mod ports;
 mod runner;
 
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -35,12 +35,6 @@ fn is_installed() -> bool {
     is_there
 }
 
-/// Ports that are free now. The listeners exist until all ports are known, so that they differ.
-fn ports<const N: usize>() -> [u16; N] {
-    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
-}
-
 /// Kills the only etcd member for 15 s. `rule`: when the alert fires. `checks`: with the placeholders PROMETHEUS and
 /// RECEIVER. `None`: the programs are not installed.
 fn drill(rule: &str, query: &str, checks: &str) -> Option<(Home, Ran)> {
@@ -48,7 +42,7 @@ fn drill(rule: &str, query: &str, checks: &str) -> Option<(Home, Ran)> {
         return None;
     }
     let home = Home::new();
-    let [prometheus, manager, receiver] = ports();
+    let [prometheus, manager, receiver] = [(); 3].map(|()| ports::one());
     home.write("targets.json", "[]");
     home.write(
         "prometheus.yml",

@@ -1,6 +1,7 @@
 //! Receives the notifications of real drills, and compares them with the documented requests of each service.
 #![cfg(feature = "http")]
 
+mod ports;
 mod runner;
 
 use std::collections::BTreeMap;
@@ -242,10 +243,6 @@ fn serve(home: &Home, program: &str, arguments: &[String]) -> Option<()> {
     server.stdout(log.try_clone().unwrap()).stderr(log).spawn().ok().map(drop)
 }
 
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
 /// Asks a server of this machine with curl.
 fn ask(url: &str, options: &[&str]) -> Result<String, String> {
     let mut curl = Command::new("curl");
@@ -257,7 +254,7 @@ fn ask(url: &str, options: &[&str]) -> Result<String, String> {
 
 #[test]
 fn pushgateway_keeps_the_time_of_the_last_pass() {
-    let (home, port) = (Home::new(), free_port());
+    let (home, port) = (Home::new(), ports::one());
     let listen = format!("--web.listen-address=127.0.0.1:{port}");
     if serve(&home, "prometheus-pushgateway", &[listen]).is_none() {
         println!("skipped: the Pushgateway is not installed (Debian: prometheus-pushgateway)");
@@ -294,12 +291,14 @@ fn opensearch_finds_the_events_by_their_time() {
         println!("skipped: OpenSearch is not installed (tests/monitoring/opensearch fetch)");
         return;
     }
-    let (home, port) = (Home::new(), free_port());
+    let (home, port) = (Home::new(), ports::one());
     let folder = home.path("opensearch").display().to_string();
     serve(&home, script, &["run".into(), folder, port.to_string()]).unwrap();
     let url = format!("http://127.0.0.1:{port}");
-    within(5 * PATIENCE, "OpenSearch answers", || {
-        let answer = ask(&url, &[]);
+    // On a busy machine, the first write takes longer than firedrill waits before it sends an event again.
+    let write = ["--header", "Content-Type: application/json", "--data", r#"{"a": "b"}"#];
+    within(5 * PATIENCE, "OpenSearch stores a document", || {
+        let answer = ask(&format!("{url}/warm-up/_doc"), &write);
         answer.map(drop).map_err(|why| format!("{why}\n{}", home.read("server.log")))
     });
     drill(&home, &[json!({"elasticsearch": {"url": url, "index": "drills"}})]).expect(0, &["PASS"]);
@@ -314,7 +313,9 @@ fn opensearch_finds_the_events_by_their_time() {
     ask(&format!("{url}/drills/_refresh"), &[]).unwrap();
     let found = ask(&format!("{url}/drills/_search"), &is_json).unwrap();
     let found: Value = serde_json::from_str(&found).unwrap();
-    let hits = found["hits"]["hits"].as_array().unwrap();
+    let mut hits = found["hits"]["hits"].as_array().unwrap().clone();
+    // An event is sent again if the answer comes too late.
+    hits.dedup_by_key(|hit| hit["_source"].clone());
     let events: Vec<&str> =
         hits.iter().map(|hit| hit["_source"]["event"]["action"].as_str().unwrap()).collect();
     assert_eq!(events, ["drill-started", "drill-injected", "drill-healed", "drill-finished"]);

@@ -1,6 +1,7 @@
 //! Tests the postgres client with real servers on loopback. Skipped with a message if PostgreSQL is not installed.
 #![cfg(feature = "postgres")]
 
+mod ports;
 mod postgres_client_pair;
 
 use std::time::Duration;
@@ -10,7 +11,7 @@ use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::postgres::{Login, Postgres};
 use firedrill::workload::client::{Client, Driver};
-use postgres_client_pair::{Pair, SECOND, free_ports};
+use postgres_client_pair::{Pair, SECOND};
 
 const READ: Call = Call::Read { key: 0 };
 
@@ -211,7 +212,7 @@ async fn replicated(driver: &Postgres, value: i64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn server_is_found_at_its_new_address() {
     let Some(pair) = Pair::start() else { return };
-    let [n1, closed] = [pair.ports[0], free_ports(1)[0]].map(|port| format!("127.0.0.1:{port}"));
+    let [n1, closed] = [pair.ports[0], ports::one()].map(|port| format!("127.0.0.1:{port}"));
     let book = AddressBook::from_iter([("n1".into(), closed)]);
     let login = Login::default();
     let driver = Postgres::new(&book, login, Model::Register, 5, 5 * SECOND, "test").unwrap();

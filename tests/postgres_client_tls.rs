@@ -3,6 +3,7 @@
 #![cfg(feature = "postgres")]
 
 mod certificates;
+mod ports;
 mod postgres_client_pair;
 
 use std::path::PathBuf;

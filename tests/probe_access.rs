@@ -3,9 +3,10 @@
 
 mod certificates;
 mod connect_proxy;
+mod ports;
 mod runner;
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 
 use runner::{Home, eventually};
@@ -36,7 +37,7 @@ fn probe_identifies_itself_to_a_protected_prometheus() {
     certificates::make(&home.path(""));
     home.write("access.yml", ACCESS);
     home.write("prometheus.yml", "{}");
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let port = ports::one();
     let mut command = Command::new("prometheus");
     command.args(["--config.file=prometheus.yml", "--web.config.file=access.yml"]);
     command.args(["--storage.tsdb.path=data", &format!("--web.listen-address=127.0.0.1:{port}")]);

@@ -1,5 +1,6 @@
 //! Drills without a workload: probes judge a system that others use.
 
+mod ports;
 mod runner;
 
 use runner::Home;
@@ -47,7 +48,7 @@ recover: 1s
 /// `mark`: the file that tells the server of its restart, or `none`.
 fn home(scenario: &str, mark: &str) -> Home {
     let home = Home::new();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+    let free = ports::one();
     let server = home.write("server.py", SERVER);
     let text = scenario.replace("SERVER", server.to_str().unwrap());
     let text = text.replace("MARK", mark).replace("PORT", &free.to_string());

@@ -2,7 +2,9 @@
 //! installed.
 #![cfg(feature = "redis")]
 
+mod ports;
 mod redis_client_group;
+mod signals;
 
 use std::io::{Read, Write};
 use std::net::TcpListener;
@@ -12,7 +14,7 @@ use firedrill::history::{Call, Message, Outcome, Reply};
 use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
-use redis_client_group::{Group, SECOND, free_ports, ok, standings};
+use redis_client_group::{Group, SECOND, ok, standings};
 use rustix::process::Signal;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -182,7 +184,7 @@ async fn moved_servers_and_sentinels_are_found() {
     let inventory = group.inventory();
     let book = AddressBook::default();
     for node in inventory.nodes() {
-        let closed = |name: &String| (name.clone(), format!("127.0.0.1:{}", free_ports(1)[0]));
+        let closed = |name: &String| (name.clone(), ports::address().to_string());
         book.write(&node.id, node.endpoints.keys().map(closed).collect());
     }
     let options = Options::default();

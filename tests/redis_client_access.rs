@@ -3,7 +3,9 @@
 #![cfg(feature = "redis")]
 
 mod certificates;
+mod ports;
 mod redis_client_group;
+mod signals;
 
 use std::path::PathBuf;
 

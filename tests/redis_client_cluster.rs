@@ -1,8 +1,10 @@
 //! Tests the redis client with real clusters of six servers. Skipped with a message if they are not installed.
 #![cfg(feature = "redis")]
 
+mod ports;
 mod redis_client_group;
 mod runner;
+mod signals;
 
 use std::process::Command;
 
@@ -144,6 +146,7 @@ target:
       '{{listen.bus.port}}', '{{address.client.host}}', '{{address.client.port}}', '{{address.bus.port}}', '{{peers}}']
     peers: '{{address.client.host}}:{{address.client.port}}'
     ports: [client, bus]
+    ready: {{timeout: 80s}}
 workload: {{client: redis, model: register, rate: 50/s, workers: 20}}
 faults: [{{at: 6s, for: 12s, inject: {{kill: {{nodes: leader}}}}}}]
 checks: [{{recovery: {{within: 60s}}}}, {{redundancy: {{within: 60s}}}}, convergence]

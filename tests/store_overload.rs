@@ -2,7 +2,9 @@
 //! capacity. All results are compared with an earlier measurement of the same nodes, so the speed of the machine does
 //! not matter.
 
-use std::net::{SocketAddr, TcpListener};
+mod ports;
+
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,11 +42,8 @@ impl Drop for Cluster {
 impl Cluster {
     fn start() -> Cluster {
         let folder = tempfile::tempdir().unwrap();
-        let free: Vec<TcpListener> =
-            (0..2 * NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let ports: Vec<SocketAddr> = free.iter().map(|port| port.local_addr().unwrap()).collect();
-        drop(free);
-        let (clients, peers) = ports.split_at(NODES);
+        let addresses: Vec<SocketAddr> = (0..2 * NODES).map(|_| ports::address()).collect();
+        let (clients, peers) = addresses.split_at(NODES);
         let name = |node: usize| format!("n{}", node + 1);
         let start = |node: usize| {
             let mut command = Command::new(env!("CARGO_BIN_EXE_firedrill"));

@@ -13,6 +13,7 @@ use std::{fmt, fs};
 /// The top-level modules ("rooms") and their layers ("floors"). A file may import only from its own module and from
 /// lower layers.
 const ROOMS: &[(&str, u8)] = &[
+    ("runtime", 0),
     ("quantity", 1),
     ("condition", 1),
     ("inventory", 1),

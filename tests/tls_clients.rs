@@ -54,6 +54,7 @@ target:
     nodes: {{a: dc1}}
     command: [python3, {}, '{{listen.client}}', {server}]
     ports: [client]
+    ready: {{timeout: 80s}}
 workload: {{client: {{http: {{tls: {{{tls}}}}}}}, model: requests, rate: 50/s, workers: 10}}
 steady_state: {{window: 900ms}}
 faults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
@@ -99,11 +100,11 @@ fn http_clients_verify_the_server_and_identify_themselves() {
 
     // Files are read while planning.
     scenario(&home, "server.pem", "ca: missing.pem");
-    home.run("plan s.yaml").expect(2, &["s.yaml:7:", "missing.pem"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:8:", "missing.pem"]);
     scenario(&home, "server.pem", "ca: ca.pem, cert: client.pem");
-    home.run("plan s.yaml").expect(2, &["s.yaml:7:", "a `cert` without its `key`"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:8:", "a `cert` without its `key`"]);
     scenario(&home, "server.pem", "cert: client.pem, key: encrypted.key");
-    home.run("plan s.yaml").expect(2, &["s.yaml:7:", "encrypted.key", "openssl pkey"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:8:", "encrypted.key", "openssl pkey"]);
 
     // Files may be in the scenario's folder.
     home.write("drills/s.yaml", &home.read("s.yaml").replace("encrypted.key", "moved.key"));
@@ -204,6 +205,7 @@ target:
     nodes: {{a: dc1}}
     command: {command}
     ports: [client]
+    ready: {{timeout: 80s}}
 workload:
   client: {client}
   model: register
@@ -240,7 +242,7 @@ fn redis_clients_use_tls() {
     client("");
     home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
     client("tls: {ca: missing.pem}");
-    home.run("plan s.yaml").expect(2, &["s.yaml:9:", "missing.pem"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:10:", "missing.pem"]);
 }
 
 /// PostgreSQL that accepts only the user `drill` with a password over TLS. It refuses to run as root.
@@ -273,9 +275,9 @@ fn postgres_clients_use_tls() {
     };
     client("sslmode: verify-ca");
     home.run("plan s.yaml")
-        .expect(2, &["s.yaml:8:", "`sslmode: verify-ca` needs `tls: {ca: FILE}`"]);
+        .expect(2, &["s.yaml:9:", "`sslmode: verify-ca` needs `tls: {ca: FILE}`"]);
     client("sslmode: disable, tls: {}");
-    home.run("plan s.yaml").expect(2, &["s.yaml:8:", "`sslmode: disable` excludes `tls`"]);
+    home.run("plan s.yaml").expect(2, &["s.yaml:9:", "`sslmode: disable` excludes `tls`"]);
     if std::fs::read_dir("/usr/lib/postgresql").is_err() {
         println!("skipped: PostgreSQL is not installed");
         return;

@@ -3,36 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Condvar, Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::many;
+use crate::{many, pace};
 
-/// How many drills run at once, whatever the number of tests. Each drill starts a runner and three to five nodes.
-const AT_ONCE: usize = 2;
-
-static RUNNING: (Mutex<usize>, Condvar) = (Mutex::new(0), Condvar::new());
-
-/// Slots for a running drill; released on drop.
-struct Place(usize);
-
-impl Place {
-    /// Waits until this many of the [`AT_ONCE`] slots are free.
-    fn take(slots: usize) -> Place {
-        let running = RUNNING.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let free = RUNNING.1.wait_while(running, |running| *running + slots > AT_ONCE);
-        *free.unwrap_or_else(PoisonError::into_inner) += slots;
-        Place(slots)
-    }
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        *RUNNING.0.lock().unwrap_or_else(PoisonError::into_inner) -= self.0;
-        RUNNING.1.notify_all();
-    }
-}
+/// How many drills of one test run at once, at most. Each drill starts a runner and three to five nodes.
+const AT_ONCE: usize = 3;
 
 /// The result of a drill.
 pub struct Drilled {
@@ -64,10 +41,9 @@ pub struct Case {
     pub evidence: Vec<String>,
 }
 
-/// Runs `scenario` once, in its own folders. A failed drill keeps them for debugging. `slots`: how many of the
-/// [`AT_ONCE`] slots it takes.
-fn drill(scenario: &str, seed: u64, set: &[&str], slots: usize) -> Drilled {
-    let _place = Place::take(slots);
+/// Runs `scenario` once, in its own folders. A failed drill keeps them for debugging.
+fn drill(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
+    pace::await_turn();
     let home = tempfile::Builder::new().prefix("firedrill-bugs-").tempdir().unwrap().keep();
     let temporary = home.join("tmp");
     fs::create_dir(&temporary).unwrap();
@@ -78,6 +54,7 @@ fn drill(scenario: &str, seed: u64, set: &[&str], slots: usize) -> Drilled {
     command.arg("--json").arg(&json).arg("--out").arg(home.join("reports"));
     set.iter().for_each(|set| _ = command.args(["--set", set]));
     let ended = command.env("TMPDIR", &temporary).stdin(Stdio::null()).output().unwrap();
+    pace::end_turn();
     let report = fs::read_to_string(&json).unwrap_or_default();
     let report: Value = serde_json::from_str(&report).unwrap_or_default();
     let told = [ended.stdout, ended.stderr].map(|s| String::from_utf8_lossy(&s).into_owned());
@@ -92,22 +69,19 @@ fn drill(scenario: &str, seed: u64, set: &[&str], slots: usize) -> Drilled {
 
 /// The maximum number of attempts to get a conclusive result.
 const ATTEMPTS: u32 = 10;
-/// After this many attempts, no other drill of this program runs at the same time.
-const TOGETHER: u32 = 3;
 
 /// Repeats a drill until it is conclusive. A drill is inconclusive if, for example, a busy machine completed too few
 /// operations; then it says nothing about the store. A failed check is never repeated.
 pub fn conclusive(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
-    for attempt in 1..ATTEMPTS {
-        let slots = if attempt > TOGETHER { AT_ONCE } else { 1 };
-        let drilled = drill(scenario, seed, set, slots);
+    for _ in 1..ATTEMPTS {
+        let drilled = drill(scenario, seed, set);
         if drilled.code != Some(3) {
             return drilled;
         }
         eprintln!("{}: inconclusive: {:?}; again", drilled.what, drilled.not_passed());
         drilled.forget();
     }
-    drill(scenario, seed, set, AT_ONCE)
+    drill(scenario, seed, set)
 }
 
 impl Drilled {

@@ -9,6 +9,8 @@ mod fast;
 #[allow(dead_code)] // this test uses only a part of it
 #[path = "../runner/many.rs"]
 mod many;
+#[path = "../runner/pace.rs"]
+mod pace;
 
 use drill::{Case, Drilled, at_once, conclusive};
 

@@ -22,8 +22,7 @@ impl Lone {
     pub fn with(options: &str) -> Lone {
         let lone = Lone { home: Home::new(), name: format!("lone-{:08x}", rand::random::<u32>()) };
         let name = &lone.name;
-        let part = || rand::random_range(1..=250u8);
-        docker(&format!("network create --subnet 10.{}.{}.0/24 {name}", part(), part()));
+        docker(&format!("network create --subnet {}.0/24 {name}", super::free_network()));
         lone.run(name, options);
         lone
     }

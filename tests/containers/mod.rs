@@ -11,7 +11,7 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
-use crate::runner::{Home, eventually};
+use crate::runner::{Home, eventually, pace};
 
 /// The nodes' image, which contains the firedrill binary.
 pub const IMAGE: &str = "firedrill/store-of-tests";
@@ -28,8 +28,9 @@ fn at_engine(program: &str) -> Command {
     command
 }
 
-/// Whether a Docker engine is available.
+/// Waits for the test's [turn](pace), and returns whether a Docker engine is available.
 pub fn engine() -> bool {
+    pace::await_turn();
     static ANSWERS: OnceLock<bool> = OnceLock::new();
     let answers = *ANSWERS.get_or_init(|| {
         let mut version = Command::new("docker");
@@ -100,8 +101,12 @@ pub struct Nodes {
 
 /// The first three octets of a random network. Random, because several test programs may share an engine.
 fn free_network() -> String {
-    let part = || rand::random_range(1..=250u8);
-    format!("10.{}.{}", part(), part())
+    format!("{}.{}", free_prefix(), rand::random::<u8>())
+}
+
+/// The first two octets of random networks. The Kubernetes labs use networks below and above this range.
+pub fn free_prefix() -> String {
+    format!("10.{}", rand::random_range(133..=234u8))
 }
 
 /// The address and the command of node `n`.

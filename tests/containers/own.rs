@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ENGINE, make_image, try_docker};
-use crate::runner::{Going, Home, eventually};
+use crate::runner::{Going, Home, eventually, pace};
 
 /// The engine's TLS port in its namespace.
 const PORT: u16 = 2376;
@@ -30,6 +30,7 @@ impl Engine {
             println!("skipped: {why}");
             return None;
         }
+        pace::await_turn();
         let folder = tempfile::tempdir().unwrap();
         let holder = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn().unwrap();
         let options = options.iter().map(|o| o.to_string()).collect();
@@ -113,7 +114,8 @@ impl Engine {
     }
 
     pub fn up(&mut self) {
-        let mut command = self.inside("dockerd");
+        let mut command = self.inside(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/frugal"));
+        command.arg("dockerd");
         let of = |name: &str| self.path(name).display().to_string();
         command.arg(format!("--host=unix://{}", of("docker.sock")));
         command.args(["--data-root", &of("data"), "--exec-root", &of("exec")]);

@@ -26,6 +26,7 @@ impl Remote {
             println!("skipped: {why}");
             return None;
         }
+        crate::runner::pace::await_turn();
         let parent = tempfile::tempdir().unwrap();
         let remote = Remote { folder: parent.path().join("engine"), _parent: parent };
         let owner = std::process::id().to_string();

@@ -2,7 +2,7 @@
 #![allow(dead_code)] // each test file uses its part of it
 
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -22,7 +22,7 @@ impl Registry {
 
     /// `http`: additional options of its HTTP server.
     pub fn serve(home: &Home, http: &str, lines: &str) -> Option<Registry> {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = crate::ports::one();
         let blobs = home.path("registry");
         let config = home.write(
             "registry.yml",

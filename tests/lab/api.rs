@@ -34,15 +34,22 @@ impl Api {
 
     /// Gets this path from the API server, such as `/api/v1/nodes`.
     pub fn get(&self, path: &str) -> Result<Value, String> {
+        self.send("GET", path, &Value::Null)
+    }
+
+    /// Sends a request, and repeats it while the API server is unavailable.
+    pub fn send(&self, method: &str, path: &str, content: &Value) -> Result<Value, String> {
         let began = Instant::now();
         loop {
-            match self.ask(path) {
-                Ok((200, said)) => return serde_json::from_str(&said).map_err(|e| e.to_string()),
+            match self.ask(method, path, content) {
+                Ok((200..300, said)) => {
+                    return serde_json::from_str(&said).map_err(|e| e.to_string());
+                }
                 Ok((status, said)) if status < 500 => {
-                    return Err(format!("{path}: {status} {said}"));
+                    return Err(format!("{method} {path}: {status} {said}"));
                 }
                 instead if began.elapsed() > PATIENCE => {
-                    return Err(format!("{path}: {instead:?}"));
+                    return Err(format!("{method} {path}: {instead:?}"));
                 }
                 // The proxy is still starting, or the API server is unavailable.
                 _ => std::thread::sleep(Duration::from_millis(50)),
@@ -50,17 +57,51 @@ impl Api {
         }
     }
 
+    /// Creates or changes the objects of a manifest, like `kubectl apply --server-side --force-conflicts`.
+    pub fn apply(&self, namespace: &str, manifest: &str) -> Result<(), String> {
+        let objects: Vec<Value> =
+            serde_yaml::from_multiple(manifest).map_err(|e| format!("{e}: {manifest}"))?;
+        for object in objects.iter().filter(|object| !object.is_null()) {
+            let path = format!("{}?fieldManager=tests&force=true", path_of(namespace, object));
+            self.send("PATCH", &path, object)?;
+        }
+        Ok(())
+    }
+
     /// Returns the status and the body.
-    fn ask(&self, path: &str) -> std::io::Result<(u16, String)> {
+    fn ask(&self, method: &str, path: &str, content: &Value) -> std::io::Result<(u16, String)> {
         let mut stream = UnixStream::connect(self.folder.path().join("socket"))?;
         stream.set_read_timeout(Some(PATIENCE))?;
+        let (kind, body) = match (method, content) {
+            (_, Value::Null) => ("application/json", String::new()),
+            ("PATCH", _) => ("application/apply-patch+yaml", content.to_string()),
+            _ => ("application/json", content.to_string()),
+        };
         // With HTTP 1.0, the response ends with the connection.
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n")?;
+        write!(
+            stream,
+            "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        )?;
         let mut said = String::new();
         stream.read_to_string(&mut said)?;
         let (head, body) = said.split_once("\r\n\r\n").ok_or(std::io::ErrorKind::UnexpectedEof)?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
         Ok((status.ok_or(std::io::ErrorKind::InvalidData)?, body.to_string()))
+    }
+}
+
+/// The API path of an object in a manifest.
+fn path_of(namespace: &str, object: &Value) -> String {
+    let [version, kind, name] = ["/apiVersion", "/kind", "/metadata/name"].map(|it| at(object, it));
+    let group = if version.contains('/') { "apis" } else { "api" };
+    let kinds = match kind.to_lowercase() {
+        kind if kind.ends_with('y') => format!("{}ies", kind.trim_end_matches('y')),
+        kind => format!("{kind}s"),
+    };
+    match kind.starts_with("Cluster") {
+        true => format!("/{group}/{version}/{kinds}/{name}"),
+        false => format!("/{group}/{version}/namespaces/{namespace}/{kinds}/{name}"),
     }
 }
 

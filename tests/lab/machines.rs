@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::Once;
 
 use super::{Cluster, folder};
 
@@ -15,9 +16,11 @@ pub fn first_process(machine: &str) -> String {
 impl Cluster {
     /// Loads an image that contains only busybox into every node of the lab. Returns the image's name.
     pub fn bring_busybox(&self) -> &'static str {
+        static LOADED: Once = Once::new();
         let found = ["/usr/bin/busybox", "/bin/busybox"].map(Path::new);
         let found = found.into_iter().find(|path| path.exists());
-        self.bring(found.expect("busybox (Debian: busybox-static)"), "lab.local/busybox:1");
+        let found = found.expect("busybox (Debian: busybox-static)");
+        LOADED.call_once(|| self.bring(found, "lab.local/busybox:1"));
         "lab.local/busybox:1"
     }
 }

@@ -10,10 +10,10 @@ mod start;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::runner::{Home, PATIENCE, within};
 use api::Api;
@@ -105,6 +105,13 @@ impl Cluster {
         &self.kubeconfig
     }
 
+    /// The kubeconfig without references to files.
+    pub fn configuration(&self) -> Value {
+        static TEXT: OnceLock<String> = OnceLock::new();
+        let read = || self.kubectl("config view --raw --flatten --minify --output json");
+        serde_json::from_str(TEXT.get_or_init(read)).unwrap()
+    }
+
     /// Whether this is the lab, whose nodes the tests can inspect and load images into.
     pub fn is_lab(&self) -> bool {
         self.lab.is_some()
@@ -134,12 +141,13 @@ impl Cluster {
         self.system(&ETCD.replace(ready, &format!("{alive}{ready}")), "statefulsets/etcd")
     }
 
-    /// Like `members`, but their pods are evicted 1 s after their node is marked as lost.
-    pub fn members_that_leave_lost_machines(&'static self) -> Members {
+    /// Like `members`, but their pods are not evicted from a node that is marked as lost. After an outage of the API
+    /// server, healthy nodes can get that mark for a while.
+    pub fn members_that_stay_on_lost_machines(&'static self) -> Members {
         let spec = "      terminationGracePeriodSeconds: 5\n";
         assert!(ETCD.contains(spec));
         let lost = ["not-ready", "unreachable"].map(|how| {
-            format!("{{key: node.kubernetes.io/{how}, effect: NoExecute, operator: Exists, tolerationSeconds: 1}}")
+            format!("{{key: node.kubernetes.io/{how}, effect: NoExecute, operator: Exists, tolerationSeconds: 3600}}")
         });
         let tolerations = format!("{spec}      tolerations: [{}]\n", lost.join(", "));
         self.members_of(&ETCD.replace(spec, &tolerations))
@@ -168,7 +176,8 @@ impl Cluster {
     /// ready.
     pub fn system(&'static self, manifest: &str, of: &str) -> Members {
         let namespace = format!("tested-{:08x}", rand::random::<u32>());
-        self.kubectl(&format!("create namespace {namespace}"));
+        let new = json!({"metadata": {"name": namespace}});
+        self.api.send("POST", "/api/v1/namespaces", &new).unwrap();
         let members = Members {
             cluster: self,
             namespace,
@@ -180,8 +189,7 @@ impl Cluster {
             .iter()
             .filter(|_| self.is_lab())
             .fold(manifest.to_string(), |text, (public, own)| text.replace(public, own));
-        let manifest = members.home.write("manifest.yaml", &manifest);
-        members.kubectl(&format!("apply -f {}", manifest.display()));
+        members.apply(&manifest);
         members.await_ready(of);
         members
     }
@@ -233,6 +241,11 @@ impl Members {
 
     pub fn kubectl(&self, arguments: &str) -> String {
         self.cluster.kubectl(&format!("--namespace {} {arguments}", self.namespace))
+    }
+
+    /// Creates or changes the objects of a manifest. Faster than `kubectl apply`.
+    pub fn apply(&self, manifest: &str) {
+        self.cluster.api.apply(&self.namespace, manifest).unwrap_or_else(|why| panic!("{why}"));
     }
 
     /// Gets a resource in the namespace: `pods/etcd-1`, `pods?labelSelector=app=etcd`.
@@ -288,8 +301,7 @@ impl Members {
         if self.may_all {
             roles = roles.replace("\n# - {", "\n- {");
         }
-        let file = self.home.write("rbac.yaml", &roles);
-        self.kubectl(&format!("apply -f {}", file.display()));
+        self.apply(&roles);
         let name = roles.split("{name: ").nth(1).unwrap().split(',').next().unwrap();
         self.write_kubeconfig(name);
         settled(|| self.as_admin(&format!("plan {scenario}")), &kubeconfig);
@@ -299,11 +311,13 @@ impl Members {
 
     /// Writes a kubeconfig for a service account.
     pub fn write_kubeconfig(&self, account: &str) -> PathBuf {
-        let text = self.cluster.kubectl("config view --raw --flatten --minify --output json");
-        let mut config: serde_json::Value = serde_json::from_str(&text).unwrap();
-        let token = self.kubectl(&format!("create token {account} --duration 1h"));
+        let mut config = self.cluster.configuration();
+        let path = api::path(Some(&self.namespace), &format!("serviceaccounts/{account}/token"));
+        let request = json!({"spec": {"expirationSeconds": 3600}});
+        let token = self.cluster.api.send("POST", &path, &request).unwrap();
         let user = config["contexts"][0]["context"]["user"].clone();
-        config["users"] = serde_json::json!([{"name": user, "user": {"token": token}}]);
+        let token = at(&token, "/status/token");
+        config["users"] = json!([{"name": user, "user": {"token": token}}]);
         self.home.write("drill.kubeconfig", &config.to_string())
     }
 
@@ -413,14 +427,18 @@ pub fn running_agents(pod: &Value) -> Vec<String> {
 
 impl Drop for Members {
     fn drop(&mut self) {
-        let delete = format!("delete namespace {} --wait=false", self.namespace);
-        let _ = self.cluster.try_kubectl(&delete);
+        let delete = |path: &str| self.cluster.api.send("DELETE", path, &Value::Null);
+        // First the controllers: they would try to replace the pods of a namespace that is being deleted.
+        for kind in ["statefulsets", "deployments"] {
+            let _ = delete(&api::path(Some(&self.namespace), kind));
+        }
+        let _ = delete(&format!("/api/v1/namespaces/{}", self.namespace));
         // Cluster roles are not deleted with the namespace. Their names end with its name.
         for kind in ["clusterroles", "clusterrolebindings"] {
             let all = self.cluster.api.get(&api::path(None, kind)).unwrap_or_default();
             let names = items(&all).iter().map(|role| at(role, "/metadata/name"));
             for own in names.filter(|name| name.ends_with(&self.namespace)) {
-                let _ = self.cluster.try_kubectl(&format!("delete {kind} {own}"));
+                let _ = delete(&api::path(None, &format!("{kind}/{own}")));
             }
         }
     }

@@ -9,12 +9,17 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::api::Api;
 use super::{Cluster, folder, scripts};
+use crate::runner::pace;
 
-/// The test cluster, if there is one. No other test program uses it at the same time.
+/// The test cluster, if there is one. No other test program uses it at the same time. Waits for the test's
+/// [turn](pace).
 pub fn cluster() -> Option<&'static Cluster> {
     static CLUSTER: OnceLock<Result<Cluster, String>> = OnceLock::new();
     match CLUSTER.get_or_init(find) {
-        Ok(cluster) => Some(cluster),
+        Ok(cluster) => {
+            pace::await_turn();
+            Some(cluster)
+        }
         Err(why) => {
             assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have a cluster: {why}");
             println!("skipped: no Kubernetes cluster: {why}");
@@ -76,8 +81,8 @@ pub fn script(name: &str, arguments: &[&str]) -> Result<String, String> {
 /// Loads the binary under test into every node of the lab, once. Returns the image's name.
 fn load(lab: &Path) -> Result<String, String> {
     let binary = env!("CARGO_BIN_EXE_firedrill");
-    let sum = Command::new("sha256sum").arg(binary).output().map_err(|e| e.to_string())?;
-    let digest = String::from_utf8_lossy(&sum.stdout).chars().take(16).collect::<String>();
+    let digest = File::open(binary).and_then(|mut file| firedrill::image::fingerprint(&mut file));
+    let digest = digest.map_err(|e| format!("{binary}: {e}"))?;
     let name = format!("lab.local/firedrill:{digest}");
     let done = lab.join(format!("run/loaded-{digest}"));
     if done.exists() {

@@ -24,7 +24,7 @@ pub async fn front() -> (Arc<Switchboard>, Fronts, SocketAddr, TcpListener) {
     let fronts = Fronts::new(board.clone(), dialers);
     let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let own = backend.local_addr().unwrap();
-    let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = crate::ports::address();
     let front = Front { address: free, node, backend: own, for_clients: true };
     fronts.serve(fronts.listen(&front).unwrap());
     (board, fronts, free, backend)

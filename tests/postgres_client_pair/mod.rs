@@ -1,7 +1,6 @@
 //! Real PostgreSQL servers on loopback.
 #![allow(dead_code)] // each test file uses its part of it
 
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
@@ -33,11 +32,6 @@ impl Drop for Pair {
     }
 }
 
-pub fn free_ports(n: usize) -> Vec<u16> {
-    let held: Vec<_> = (0..n).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    held.iter().map(|l| l.local_addr().unwrap().port()).collect()
-}
-
 /// The folder that contains initdb. Debian does not put it on the PATH.
 fn programs() -> Option<PathBuf> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
@@ -58,7 +52,8 @@ impl Pair {
         if rustix::process::getuid().is_root() {
             std::os::unix::fs::chown(data.path(), Some(NOBODY), Some(NOBODY)).unwrap();
         }
-        let mut pair = Pair { programs, data, ports: free_ports(2), servers: vec![None, None] };
+        let mut pair =
+            Pair { programs, data, ports: crate::ports::several(2), servers: vec![None, None] };
         let folder = pair.folder(0);
         let options = ["--auth=trust", "--username=postgres", "--no-sync", "--encoding=UTF8"];
         pair.run("initdb", &[&["--pgdata", folder.to_str().unwrap()][..], &options].concat());

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{Inventory, Node};
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Client, Driver};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 pub const SECOND: Duration = Duration::from_secs(1);
@@ -45,13 +45,6 @@ impl Drop for Group {
     }
 }
 
-/// Returns ports below those that the kernel gives to outgoing connections, of which a cluster has many.
-pub fn free_ports(n: usize) -> Vec<u16> {
-    let random = || TcpListener::bind(("127.0.0.1", rand::random_range(10_000..32_768)));
-    let held: Vec<_> = std::iter::repeat_with(random).flatten().take(n).collect();
-    held.iter().map(|l| l.local_addr().unwrap().port()).collect()
-}
-
 impl Group {
     /// Returns `None` and prints a message if a program is not installed.
     pub fn start(servers: usize, sentinels: usize) -> Option<Group> {
@@ -70,7 +63,7 @@ impl Group {
             }
         }
         // The second half is for the cluster bus, whose default port may be above 65535.
-        let ports = free_ports(2 * (servers + sentinels));
+        let ports = crate::ports::several(2 * (servers + sentinels));
         let (ports, bus_ports) = ports.split_at(servers + sentinels);
         let mut group = Group { processes: [].into(), ports: [].into(), data, greeting: "" };
         for (i, port) in ports.iter().enumerate() {
@@ -119,7 +112,7 @@ impl Group {
 
     /// Each node has both ports, as in a Compose project, but one of them is closed.
     pub fn inventory(&self) -> Inventory {
-        let closed = free_ports(1)[0];
+        let closed = crate::ports::one();
         let sentinels = self.ports.keys().any(|name| name.starts_with('s'));
         let node = |(name, port): (&String, &u16)| {
             let own = if name.starts_with('s') { "sentinel" } else { "client" };
@@ -151,7 +144,7 @@ impl Group {
     }
 
     pub fn signal(&self, node: &str, signal: Signal) {
-        kill_process(Pid::from_child(&self.processes[node]), signal).unwrap();
+        crate::signals::send(&self.processes[node], signal);
     }
 
     /// Sends a command to a node, and returns up to 4 KiB of the answer.

@@ -8,6 +8,8 @@ use std::thread;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
+use super::pace::{await_turn, end_turn};
+
 /// When to kill: this many milliseconds after the runner has printed the text. An empty text stands for its start.
 pub type When = (&'static str, u64);
 
@@ -50,4 +52,19 @@ pub fn at_once<J: Sync, R: Send>(
     });
     done.sort_by_key(|(at, _)| *at);
     done.into_iter().map(|(_, result)| result).collect()
+}
+
+/// Like [`at_once`], but each job waits for its [turn](super::pace).
+pub fn paced<J: Sync, R: Send>(
+    workers: usize,
+    jobs: &[J],
+    work: impl Fn(&J) -> R + Sync,
+) -> Vec<R> {
+    end_turn();
+    at_once(workers, jobs, |job| {
+        await_turn();
+        let result = work(job);
+        end_turn();
+        result
+    })
 }

@@ -3,6 +3,7 @@
 #![allow(dead_code)] // each test file uses its part of it
 
 pub mod many;
+pub mod pace;
 pub mod terminal;
 
 use std::fs::{self, File};
@@ -93,8 +94,8 @@ impl Home {
         self.start(arguments).end()
     }
 
-    /// Repeats a drill that was inconclusive because the clients completed too few operations, which happens on a busy
-    /// machine. Keeps only the run folders of the last attempt.
+    /// Repeats a drill that was inconclusive because a node started too late or the clients completed too few
+    /// operations, which happens on a busy machine. Keeps only the run folders of the last attempt.
     pub fn at_work(&self, arguments: &str) -> Ran {
         let idle = [
             "not enough work",
@@ -102,8 +103,9 @@ impl Home {
             "machine was too busy",
             "too uncertain for a verdict",
             "too much for the demo store",
+            "is running, but did not accept a connection",
         ];
-        let is_idle = |ran: &Ran| idle.iter().any(|words| ran.out.contains(words));
+        let is_idle = |ran: &Ran| idle.iter().any(|words| one_line(&ran.out).contains(words));
         self.until_not(|| self.command(arguments), is_idle)
     }
 
@@ -287,7 +289,6 @@ impl Ran {
     /// have passed may also be inconclusive because the clients completed too few operations on a busy machine, but
     /// only for this reason.
     pub fn expect(self, code: i32, words: &[&str]) -> Ran {
-        let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         let said = [&self.out, &self.err].map(|text| (one_line(text), text.clone()));
         let is_said = |w: &str| said.iter().any(|(one, all)| one.contains(w) || all.contains(w));
         let idle = code == 0 && self.code == Some(3) && is_said(" inconclusive (enough work)");
@@ -301,20 +302,26 @@ impl Ran {
     }
 }
 
+/// Joins wrapped lines. Where a line of the output breaks depends on the figures in it.
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
 /// Waits up to [`PATIENCE`] until `holds` returns `Ok`.
 pub fn eventually(what: &str, holds: impl FnMut() -> Result<(), String>) {
     within(PATIENCE, what, holds);
 }
 
-/// Waits until `holds` returns `Ok`. A slow `holds` is called less often, so that it does not slow down the system
-/// that it observes.
+/// Waits until `holds` returns `Ok`. Calls it less often if it is slow or the wait is long, so that it does not slow
+/// down the system that it observes.
 pub fn within(longest: Duration, what: &str, mut holds: impl FnMut() -> Result<(), String>) {
     let began = Instant::now();
     loop {
         let looked = Instant::now();
         let Err(why) = holds() else { return };
         assert!(began.elapsed() < longest, "not so: {what}: {why}");
-        let pause = 8 * looked.elapsed();
+        let pause =
+            (8 * looked.elapsed()).max((began.elapsed() / 10).min(Duration::from_millis(250)));
         std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_secs(1)));
     }
 }

@@ -18,6 +18,7 @@ use witness::{Witness, assert_agrees, figure, file};
 /// address and data folder as its first arguments.
 fn killed(client: &str, protocol: &str, model: &str, command: &str, checks: &str) -> (Home, Ran) {
     let home = Home::new();
+    // After the restart, half of the keys are overwritten unread. With few keys, that can hide every lost write.
     let scenario = format!(
         "name: truth
 target:
@@ -25,7 +26,8 @@ target:
     nodes: {{n1: a}}
     command: [sh, -c, 'echo \"$1\" >address.new; mv address.new address; {command}', sh, '{{listen.client}}', '{{data}}']
     ports: [client]
-workload: {{client: {client}, model: {model}, rate: 100/s, workers: 20, keys: 5}}
+    ready: {{timeout: 80s}}
+workload: {{client: {client}, model: {model}, rate: 100/s, workers: 20, keys: 25}}
 faults: [{{at: 4s, for: 3s, inject: {{kill: {{nodes: n1}}}}}}]
 checks: [{{recovery: {{within: 60s}}}}{checks}]
 recover: 4s
@@ -205,6 +207,7 @@ target:
       '{{address.client.host}}', '{{peers}}']
     peers: '{{name}} {{address.client.host}} {{address.client.port}}'
     ports: [client, sentinel]
+    ready: {{timeout: 80s}}
 workload: {{client: redis, model: register, rate: 50/s, workers: 20}}
 faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: leader}}}}}}]
 checks: [{{recovery: {{within: 60s}}}}]
