@@ -56,5 +56,6 @@ jobs:
             ~/.cargo/git
             ~/go/pkg/mod
             ~/.cache/go-build
+            ~/.cache/firedrill-ci
           key: all-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', '**/go.sum') }}
       - run: .ci/run
