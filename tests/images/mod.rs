@@ -2,6 +2,7 @@
 #![allow(dead_code)] // each test file uses its part of it
 
 use std::fs;
+use std::io::Write;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -59,12 +60,15 @@ impl Drop for Registry {
     }
 }
 
-/// The binary without debug information, to keep the image small.
+/// The binary without debug information, to keep the image small. Random bytes at its end give each test an image of
+/// its own: when a test removes its image, Docker also removes the names that others are just giving to it.
 pub fn bare(home: &Home) -> PathBuf {
     let bare = home.path("firedrill");
     let mut strip = Command::new("strip");
     strip.arg("-o").args([&bare, Path::new(env!("CARGO_BIN_EXE_firedrill"))]);
     assert!(strip.status().is_ok_and(|status| status.success()), "strip (Debian: binutils)");
+    let mut file = fs::File::options().append(true).open(&bare).unwrap();
+    file.write_all(&rand::random::<[u8; 8]>()).unwrap();
     bare
 }
 

@@ -2,6 +2,9 @@
 //! or a Dockerfile. The image's tag consists of a hash of the binary and the run's ID, so an engine never uses an
 //! outdated image. The hash omits the shared libraries of a dynamic binary, because each image contains a complete
 //! set of them.
+//!
+//! Runs of the same binary share the image, and the last one to end deletes it. The engine does not lock an image while
+//! it deletes it, so the image can disappear during any call of another run, which then loads it again.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs::File;
@@ -10,12 +13,14 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bollard::Docker as Api;
+use bollard::errors::Error;
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, ImportImageOptions, ListImagesOptions, ListImagesOptionsBuilder,
     RemoveImageOptions, TagImageOptionsBuilder,
 };
 use futures::StreamExt;
+use hyper::body::Bytes;
 use tokio::time::sleep;
 
 use super::engine::{connect, is_absent, is_so_already, words};
@@ -32,6 +37,8 @@ const SUFFIX_MAX: usize = 100;
 const ENDING: Duration = Duration::from_secs(3);
 /// The delay between two attempts to remove the image.
 const LOOK: Duration = Duration::from_millis(50);
+/// How often an image is loaded before the engine's error counts.
+const LOAD_ATTEMPTS: usize = 3;
 
 /// Makes sure that the engine has the agent's image, and returns the image's name, which is unique to this run. The
 /// image is loaded only if no other run uses it. The engine deletes the image with its last name, so an image that
@@ -77,12 +84,12 @@ pub(super) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String
     Ok(name)
 }
 
-/// Gives an image another tag. Returns `false` if the image is gone because its run has ended.
+/// Gives an image another tag. Returns `false` if the engine refuses, as it does if the image is being deleted.
 async fn tag_as(api: &Api, image: &str, tag: &str) -> Result<bool, TargetError> {
     let options = TagImageOptionsBuilder::default().repo(REPOSITORY).tag(tag).build();
     match api.tag_image(image, Some(options)).await {
         Ok(()) => Ok(true),
-        Err(e) if is_absent(&e) => Ok(false),
+        Err(e) if is_refusal(&e) => Ok(false),
         Err(e) => Err(TargetError::Other(format!("image {REPOSITORY}:{tag}: {}", words(&e)))),
     }
 }
@@ -168,14 +175,95 @@ pub fn load(archive: Vec<u8>, name: &str) -> Result<(), TargetError> {
     loaded.map_err(TargetError::Other)?
 }
 
+/// Loads an image archive. Tries again if the engine refuses, because another run may be deleting the same image.
 async fn take(api: &Api, archive: Vec<u8>, name: &str) -> Result<(), TargetError> {
-    let failed = |e| TargetError::Other(format!("image {name}: {}", words(&e)));
-    let body = bollard::body_full(archive.into());
+    let (archive, mut attempt) = (Bytes::from(archive), 1);
+    loop {
+        match import(api, archive.clone(), name).await {
+            Err(e) if is_refusal(&e) && attempt < LOAD_ATTEMPTS => attempt += 1,
+            Err(e) => return Err(TargetError::Other(format!("image {name}: {}", words(&e)))),
+            Ok(()) => return Ok(()),
+        }
+    }
+}
+
+async fn import(api: &Api, archive: Bytes, name: &str) -> Result<(), Error> {
+    let body = bollard::body_full(archive);
     let mut steps = std::pin::pin!(api.import_image(ImportImageOptions::default(), body, None));
     while let Some(step) = steps.next().await {
-        step.map_err(failed)?;
+        step?;
     }
     // An engine may accept an archive in which it finds no image.
-    api.inspect_image(name).await.map_err(failed)?;
-    Ok(())
+    api.inspect_image(name).await.map(drop)
+}
+
+/// Whether the engine answered with an error, as opposed to a failed connection.
+fn is_refusal(error: &Error) -> bool {
+    matches!(error, Error::DockerResponseServerError { .. } | Error::DockerStreamError { .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use http_body_util::{BodyExt, Full};
+    use hyper::server::conn::http1;
+    use hyper::service::service_fn;
+    use hyper::{Request, Response};
+    use hyper_util::rt::TokioIo;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// A status and a body.
+    type Answer = (u16, &'static str);
+
+    const LOADED: Answer = (200, r#"{"stream":"Loaded image: agent:1"}"#);
+    const BROKEN: Answer = (200, r#"{"errorDetail":{"message":"failed to get digest"}}"#);
+    const FOUND: Answer = (200, "{}");
+    const ABSENT: Answer = (404, r#"{"message":"No such image: agent:1"}"#);
+
+    /// Starts an engine that gives these answers in order. Also returns the answers that are left.
+    async fn scripted(answers: &[Answer]) -> (Api, Arc<Mutex<Vec<Answer>>>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        let left = Arc::new(Mutex::new(answers.to_vec()));
+        let script = left.clone();
+        let service = service_fn(move |request: Request<hyper::body::Incoming>| {
+            let (status, body) = script.lock().unwrap().remove(0);
+            async move {
+                request.into_body().collect().await.unwrap();
+                Response::builder().status(status).body(Full::new(Bytes::from(format!("{body}\n"))))
+            }
+        });
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let server = http1::Builder::new();
+                tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
+            }
+        });
+        (Api::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap(), left)
+    }
+
+    #[tokio::test]
+    async fn image_that_is_deleted_while_it_loads_is_loaded_again() {
+        let (api, left) = scripted(&[LOADED, ABSENT, BROKEN, LOADED, FOUND]).await;
+        take(&api, b"archive".into(), "agent:1").await.unwrap();
+        assert_eq!(*left.lock().unwrap(), []);
+    }
+
+    #[tokio::test]
+    async fn archive_without_an_image_fails_after_three_attempts() {
+        let (api, left) = scripted(&[LOADED, ABSENT].repeat(3)).await;
+        let error = take(&api, b"archive".into(), "agent:1").await.unwrap_err();
+        assert_eq!(error.to_string(), "image agent:1: No such image: agent:1");
+        assert_eq!(*left.lock().unwrap(), []);
+    }
+
+    #[tokio::test]
+    async fn image_that_is_deleted_while_it_is_tagged_counts_as_gone() {
+        let (api, _) = scripted(&[(500, r#"{"message":"failed to get digest"}"#), (201, "")]).await;
+        assert!(!tag_as(&api, "sha256:1", "1").await.unwrap());
+        assert!(tag_as(&api, "sha256:1", "1").await.unwrap());
+    }
 }
