@@ -245,6 +245,18 @@ fn silent() -> Script {
     Script { mode: Mode::Silent, rate: 200.0, latency: 2.0, workers: 5000, chance, width: 0.0 }
 }
 
+/// After a pause, the system answers the newest waiting operation first.
+#[test]
+fn resolution_does_not_depend_on_the_order_of_answers_after_a_pause() {
+    let script = Script { mode: Mode::Paused, ..silent() };
+    let (mut record, ..) = script.drill();
+    let waiting = record.operations.iter_mut().filter(|o| o.invoked < ms(STRUCK + OUTAGE));
+    waiting.last().unwrap().returned = Some(ms(STRUCK + OUTAGE + 0.5));
+    let finding = Spec::Recovery(Recovery::within(Span::secs(5))).build().check(&record);
+    assert_eq!(truths(&script, &finding), Ok(()));
+    assert!(finding.figures["recovery_resolution_ms"] < 20.0, "{finding:?}");
+}
+
 #[test]
 fn outage_longer_than_the_limit_fails() {
     let spec = Recovery::within(Span::secs(1));

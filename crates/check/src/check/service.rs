@@ -136,7 +136,12 @@ fn outage(
     let at_start = last.waited().max(first.since(last.came));
     // An operation that was invoked earlier than that and was still waiting at `to` was not served, whatever its
     // outcome.
-    let probe = last_probe(load, from, to, waited.then(|| usual.saturating_mul(2)));
+    let patience = usual.saturating_mul(2);
+    // After a pause, the first answer may be that of a new operation. Then the older ones show the pause; a single one
+    // may only be slow.
+    let is_overdue = |p: &&Point| p.ok() && to.since(p.at()) > patience;
+    let is_pause = waited || inside.iter().filter(is_overdue).nth(1).is_some();
+    let probe = last_probe(load, from, to, is_pause.then_some(patience));
     let resolution = at_start + to.since(probe) + answer.came.since(to);
     Some(Outage { from, to, answered: answer.came, resolution, probe })
 }
