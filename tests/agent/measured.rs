@@ -132,6 +132,28 @@ fn loss_is_as_requested() {
     assert_eq!(arrivals(&near, &far, 200).len(), 0, "a certain loss");
 }
 
+/// Sends `count` datagrams, and returns how many arrived before the first delayed one. Returns `None` if sending took
+/// half of the latency: then delayed datagrams may have arrived between the others.
+fn count_overtaking(
+    near: &UdpSocket,
+    far: &UdpSocket,
+    count: u32,
+    latency: Duration,
+) -> Option<usize> {
+    let began = Instant::now();
+    (0..count).for_each(|n| assert_eq!(near.send(&n.to_be_bytes()).unwrap(), 4));
+    let is_in_time = began.elapsed() < latency / 2;
+    far.set_read_timeout(Some(PATIENCE + latency)).unwrap();
+    let order: Vec<u32> = (0..count)
+        .map(|_| {
+            let mut bytes = [0; 4];
+            far.hear(&mut bytes).unwrap();
+            u32::from_be_bytes(bytes)
+        })
+        .collect();
+    is_in_time.then(|| 1 + order.windows(2).take_while(|pair| pair[0] < pair[1]).count())
+}
+
 #[test]
 fn duplication_corruption_and_reordering_are_as_requested() {
     let Some((lab, mut agent)) = shaping() else { return };
@@ -150,22 +172,16 @@ fn duplication_corruption_and_reordering_are_as_requested() {
         // A flipped bit makes the checksum invalid, except for the few bits that no checksum covers.
         let came = arrivals(&near, &far, count).len();
         assert_share(count as usize - came, count, asked, correlation, "corruption");
-        // The latency is so long that all reordered datagrams overtake all others, and the datagrams are few enough to
-        // be queued at once.
-        let (latency, count) = (Span::secs(2), 250_u32);
-        agent.hold(&shaped(Link { reorder: share, latency, ..kind }));
-        (0..count).for_each(|n| assert_eq!(near.send(&n.to_be_bytes()).unwrap(), 4));
-        far.set_read_timeout(Some(PATIENCE)).unwrap();
-        let order: Vec<u32> = (0..count)
-            .map(|_| {
-                let mut bytes = [0; 4];
-                far.hear(&mut bytes).unwrap();
-                u32::from_be_bytes(bytes)
-            })
-            .collect();
-        let behind = order.iter().rev().zip(order.iter().rev().skip(1));
-        let late = 1 + behind.take_while(|(after, before)| before < after).count();
-        assert_share(count as usize - late, count, asked, correlation, "overtaking");
+        // Few enough datagrams to be queued at once.
+        let count = 250;
+        // A busy machine may take too long to send them, so the latency grows.
+        let overtaking = [2, 8, 32].into_iter().find_map(|seconds| {
+            let latency = Span::secs(seconds);
+            agent.hold(&shaped(Link { reorder: share, latency, ..kind }));
+            count_overtaking(&near, &far, count, latency.0)
+        });
+        let overtaking = overtaking.expect("the datagrams were never sent within the latency");
+        assert_share(overtaking, count, asked, correlation, "overtaking");
     }
     // Loss and duplication are independent: a duplicate does not compensate for a loss.
     let (loss, duplicate) = (Ratio::new(0.5), Ratio::new(0.5));
