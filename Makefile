@@ -28,8 +28,9 @@ test: ## run the tests that need neither Docker nor Kubernetes
 	$(CARGO) test --locked --doc
 	@CARGO="$(CARGO)" tests/run local $(LOCAL)
 
+# These programs mostly wait for containers, so three of them fit on a busy machine.
 test-docker: ## run the tests of the Docker target
-	@CARGO="$(CARGO)" JOBS=4 RUST_TEST_THREADS=3 tests/run docker $(DOCKER)
+	@CARGO="$(CARGO)" MIN_JOBS=3 JOBS=4 RUST_TEST_THREADS=3 tests/run docker $(DOCKER)
 
 test-kubernetes: ## run the tests of the Kubernetes target
 	@CARGO="$(CARGO)" JOBS=3 RUST_TEST_THREADS=3 tests/run kubernetes $(CLUSTER)
