@@ -7,10 +7,8 @@ CARGO ?= cargo
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# Without files for incremental builds, the first build takes less processor time.
-drill: export CARGO_INCREMENTAL ?= 0
 drill: ## run a drill: five nodes in three datacenters lose the leader's datacenter
-	$(CARGO) run --locked --no-default-features -- run scenarios/leader-datacenter-loss.yaml
+	$(CARGO) run --locked --profile drill --no-default-features -- run scenarios/leader-datacenter-loss.yaml
 
 # Test programs, grouped by the prefix of their names. The slowest ones start first. Programs after a `+` run alone:
 # docker_untouched compares the state of the whole machine before and after a drill.
