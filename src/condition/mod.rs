@@ -12,6 +12,7 @@ pub mod finding;
 mod links;
 mod machine;
 mod meet;
+mod replaced;
 mod resources;
 
 use std::collections::BTreeSet;
@@ -22,6 +23,7 @@ pub use clock::ClockSkew;
 pub use dns::{Dns, NamePattern, NotAPattern, Resolution};
 pub use links::{Delivery, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
+pub(crate) use replaced::{Replaced, Revision};
 pub use resources::{Disk, Limit, Resources};
 
 /// All faults of a node at one point in time. The default is healthy.

@@ -7,7 +7,7 @@ use super::inside::Insider;
 use super::judge::{Finding, ms, right, wrong};
 use crate::agent::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::agent::node_process::{Limits, files_of};
-use crate::condition::{ClockSkew, Condition, Disk, Limit, Resources};
+use crate::condition::{ClockSkew, Condition, Disk, Limit, Replaced, Resources};
 use crate::quantity::Bytes;
 
 /// Faults that an agent injects among a node's processes.
@@ -39,8 +39,8 @@ impl ProcessFaults {
 pub struct Injected {
     /// The faults that the current agent was asked to inject.
     pub told: ProcessFaults,
-    /// The faults that the last successful proof measured.
-    pub proven: ProcessFaults,
+    /// Earlier faults that are not yet proven to be gone.
+    replaced: Replaced<ProcessFaults>,
     /// Whether a new agent must receive all these faults again.
     again: bool,
     /// What the agent measured on full disks when it filled them, in case the node ends before the next proof.
@@ -50,7 +50,24 @@ pub struct Injected {
 impl Injected {
     /// Call this when the faults have ended with their agent or with the node's process.
     pub fn forget(&mut self) {
-        (self.told, self.again) = (ProcessFaults::default(), false);
+        self.replace(ProcessFaults::default());
+        self.again = false;
+    }
+
+    /// Sets the faults that the agent holds. Returns the previous ones.
+    fn replace(&mut self, faults: ProcessFaults) -> ProcessFaults {
+        self.replaced.record(&self.told, &faults);
+        std::mem::replace(&mut self.told, faults)
+    }
+
+    /// Call this after a successful proof. `measured` is the copy on which it was made.
+    pub fn settle(&mut self, measured: &Injected) {
+        self.replaced.settle(measured.replaced.revision());
+    }
+
+    /// Returns the current faults, and the earlier ones that a proof must show to be gone.
+    fn to_measure(&self) -> impl Iterator<Item = &ProcessFaults> {
+        self.replaced.iter().chain([&self.told])
     }
 
     /// Call this when a new agent takes over these faults. Limits outlive an agent, so it must also receive healthy
@@ -66,7 +83,7 @@ impl Injected {
 
     /// Returns true if there are no faults, and the healing of earlier ones is proven.
     pub fn is_idle(&self) -> bool {
-        self.told.is_healthy() && self.proven.is_healthy()
+        self.told.is_healthy() && self.replaced.is_empty()
     }
 
     /// Injects the changed faults. Continues after a failure. `own` are the node's original limits, if the agent can
@@ -79,7 +96,7 @@ impl Injected {
         lapses: &mut Vec<String>,
     ) -> Result<(), String> {
         // Set before the injection, so that a partial failure is measured against the request.
-        let told = std::mem::replace(&mut self.told, asked.clone());
+        let told = self.replace(asked.clone());
         let again = std::mem::take(&mut self.again);
         let ProcessFaults { load, disk, clock } = asked.clone();
         let orders = [
@@ -115,8 +132,9 @@ impl Injected {
     /// Measures the requested faults, and whether earlier ones are healed. `own` are the node's original limits, if
     /// the agent can change them.
     pub async fn prove(&self, agent: &Insider, own: Option<&Limits>) -> Vec<Finding> {
-        let Injected { told, proven, .. } = self;
-        let folders = told.disk.full.keys().chain(proven.disk.full.keys()).cloned().collect();
+        let told = &self.told;
+        let folders =
+            self.to_measure().flat_map(|faults| faults.disk.full.keys().cloned()).collect();
         let measured = match agent.ask(Order::Measure { folders }).await {
             Ok(Done::Measured(measured)) => measured,
             Ok(other) => {
@@ -130,7 +148,7 @@ impl Injected {
             }
         };
         let mut found = vec![];
-        if !told.load.is_healthy() || !proven.load.is_healthy() {
+        if self.to_measure().any(|faults| !faults.load.is_healthy()) {
             found.extend(match own {
                 Some(own) => of_load(&told.load, own, &measured),
                 None => of_stress(&told.load, &measured),
@@ -257,5 +275,27 @@ fn of_clocks(asked: ClockSkew, clocks: &Clocks) -> Finding {
             ))
         }
         (None, false) => wrong(format!("{text}, expected {asked}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn heal_is_measured_if_an_older_proof_ends_after_that_of_the_injection() {
+        let load = Resources { cpu_workers: 2, ..Resources::default() };
+        let stress = ProcessFaults { load, ..ProcessFaults::default() };
+        let mut faults = Injected::default();
+        let older = faults.clone();
+        faults.replace(stress.clone());
+        faults.settle(&faults.clone());
+        faults.settle(&older);
+        faults.replace(ProcessFaults::default());
+        assert!(faults.to_measure().any(|each| *each == stress));
+        faults.settle(&older);
+        assert!(!faults.is_idle());
+        faults.settle(&faults.clone());
+        assert!(faults.is_idle());
     }
 }

@@ -48,10 +48,10 @@ impl Switchboard {
     }
 
     /// Sets the links in one node's condition. The change is in effect when this returns, also for open connections.
-    /// Idempotent. Entries for peers outside this run are ignored.
-    pub fn set(&self, node: &NodeId, links: &Links) {
+    /// Idempotent. Entries for peers outside this run are ignored. Returns the node's previous links.
+    pub fn set(&self, node: &NodeId, links: &Links) -> Links {
         let mut asked = self.asked.lock().unwrap_or_else(|p| p.into_inner());
-        asked.insert(node.clone(), links.clone());
+        let previous = asked.insert(node.clone(), links.clone());
         let own = Peer::Node(node.clone());
         for ((from, to), live) in &self.live {
             if from != to && (*from == own || *to == own) {
@@ -59,6 +59,7 @@ impl Switchboard {
                 live.link.send_if_modified(|old| std::mem::replace(old, link) != link);
             }
         }
+        previous.unwrap_or_default()
     }
 
     /// Heals all links.

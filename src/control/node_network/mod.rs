@@ -17,11 +17,10 @@ use std::sync::Arc;
 
 use super::network::Agent;
 use crate::agent::network::protocol::HeldLink;
-use crate::condition::{Condition, Dns, Links};
+use crate::condition::{Condition, Dns, Links, Replaced, Revision};
 use crate::quantity::Span;
 use names::Names;
-use ports::{Cuts, Host};
-use prove::LinkStates;
+use ports::Host;
 
 /// Network location of a node.
 #[derive(Debug, Clone, Default)]
@@ -67,25 +66,28 @@ pub struct NodeNetwork {
     /// Whether the agent must receive the same link faults again.
     stale: bool,
     names: Names,
-    /// The links as last proven.
-    proven: LinkStates,
-    /// Cuts of ports and outside hosts, as last proven.
-    proven_cuts: Cuts,
-    /// The outside hosts with a requested or proven cut.
+    /// Earlier link faults that are not yet proven to be gone.
+    replaced_links: Replaced<Links>,
+    /// The same for cuts of ports and outside hosts, which cannot be measured while the node is paused.
+    replaced_cuts: Replaced<Links>,
+    /// The outside hosts with a requested or replaced cut.
     outside: BTreeMap<String, Host>,
 }
 
-/// The proven faults; `None` for each part that was not proven.
+/// The replaced faults that a proof has covered; `None` for each part that it could not measure.
 #[derive(Debug, Default)]
 pub struct Proven {
-    links: Option<LinkStates>,
-    cuts: Option<Cuts>,
-    names: Option<Dns>,
+    links: Revision,
+    cuts: Option<Revision>,
+    names: Option<Revision>,
 }
 
 impl NodeNetwork {
     /// Stores the requested network faults. Does not send them to the agent.
     pub fn ask(&mut self, condition: &Condition) {
+        self.replaced_links.record(&self.links, &condition.links);
+        self.replaced_cuts.record(&self.links, &condition.links);
+        self.names.replaced.record(&self.dns, &condition.dns);
         self.links = condition.links.clone();
         self.dns = condition.dns.clone();
     }
@@ -155,15 +157,15 @@ impl NodeNetwork {
         self.holdings().into_iter().map(whole).collect()
     }
 
-    /// Stores the proven faults, which are not measured again until they change.
+    /// Call this after a successful proof. The healed faults that it has covered are not measured again.
     pub fn settle(&mut self, proven: Proven) {
         let Proven { links, cuts, names } = proven;
-        self.proven.extend(links.into_iter().flatten());
+        self.replaced_links.settle(links);
         if let Some(cuts) = cuts {
-            self.proven_cuts = cuts;
+            self.replaced_cuts.settle(cuts);
         }
         if let Some(names) = names {
-            self.names.proven = names;
+            self.names.replaced.settle(names);
         }
     }
 }

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use super::prove::Standing;
 use super::{NodeNetwork, Place};
 use crate::agent::network::protocol::{Done, LookUp, Order};
-use crate::condition::{Dns, NamePattern, Resolution};
+use crate::condition::{Dns, NamePattern, Replaced, Resolution, Revision};
 use crate::control::judge::{Finding, ms, right, wrong};
 use crate::control::network::Agent;
 
@@ -24,7 +24,8 @@ const SERVFAIL: u8 = 2;
 pub(super) struct Names {
     /// The faults that the agent holds.
     pub told: Dns,
-    pub proven: Dns,
+    /// Earlier faults that are not yet proven to be gone.
+    pub replaced: Replaced<Dns>,
     /// Results of the lookups before any fault.
     truth: BTreeMap<String, LookUp>,
 }
@@ -41,12 +42,12 @@ impl NodeNetwork {
         }
     }
 
-    /// Looks up the names with a requested fault and those with a previously proven one. Also returns the proven
-    /// faults if all results match the request.
-    pub(super) async fn prove_names(&self, own: &Standing) -> (Vec<Finding>, Option<Dns>) {
-        let (asked, proven) = (&self.dns, &self.names.proven);
+    /// Looks up the names with a requested fault and those with a replaced one. Also returns the revision
+    /// of the replaced faults, unless the node cannot look up names now.
+    pub(super) async fn prove_names(&self, own: &Standing) -> (Vec<Finding>, Option<Revision>) {
+        let (asked, replaced) = (&self.dns, &self.names.replaced);
         let patterns: BTreeSet<&NamePattern> =
-            asked.names.keys().chain(proven.names.keys()).collect();
+            replaced.iter().chain([asked]).flat_map(|dns| dns.names.keys()).collect();
         let Some(agent) = own.agent.as_ref().filter(|_| own.place.running && !own.place.paused)
         else {
             return (vec![], None);
@@ -58,17 +59,16 @@ impl NodeNetwork {
             let truth = self.names.truth.get(&name);
             match look_up(agent, &name).await {
                 Ok((how, took)) => {
-                    let was = proven.resolution(plain);
-                    let finding = judged(suffers, was, truth, &how);
+                    let mut earlier =
+                        replaced.iter().map(|old| old.resolution(plain)).chain([None]);
+                    let finding = earlier.all(|was| judged(suffers, was, truth, &how));
                     let text = format!("{} after {}", told(plain, &how), ms(took));
                     if finding { right(text) } else { wrong(text) }
                 }
                 Err(why) => wrong(format!("cannot look up `{plain}`: {why}")),
             }
         });
-        let found = join_all(looked_up).await;
-        let proven = found.iter().all(|finding| finding.as_asked).then(|| asked.clone());
-        (found, proven)
+        (join_all(looked_up).await, Some(replaced.revision()))
     }
 }
 

@@ -18,13 +18,13 @@ use super::prove::{Field, SILENCE, Standing, not_measured, tried};
 use super::wiring::numbers;
 use crate::agent::network::connect::connect;
 use crate::agent::network::protocol::{Connect, Done, Order};
-use crate::condition::{Delivery, Link, Links, Peer};
+use crate::condition::{Delivery, Link, Links, Peer, Revision};
 use crate::control::judge::{Finding, ms, right, wrong};
 use crate::control::network::Agent;
 use crate::inventory::NodeId;
 
 /// Cut ports by peer. For an outside host, an empty set means all ports.
-pub(super) type Cuts = BTreeMap<Peer, BTreeSet<u16>>;
+type Cuts = BTreeMap<Peer, BTreeSet<u16>>;
 
 /// Port for testing an outside host if the cut names none.
 const ANY_PORT: u16 = 443;
@@ -45,22 +45,21 @@ impl Host {
     }
 }
 
-impl NodeNetwork {
-    /// Returns the requested cuts of ports and outside hosts.
-    fn cuts(&self, names: &BTreeMap<String, u16>) -> Cuts {
-        let links = &self.links;
-        let mut cuts = Cuts::new();
-        for (peer, ports) in links.ports_from.iter().chain(&links.ports_to) {
-            cuts.entry(peer.clone()).or_default().extend(numbers(ports, names));
-        }
-        for peer in links.from.keys().chain(links.to.keys()) {
-            if let Peer::Outside(_) = peer {
-                cuts.entry(peer.clone()).or_default();
-            }
-        }
-        cuts
+/// Returns the cuts of ports and outside hosts.
+fn cuts(links: &Links, names: &BTreeMap<String, u16>) -> Cuts {
+    let mut cuts = Cuts::new();
+    for (peer, ports) in links.ports_from.iter().chain(&links.ports_to) {
+        cuts.entry(peer.clone()).or_default().extend(numbers(ports, names));
     }
+    for peer in links.from.keys().chain(links.to.keys()) {
+        if let Peer::Outside(_) = peer {
+            cuts.entry(peer.clone()).or_default();
+        }
+    }
+    cuts
+}
 
+impl NodeNetwork {
     /// Returns true if the addresses of a requested outside host are not known yet.
     pub fn is_to_find(&self) -> bool {
         !self.hosts().is_subset(&self.outside.keys().cloned().collect())
@@ -80,8 +79,10 @@ impl NodeNetwork {
     pub fn forget_outside(&mut self) {
         let hosts = self.hosts();
         // A cut is measured again after it has healed.
-        let proven = |host: &String| self.proven_cuts.contains_key(&Peer::Outside(host.clone()));
-        self.outside.retain(|host, _| hosts.contains(host) || proven(host));
+        let replaced = |host: &String| {
+            self.replaced_cuts.iter().any(|links| links.names(&Peer::Outside(host.clone())))
+        };
+        self.outside.retain(|host, _| hosts.contains(host) || replaced(host));
     }
 
     /// Resolves the outside hosts of the requested cuts, once for the duration of each cut. Also tests whether they
@@ -100,7 +101,7 @@ impl NodeNetwork {
                 place.insert(Host { addresses, ..Host::default() });
             }
         }
-        for (peer, ports) in self.cuts(ports) {
+        for (peer, ports) in cuts(&self.links, ports) {
             let Peer::Outside(name) = peer else { continue };
             let Some(host) = self.outside.get(&name) else { continue };
             let ports = if ports.is_empty() { BTreeSet::from([ANY_PORT]) } else { ports };
@@ -122,21 +123,21 @@ impl NodeNetwork {
         Ok(())
     }
 
-    /// Measures the requested cuts and the previously proven ones. Also returns the proven cuts if all results match
-    /// the request.
+    /// Measures the requested cuts and the replaced ones. Also returns the revision of the replaced cuts, unless
+    /// they cannot be measured now.
     pub(super) async fn prove_cuts(
         &self,
         field: &dyn Field,
         id: &NodeId,
         own: &Standing,
-    ) -> (Vec<Finding>, Option<Cuts>) {
-        let asked = self.cuts(field.ports());
-        let mut due = self.proven_cuts.clone();
-        for (peer, ports) in &asked {
-            due.entry(peer.clone()).or_default().extend(ports);
-        }
-        if due.is_empty() || !own.place.running || own.place.paused {
+    ) -> (Vec<Finding>, Option<Revision>) {
+        if !own.place.running || own.place.paused {
             return (vec![], None);
+        }
+        let asked = cuts(&self.links, field.ports());
+        let mut due = asked.clone();
+        for (peer, ports) in self.replaced_cuts.iter().flat_map(|old| cuts(old, field.ports())) {
+            due.entry(peer).or_default().extend(ports);
         }
         let links = &self.links;
         let whole = |peer: &Peer| {
@@ -158,9 +159,8 @@ impl NodeNetwork {
                 measured.push(self.one_cut(field, id, own, peer.clone(), *port, cut));
             }
         }
-        let found: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
-        let proven = found.iter().all(|finding| finding.as_asked).then_some(asked);
-        (found, proven)
+        let found = join_all(measured).await.into_iter().flatten().collect();
+        (found, Some(self.replaced_cuts.revision()))
     }
 
     async fn one_cut(

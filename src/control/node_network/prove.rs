@@ -1,7 +1,7 @@
 //! Measures whether links match the requested faults, with datagrams and TCP connects between the agents of both
 //! ends, and from the clients' side.
 //!
-//! It measures links with a fault and those that changed since they were last proven. If the node runs, it also
+//! It measures links with a fault and those whose heal is not proven yet. If the node runs, it also
 //! measures one healthy link, to show that the measurement itself works.
 
 use std::collections::BTreeMap;
@@ -15,16 +15,13 @@ use futures::future::{BoxFuture, FutureExt, join_all};
 use super::{NodeNetwork, Place, Proven};
 use crate::agent::network::probe::Prober;
 use crate::agent::network::protocol::{Connect, Done, Order, Probe};
-use crate::condition::{Delivery, Link, Peer};
+use crate::condition::{Delivery, Link, Links, Peer};
 use crate::control::client_side::ClientSide;
 use crate::control::judge::{
     Came, Finding, Volley, burst, burst_back, connects, ms, passes, rate, right, sample, wrong,
 };
 use crate::control::network::Agent;
 use crate::inventory::NodeId;
-
-/// The link from each peer; for clients, also the link to them.
-pub(super) type LinkStates = BTreeMap<Peer, (Link, Link)>;
 
 /// Minimum time without any arrival before a link counts as cut.
 pub(super) const SILENCE: Duration = Duration::from_millis(300);
@@ -83,36 +80,34 @@ impl NodeNetwork {
         place: &Place,
     ) -> (Vec<Finding>, Proven) {
         let own = Standing { place: place.clone(), agent: self.agent.clone() };
-        let (mut findings, links) = self.prove_links(field, id, &own).await;
+        let mut findings = self.prove_links(field, id, &own).await;
         let (of_cuts, cuts) = self.prove_cuts(field, id, &own).await;
         let (of_names, names) = self.prove_names(&own).await;
         findings.extend(of_cuts.into_iter().chain(of_names));
-        (findings, Proven { links, cuts, names })
+        (findings, Proven { links: self.replaced_links.revision(), cuts, names })
     }
 
     /// Measures the node's incoming links. The outgoing ones are measured at their other end, because both ends of a
     /// link change together. Client links are measured in both directions, because clients have no agent.
-    async fn prove_links(
-        &self,
-        field: &dyn Field,
-        id: &NodeId,
-        own: &Standing,
-    ) -> (Vec<Finding>, Option<LinkStates>) {
+    async fn prove_links(&self, field: &dyn Field, id: &NodeId, own: &Standing) -> Vec<Finding> {
         let links = &self.links;
         let link =
             |map: &BTreeMap<Peer, Link>, peer: &Peer| map.get(peer).copied().unwrap_or_default();
+        let measured_here = |links: &Links, peer: &Peer| {
+            let to = if *peer == Peer::Clients { link(&links.to, peer) } else { Link::default() };
+            [link(&links.from, peer), to]
+        };
         let peers = field.nodes().into_iter().filter(|node| node != id).map(Peer::Node);
         let clients = clients_of(field).map(|_| Peer::Clients);
         let (mut due, mut idle) = (vec![], vec![]);
         for peer in peers.chain(clients) {
-            let from = link(&links.from, &peer);
-            let to = if peer == Peer::Clients { link(&links.to, &peer) } else { Link::default() };
-            let last = self.proven.get(&peer).copied().unwrap_or_default();
+            let [from, to] = measured_here(links, &peer);
+            let earlier = || self.replaced_links.iter().flat_map(|old| measured_here(old, &peer));
             // If ports of a link are cut, its other traffic must still pass.
             let whole =
                 !links.ports_from.contains_key(&peer) && !links.ports_to.contains_key(&peer);
-            let settled = whole && from.is_healthy() && to.is_healthy() && last == (from, to);
-            let refused = last.0.delivery.is_refusal() || last.1.delivery.is_refusal();
+            let settled = whole && earlier().chain([from, to]).all(|link| link.is_healthy());
+            let refused = earlier().any(|link| link.delivery.is_refusal());
             if settled { &mut idle } else { &mut due }.push((peer, from, to, refused));
         }
         if own.place.running && !own.place.paused {
@@ -128,15 +123,12 @@ impl NodeNetwork {
                 Peer::Outside(_) => vec![], // measured by `prove_cuts`
             }
         });
-        let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
-        let states = due.into_iter().map(|(peer, from, to, _)| (peer, (from, to))).collect();
-        let proven = findings.iter().all(|f| f.as_asked).then_some(states);
-        (findings, proven)
+        join_all(measured).await.into_iter().flatten().collect()
     }
 }
 
 /// Measures the link from one node to another. `link` is the requested fault in this direction, and `back` in the
-/// opposite one. `refused` says whether the link was previously proven to refuse connections.
+/// opposite one. `refused` says whether an earlier fault made the link refuse connections.
 async fn between(
     field: &dyn Field,
     from: &NodeId,

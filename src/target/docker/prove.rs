@@ -57,7 +57,6 @@ impl RunningTarget {
         // The engine may have restarted since.
         self.ensure_client().await;
         let (network, proven) = known.node_network.prove(self, &member.id, &known.place()).await;
-        member.state.lock().await.node_network.settle(proven);
         let mut findings: Vec<Finding> = life.into_iter().chain(network).collect();
         if known.node_network.links.names(&Peer::Clients)
             && let Some(why) = self.with.route.unmeasurable()
@@ -65,8 +64,16 @@ impl RunningTarget {
             findings.push(wrong(format!("clients -> {}: cannot be measured: {why}", member.id)));
         }
         findings.extend(member.prove_within(&known).await);
-        let lapses = std::mem::take(&mut member.state.lock().await.lapses);
-        Proof::of(findings, lapses)
+        let mut now = member.state.lock().await;
+        // A failed proof may be repeated, and the repetition must contain all evidence.
+        if findings.iter().all(|finding| finding.as_asked) {
+            now.node_network.settle(proven);
+            if known.now.running {
+                now.within.load.settle(&known.within.load);
+                now.within.inner.settle(&known.within.inner);
+            }
+        }
+        Proof::of(findings, std::mem::take(&mut now.lapses))
     }
 
     async fn prove_life(&self, member: &Member, known: &mut NodeState) -> Vec<Finding> {

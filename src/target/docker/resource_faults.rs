@@ -184,8 +184,7 @@ impl Member {
         injected.map_err(|why| self.failed(why))
     }
 
-    /// Measures the requested resource faults, and those that were proven before and should be gone. An agent without
-    /// requested faults ends once that is proven.
+    /// Measures the requested resource faults, and earlier ones that should be gone.
     pub(super) async fn prove_within(&self, known: &NodeState) -> Vec<Finding> {
         if !known.now.running {
             return vec![];
@@ -197,11 +196,6 @@ impl Member {
             if let Some(agent) = part.agent.as_ref().filter(|_| !part.faults.is_idle()) {
                 found.extend(part.faults.prove(agent, own).await);
             }
-        }
-        if found.iter().all(|finding| finding.as_asked) {
-            let mut now = self.state.lock().await;
-            now.within.load.settle(load);
-            now.within.inner.settle(inner);
         }
         found
     }

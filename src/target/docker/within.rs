@@ -57,9 +57,10 @@ impl Part {
         self.faults.is_due(asked) || self.is_lost()
     }
 
-    /// Records the proven faults. Ends the agent if it has no faults and the plan does not need it.
-    pub fn settle(&mut self, proven: &Part) {
-        self.faults.proven = proven.faults.told.clone();
+    /// Records a successful proof of the copy `measured`. Ends the agent if it has no faults and the plan does not
+    /// need it.
+    pub fn settle(&mut self, measured: &Part) {
+        self.faults.settle(&measured.faults);
         if !self.planned && self.faults.is_idle() {
             self.agent = None;
         }
@@ -75,7 +76,7 @@ impl Within {
     }
 
     /// Forgets the agents, which have ended with the node's process. After a restart, the container has the same
-    /// original limits, and the new agents must prove that the previously proven faults are gone.
+    /// original limits, and the new agents must prove that the earlier faults are gone.
     pub fn forget(&mut self) {
         for part in [&mut self.load, &mut self.inner] {
             part.agent = None;

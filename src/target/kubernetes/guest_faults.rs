@@ -143,9 +143,11 @@ impl RunningTarget {
         for guest in self.with.guests.of(&member.zone()) {
             let known = guest.state.lock().await.clone();
             let (network, proven) = known.node_network.prove(self, &guest.id, &known.place()).await;
-            findings.extend(network);
             let mut now = guest.state.lock().await;
-            now.node_network.settle(proven);
+            if network.iter().all(|finding| finding.as_asked) {
+                now.node_network.settle(proven);
+            }
+            findings.extend(network);
             lapses.append(&mut now.lapses);
         }
         (findings, lapses)

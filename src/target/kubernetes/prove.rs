@@ -76,7 +76,13 @@ impl RunningTarget {
         findings.extend(of_guests);
         let lapses = {
             let mut now = member.state.lock().await;
-            now.node_network.settle(proven);
+            // A failed proof may be repeated, and the repetition must contain all evidence.
+            if findings.iter().all(|finding| finding.as_asked) {
+                now.node_network.settle(proven);
+                if known.now.container.running {
+                    now.within.settle(&known.within);
+                }
+            }
             now.released.clear();
             std::mem::take(&mut now.lapses).into_iter().chain(told).collect()
         };

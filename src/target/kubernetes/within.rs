@@ -44,7 +44,7 @@ impl Member {
     /// Measures the requested faults, and whether earlier ones are healed.
     pub(super) async fn prove_within(&self, known: &NodeState) -> Vec<Finding> {
         let NodeState { asked, within, .. } = known;
-        if asked.is_healthy() && within.proven.is_healthy() || !known.now.container.running {
+        if asked.is_healthy() && within.is_idle() || !known.now.container.running {
             return vec![];
         }
         let mut found = match known.insider.as_ref() {
@@ -55,9 +55,6 @@ impl Member {
         };
         if within.told != *asked {
             found.push(wrong("its agent was not told all that is asked".into()));
-        }
-        if found.iter().all(|finding| finding.as_asked) {
-            self.state.lock().await.within.proven = asked.clone();
         }
         found
     }

@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::agent::process::{self, Launch, Roster, Spawner};
 use crate::agent::proxy::{Dialers, Fronts, Switchboard};
-use crate::condition::{Condition, Delivery, Life, Link, Peer};
+use crate::condition::{Condition, Delivery, Life, Link, Links, Peer, Replaced};
 use crate::inventory::{AddressBook, Inventory, Node, NodeId};
 use crate::scenario::{Part, Template, Variable};
 use crate::secret::files;
@@ -124,8 +124,8 @@ struct RunningTarget {
     fronts: Fronts,
     nodes: BTreeMap<NodeId, LocalNode>,
     ending: CancellationToken,
-    /// The last proven state of each node's links.
-    proven: Mutex<BTreeMap<NodeId, prove::LinkStates>>,
+    /// Each node's earlier link faults that are not yet proven to be gone.
+    replaced: Mutex<BTreeMap<NodeId, Replaced<Links>>>,
 }
 
 impl Local {
@@ -186,7 +186,7 @@ impl Local {
             fronts,
             nodes,
             ending,
-            proven: Mutex::default(),
+            replaced: Mutex::default(),
         })
     }
 
@@ -351,7 +351,7 @@ impl Target for Local {
         async move {
             let up = self.handle.up()?;
             let local = up.node(node)?;
-            up.board.set(node, &condition.links);
+            up.set_links(node, &condition.links);
             let life = match condition.life {
                 Life::Crashed => Life::Killed, // this target does not restart processes
                 life => life,

@@ -1,12 +1,13 @@
 //! Measures whether a node's condition is in effect. Its processes and its port show its life, and probes through the
 //! proxies show the state of its links.
 //!
-//! It measures links that have a fault or have changed since the last proof. If the node has a process, it also
+//! It measures links that have a fault, and those whose heal is not proven yet. If the node has a process, it also
 //! measures one healthy link, to show that the measurement itself works.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -18,17 +19,24 @@ use super::node::{LocalNode, State};
 use super::probe::{self, Asked, ms};
 use crate::agent::process::{Member, stopped_threads};
 use crate::condition::finding::{Finding, right, wrong};
-use crate::condition::{Life, Link, Peer};
+use crate::condition::{Life, Link, Links, Peer, Replaced};
 use crate::inventory::NodeId;
 use crate::target::{Proof, TargetError};
-
-/// The states of directed links.
-pub(super) type LinkStates = BTreeMap<(Peer, Peer), Link>;
 
 /// How long a connection on the loopback interface may take before it counts as unanswered.
 const CONNECT: Duration = Duration::from_millis(1_000);
 
 impl RunningTarget {
+    /// Sets the links in a node's condition. The next proof also measures the previous ones.
+    pub(super) fn set_links(&self, id: &NodeId, links: &Links) {
+        let previous = self.board.set(id, links);
+        self.replaced().entry(id.clone()).or_default().record(&previous, links);
+    }
+
+    fn replaced(&self) -> MutexGuard<'_, BTreeMap<NodeId, Replaced<Links>>> {
+        self.replaced.lock().unwrap_or_else(|p| p.into_inner())
+    }
+
     /// Measures whether the condition of a node is in effect.
     pub(super) async fn prove(&self, id: &NodeId) -> Result<Proof, TargetError> {
         let node = self.node(id)?;
@@ -50,15 +58,13 @@ impl RunningTarget {
             to: to.clone(),
             link: self.board.asked(from, to),
         };
-        let proven = self.proven.lock().unwrap_or_else(|p| p.into_inner()).get(id).cloned();
-        let proven = proven.unwrap_or_default();
-        let settled = |a: &Asked| {
-            let last = proven.get(&(a.from.clone(), a.to.clone())).copied().unwrap_or_default();
-            a.link == Link::default() && last == a.link
+        let replaced = self.replaced().get(id).cloned().unwrap_or_default();
+        let settled = |(there, back): &(Asked, Asked)| {
+            let healed = replaced.iter().any(|old| old.names(&there.from));
+            there.link == Link::default() && back.link == Link::default() && !healed
         };
         let pairs = self.peers().filter(|p| *p != own).map(|p| (asked(&p, &own), asked(&own, &p)));
-        let (mut idle, mut due): (Vec<_>, Vec<_>) =
-            pairs.partition(|(there, back)| settled(there) && settled(back));
+        let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(settled);
         due.extend(idle.pop().filter(|_| control));
         let measured = due.iter().filter_map(|(there, back)| {
             let front = self.front(id, &there.from)?;
@@ -66,10 +72,7 @@ impl RunningTarget {
         });
         let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
         if findings.iter().all(|f| f.as_asked) {
-            let both = due.into_iter().flat_map(|(there, back)| [there, back]);
-            let states = both.map(|a| ((a.from, a.to), a.link)).collect::<LinkStates>();
-            let mut proven = self.proven.lock().unwrap_or_else(|p| p.into_inner());
-            proven.entry(id.clone()).or_default().extend(states);
+            self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
         }
         findings
     }
@@ -168,7 +171,7 @@ async fn port_closed(node: &LocalNode) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::condition::{Delivery, Links};
+    use crate::condition::Delivery;
     use crate::quantity::{Bandwidth, Span};
     use crate::target::local::{Local, Options};
 
@@ -246,14 +249,18 @@ mod tests {
         let up = up(folder.path());
         let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
         let cut = Links { from: [(n1.clone(), Link::CUT)].into(), ..Links::default() };
-        up.board.set(&"n2".into(), &cut);
-        assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.as_asked));
-        up.board.set(&"n2".into(), &Links::default());
-        up.board.sabotage(&n1, &n2, Link::CUT);
-        let findings = up.prove_links(&"n2".into(), true).await;
-        let wrong: Vec<_> = findings.iter().filter(|f| !f.as_asked).collect();
-        assert_eq!(wrong.len(), 1);
-        assert!(wrong[0].text.contains("n1 -> n2: no data within"), "{wrong:?}");
+        for injection_is_proven in [false, true] {
+            up.set_links(&"n2".into(), &cut);
+            if injection_is_proven {
+                assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.as_asked));
+            }
+            up.set_links(&"n2".into(), &Links::default());
+            up.board.sabotage(&n1, &n2, Link::CUT);
+            let findings = up.prove_links(&"n2".into(), true).await;
+            let wrong: Vec<_> = findings.iter().filter(|f| !f.as_asked).collect();
+            assert_eq!(wrong.len(), 1);
+            assert!(wrong[0].text.contains("n1 -> n2: no data within"), "{wrong:?}");
+        }
     }
 
     #[tokio::test]
