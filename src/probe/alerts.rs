@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::BoxFuture;
-use reqwest::{Client, Url};
 use serde::Deserialize;
 
 use super::Probe;
-use super::prometheus::{refused, unanswered};
+use super::api::{Api, refused};
 use super::web::Access;
 use crate::history::SampleValue;
 use crate::secret::Secret;
@@ -33,8 +32,7 @@ impl Selector {
 /// are firing.
 #[derive(Debug)]
 pub struct Alerts {
-    client: Client,
-    url: Secret,
+    api: Api,
     selector: Selector,
     others: bool,
 }
@@ -63,23 +61,7 @@ impl Alerts {
         selector: Selector,
         others: bool,
     ) -> Result<Alerts, String> {
-        Ok(Alerts { client: access.client(&url)?, url, selector, others })
-    }
-
-    async fn ask(&self) -> Result<SampleValue, String> {
-        let base = self.url.reveal().ok_or("the URL is unknown")?;
-        let mut url = Url::parse(base).map_err(|e| format!("the URL is invalid: {e}"))?;
-        let path = format!("{}/api/v1/alerts", url.path().trim_end_matches('/'));
-        url.set_path(&path);
-        let answer = match self.client.get(url).send().await {
-            Ok(answer) => answer,
-            Err(error) => return unanswered(&error).map(SampleValue::Unknown),
-        };
-        let status = answer.status().as_u16();
-        match answer.bytes().await {
-            Ok(body) => self.read(status, &body),
-            Err(error) => unanswered(&error).map(SampleValue::Unknown),
-        }
+        Ok(Alerts { api: Api::new(access, url)?, selector, others })
     }
 
     fn read(&self, status: u16, body: &[u8]) -> Result<SampleValue, String> {
@@ -105,7 +87,7 @@ impl Alerts {
 
 impl Probe for Alerts {
     fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
-        Box::pin(self.ask())
+        Box::pin(self.api.sample("alerts", None, |status, body| self.read(status, body)))
     }
 }
 

@@ -5,6 +5,8 @@
 
 #[cfg(feature = "http")]
 pub mod alerts;
+#[cfg(feature = "http")]
+mod api;
 mod command;
 #[cfg(feature = "http")]
 pub mod prometheus;

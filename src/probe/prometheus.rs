@@ -1,20 +1,18 @@
 //! Instant queries to Prometheus' HTTP API, which Thanos, Mimir and VictoriaMetrics have as well.
 
 use futures::future::BoxFuture;
-use reqwest::{Client, Url};
 use serde::Deserialize;
 
 use super::Probe;
+use super::api::{Api, refused};
 use super::web::Access;
 use crate::history::SampleValue;
 use crate::secret::Secret;
-use crate::workload::client::tls;
 
 /// A query whose result is one number.
 #[derive(Debug)]
 pub struct Query {
-    client: Client,
-    url: Secret,
+    api: Api,
     query: String,
 }
 
@@ -48,48 +46,13 @@ struct Series {
 impl Query {
     /// Creates a probe for the server with this URL.
     pub fn new(access: &Access, url: Secret, query: String) -> Result<Query, String> {
-        Ok(Query { client: access.client(&url)?, url, query })
-    }
-
-    async fn ask(&self) -> Result<SampleValue, String> {
-        let base = self.url.reveal().ok_or("the URL is unknown")?;
-        let mut url = Url::parse(base).map_err(|e| format!("the URL is invalid: {e}"))?;
-        let path = format!("{}/api/v1/query", url.path().trim_end_matches('/'));
-        url.set_path(&path);
-        url.query_pairs_mut().append_pair("query", &self.query);
-        let answer = match self.client.get(url).send().await {
-            Ok(answer) => answer,
-            Err(error) => return unanswered(&error).map(SampleValue::Unknown),
-        };
-        let status = answer.status().as_u16();
-        let body = match answer.bytes().await {
-            Ok(body) => body,
-            Err(error) => return unanswered(&error).map(SampleValue::Unknown),
-        };
-        read(status, &body)
+        Ok(Query { api: Api::new(access, url)?, query })
     }
 }
 
 impl Probe for Query {
     fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
-        Box::pin(self.ask())
-    }
-}
-
-/// Explains why a request got no answer. `Err`: each further request will fail as well.
-pub(super) fn unanswered(error: &reqwest::Error) -> Result<String, String> {
-    match tls::rejection(error) {
-        Some(why) => Err(why),
-        None => Ok(tls::explained(error)),
-    }
-}
-
-/// Returns an error if the status says that each further request will be refused as well.
-pub(super) fn refused(status: u16) -> Result<(), String> {
-    match status {
-        401 | 403 => Err(format!("Prometheus refused the login: status {status}; see `auth`")),
-        404 => Err("the URL is not that of a Prometheus API: status 404".into()),
-        _ => Ok(()),
+        Box::pin(self.api.sample("query", Some(&self.query), read))
     }
 }
 
