@@ -59,7 +59,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
 /// Runs one drill, from the steady state to the final reads.
 fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
     let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
+        .enable_time()
         .start_paused(true)
         .build()
         .unwrap();
