@@ -55,6 +55,15 @@ fn resource_faults_are_measured_and_reverted() {
 }
 
 #[test]
+fn folder_that_does_not_exist_leaves_nothing_to_heal() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members_with_disks();
+    members.scenario(&one_after_the_other(&["disk-full: {nodes: etcd-2, path: /typo}"]));
+    let ended = members.home.start_command(members.command("run s.yaml -v")).end();
+    ended.expect(3, &["cannot fill /typo: no such folder", "ok    fault 1 disk-full: healed"]);
+}
+
+#[test]
 fn restarted_container_gets_the_same_faults() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
         println!("skipped: only the lab's machines can be looked into");

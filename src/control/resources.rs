@@ -257,7 +257,9 @@ fn of_disk(asked: &Disk, measured: &Measured) -> Vec<Finding> {
             (false, true) => wrong(format!("{folder} is still full: {free} KiB free")),
         }
     };
-    measured.rooms.iter().map(finding).collect()
+    let missing = asked.full.keys().filter(|folder| !measured.rooms.contains_key(*folder));
+    let missing = missing.map(|folder| wrong(format!("{folder} is not full: it is not writable")));
+    measured.rooms.iter().map(finding).chain(missing).collect()
 }
 
 /// Checks the clocks of a node's processes.
@@ -297,5 +299,13 @@ mod tests {
         assert!(!faults.is_idle());
         faults.settle(&faults.clone());
         assert!(faults.is_idle());
+    }
+
+    #[test]
+    fn folder_without_a_measurement_is_not_proven_to_be_full() {
+        let asked = Disk { full: [("/typo".into(), Bytes::of(4096))].into() };
+        let found = of_disk(&asked, &Measured::default());
+        assert_eq!(found, [wrong("/typo is not full: it is not writable".into())]);
+        assert_eq!(of_disk(&Disk::default(), &Measured::default()), []);
     }
 }

@@ -87,7 +87,8 @@ impl Filler {
         self.full.is_empty()
     }
 
-    /// Measures the free space on the file systems of these folders.
+    /// Measures the free space on the file systems of these folders. Leaves out those that cannot have been filled,
+    /// such as a folder that does not exist.
     pub(super) fn measure(
         &self,
         folders: &BTreeSet<String>,
@@ -110,7 +111,9 @@ impl Filler {
             let filled = filled.map_or(0, |filled| filled.length);
             Ok((folder.clone(), Room { filled, available, refused }))
         };
-        folders.iter().map(room).collect()
+        let fillable =
+            |folder: &&String| self.full.contains_key(*folder) || is_writable(&self.root, folder);
+        folders.iter().filter(fillable).map(room).collect()
     }
 }
 
@@ -168,17 +171,25 @@ pub(super) fn folder(root: &Path, path: &str) -> Result<OwnedFd, String> {
 
 /// Creates an unnamed file on the file system of a folder of the node.
 fn nameless(root: &Path, path: &str) -> Result<File, String> {
-    let folder = folder(root, path)?;
+    nameless_in(&folder(root, path)?).map_err(said("cannot create a file there"))
+}
+
+/// Returns true if a file can be created in a folder of the node, or could be if there were space.
+fn is_writable(root: &Path, path: &str) -> bool {
+    folder(root, path).is_ok_and(|folder| matches!(nameless_in(&folder), Ok(_) | Err(Errno::NOSPC)))
+}
+
+fn nameless_in(folder: &OwnedFd) -> Result<File, Errno> {
     let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
-    let made = rustix::fs::openat(&folder, ".", flags | OFlags::TMPFILE, mode);
+    let made = rustix::fs::openat(folder, ".", flags | OFlags::TMPFILE, mode);
     let made = match made {
         Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => {
             let new = flags | OFlags::CREATE | OFlags::EXCL;
-            let made = rustix::fs::openat(&folder, NAME, new, mode);
-            let _ = unlinkat(&folder, NAME, AtFlags::empty());
+            let made = rustix::fs::openat(folder, NAME, new, mode);
+            let _ = unlinkat(folder, NAME, AtFlags::empty());
             made
         }
         made => made,
     };
-    made.map(File::from).map_err(said("cannot create a file there"))
+    made.map(File::from)
 }
