@@ -12,6 +12,7 @@ use std::time::Duration;
 use containers::{docker, engine, try_docker};
 use firedrill::history::file;
 use runner::{Going, Home, eventually};
+use rustix::process::Signal;
 
 /// A web server. Its arguments are the port, the seconds before it starts to listen, and the seconds for which it
 /// stops listening after a pause. It also stops listening while the file `/tmp/shut` exists.
@@ -290,6 +291,30 @@ fn partition_survives_force_recreate() {
     let said = format!("{}{}", ran.out, ran.err);
     assert!(!said.contains("NOT PROVEN") && !said.contains("No such container"), "{said}");
     ran.expect(3, &["a died", "b -> a: 3 of 3"]);
+}
+
+/// The start of another container makes the runner search for its nodes. If the runner is behind, it finds the new
+/// container before it reads that the old one has ended.
+#[test]
+fn death_is_reported_if_the_new_container_is_found_first() {
+    if !engine() {
+        return;
+    }
+    let project = Project::up("  a: {WEB(8000 0 0)}\n  b: {WEB(8000 0 0)}\n");
+    project
+        .scenario("ports: {client: 8000}", "  - {at: 1s, for: 10m, inject: {pause: {nodes: b}}}\n");
+    // The watchdog must not take over while the runner is stopped.
+    project.home.write("s.yaml", &project.home.read("s.yaml").replace("lease: 2s", "lease: 5m"));
+    let mut drill = project.start();
+    drill.wait_for("fault 1: injected").signal(Signal::STOP);
+    let _other = Project::up("  c: {WEB(8000 0 0)}\n");
+    project.compose("up --detach --force-recreate --no-deps a");
+    drill.signal(Signal::CONT);
+    eventually("the new container is ready", || {
+        let said = drill.said();
+        if said.matches("a is ready").count() > 1 { Ok(()) } else { Err(said) }
+    });
+    drill.enough().expect(3, &["a died"]);
 }
 
 #[test]

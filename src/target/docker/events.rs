@@ -82,13 +82,7 @@ async fn heard(up: &Arc<RunningTarget>, event: EventMessage) {
                 Some(code) => format!("exit code {code}"),
                 None => "unknown".to_string(),
             };
-            let kind = match member.meant.load(Ordering::Acquire) {
-                true => NodeEventKind::Ended(how),
-                false => NodeEventKind::Died(how),
-            };
-            if !member.told_dead.swap(true, Ordering::AcqRel) {
-                member.notice(&up.with, kind);
-            }
+            report_end(up, member, how);
         }
         (Some("start"), Some(member)) => {
             member.meant.store(false, Ordering::Release);
@@ -105,6 +99,17 @@ async fn heard(up: &Arc<RunningTarget>, event: EventMessage) {
     }
 }
 
+/// Reports the end of a node's process, unless it has been reported.
+fn report_end(up: &RunningTarget, member: &Member, how: String) {
+    let kind = match member.meant.load(Ordering::Acquire) {
+        true => NodeEventKind::Ended(how),
+        false => NodeEventKind::Died(how),
+    };
+    if !member.told_dead.swap(true, Ordering::AcqRel) {
+        member.notice(&up.with, kind);
+    }
+}
+
 async fn rediscover(up: &Arc<RunningTarget>) {
     let Ok(found) =
         discover::find(&up.with.api, &up.with.options.which, &up.with.options.zones).await
@@ -114,7 +119,13 @@ async fn rediscover(up: &Arc<RunningTarget>) {
     for found in found {
         let Some(member) = up.members.get(&found.node) else { continue };
         if member.container() != found.state.container {
+            // The old container's `die` event may still be unread, and will then match no node.
+            report_end(up, member, "its container was replaced".into());
+            let is_running = found.state.running;
             member.rename(found.state).await;
+            if !is_running {
+                continue; // its start event follows
+            }
             member.meant.store(false, Ordering::Release);
             member.told_dead.store(false, Ordering::Release);
             member.notice(&up.with, NodeEventKind::Started);
