@@ -14,7 +14,7 @@ drill: ## run a drill: five nodes in three datacenters lose the leader's datacen
 # docker_untouched compares the state of the whole machine before and after a drill.
 PROGRAMS = $(basename $(notdir $(wildcard tests/*.rs crates/*/tests/*.rs))) \
 	$(notdir $(patsubst %/main.rs,%,$(wildcard tests/*/main.rs crates/*/tests/*/main.rs)))
-LONG = bugs figures agent truth tls_clients etcd_drill monitoring runner_killed lib cli notify \
+LONG = bugs figures agent truth tls_clients etcd_drill monitoring monitoring_rates runner_killed lib cli notify \
 	redis_client_cluster parsers store metamorphic
 LOCAL = $(LONG) $(filter-out $(LONG) docker% kubernetes%,$(PROGRAMS))
 LONG_DOCKER = docker_killed docker_engine docker_services docker docker_resources docker_remote docker_safety

@@ -5,7 +5,7 @@
 //! journal then reverts what it had started.
 
 use std::fs::File;
-use std::io::Read;
+use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::fs::FallocateFlags;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::agent::process;
@@ -22,6 +23,9 @@ pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
 
 /// How many bytes of a command's output an error shows.
 const TAIL_BYTES: usize = 2_000;
+
+/// The maximum size of the output of a command whose output is its result.
+const OUTPUT_MAX: u64 = 1 << 20;
 
 /// Why a command did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +58,12 @@ pub enum CommandError {
         /// The end of the command's output.
         tail: String,
     },
+    /// The command wrote too much, and was killed.
+    #[error("`{command}` wrote more than {} MiB, the limit for its output", OUTPUT_MAX >> 20)]
+    TooMuchOutput {
+        /// The command line.
+        command: String,
+    },
     /// The caller gave up, and the command was killed.
     #[error("stopped waiting for `{command}`")]
     GivenUp {
@@ -69,6 +79,7 @@ impl CommandError {
             CommandError::Start { why, .. } => format!("could not be started: {why}"),
             CommandError::Failed { how, tail, .. } => format!("ended with {how}{tail}"),
             CommandError::Late { limit, tail, .. } => format!("took longer than {limit:?}{tail}"),
+            CommandError::TooMuchOutput { .. } => "wrote too much".into(),
             CommandError::GivenUp { .. } => "was not waited for".into(),
         }
     }
@@ -103,20 +114,29 @@ pub async fn run(
     limit: Duration,
     around: CommandEnv,
 ) -> Result<(), CommandError> {
-    output(argv, limit, around).await.map(drop)
+    on_thread(argv, limit, around, u64::MAX).await.map(drop)
 }
 
-/// Like [`run`], and returns the end of what the command wrote to standard output.
+/// Like [`run`], and returns the end of what the command wrote to standard output. The command may write 1 MiB.
 pub async fn output(
     argv: Vec<String>,
     limit: Duration,
     around: CommandEnv,
 ) -> Result<String, CommandError> {
+    on_thread(argv, limit, around, OUTPUT_MAX).await
+}
+
+async fn on_thread(
+    argv: Vec<String>,
+    limit: Duration,
+    around: CommandEnv,
+    output_max: u64,
+) -> Result<String, CommandError> {
     let command = shown(&argv);
     let dropped = Dropped::default();
     let seen = dropped.0.clone();
     let task = tokio::task::spawn_blocking(move || {
-        output_blocking(&argv, limit, &around, &|| seen.load(Ordering::Relaxed))
+        output_blocking(&argv, limit, &around, output_max, &|| seen.load(Ordering::Relaxed))
     });
     task.await.unwrap_or_else(|e| Err(CommandError::Start { command, why: e.to_string() }))
 }
@@ -139,13 +159,14 @@ pub fn run_blocking(
     around: &CommandEnv,
     give_up: &dyn Fn() -> bool,
 ) -> Result<(), CommandError> {
-    output_blocking(argv, limit, around, give_up).map(drop)
+    output_blocking(argv, limit, around, u64::MAX, give_up).map(drop)
 }
 
 fn output_blocking(
     argv: &[String],
     limit: Duration,
     around: &CommandEnv,
+    output_max: u64,
     give_up: &dyn Fn() -> bool,
 ) -> Result<String, CommandError> {
     let command = shown(argv);
@@ -166,7 +187,14 @@ fn output_blocking(
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {
-        match child.try_wait() {
+        let status = child.try_wait();
+        if free_all_but_end(&output) + free_all_but_end(&errors) > output_max {
+            if matches!(status, Ok(None)) {
+                kill(&mut child);
+            }
+            return Err(CommandError::TooMuchOutput { command });
+        }
+        match status {
             Ok(Some(status)) => break status,
             Ok(None) if Instant::now() >= deadline => {
                 kill(&mut child);
@@ -214,13 +242,21 @@ fn unnamed_file() -> std::io::Result<File> {
     Ok(rustix::fs::memfd_create("firedrill-command", flags)?.into())
 }
 
+/// Frees the memory of the output that [`end`] does not read. Returns the length of the file.
+fn free_all_but_end(file: &File) -> u64 {
+    let length = file.metadata().map_or(0, |metadata| metadata.len());
+    let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    // This fails if there is nothing to free.
+    let _ = rustix::fs::fallocate(file, flags, 0, length.saturating_sub(TAIL_BYTES as u64));
+    length
+}
+
 /// The end of a file.
-fn end(mut file: File) -> String {
-    let mut text = vec![];
-    let _ = std::io::Seek::rewind(&mut file); // if the output cannot be read, nothing is shown
-    let _ = file.read_to_end(&mut text);
-    let from = text.len().saturating_sub(TAIL_BYTES);
-    String::from_utf8_lossy(&text[from..]).trim().to_string()
+fn end(file: File) -> String {
+    let mut text = [0; TAIL_BYTES];
+    let from = free_all_but_end(&file).saturating_sub(TAIL_BYTES as u64);
+    let length = file.read_at(&mut text, from).unwrap_or(0); // if the output cannot be read, nothing is shown
+    String::from_utf8_lossy(&text[..length]).trim().to_string()
 }
 
 /// What a command wrote, for an error.

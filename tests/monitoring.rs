@@ -141,7 +141,7 @@ const UP: &str = "sum(up{job=\"etcd\"})";
 
 #[test]
 fn alert_fires_arrives_and_is_resolved() {
-    let checks = "  - probe: {name: up, at_least: 1, within: 5m, from: heal}
+    let checks = "  - probe: {name: up, at_least: 1, within: 15s, from: heal}
   - alert: {name: EtcdMemberDown, labels: {cluster: im}, prometheus: PROMETHEUS, fires: 5m, resolves: 5m, no_other_alerts: true}
   - alert: {name: EtcdMemberDown, receiver: RECEIVER, delivered: 5m}";
     let Some((home, ran)) = drill(DOWN, UP, checks) else { return };

@@ -40,7 +40,7 @@ steady_state: {probes: [{probe: page}], wait: 5m}
 faults:
   - {at: 1s, for: 2s, inject: {kill: {nodes: web}}}
 checks:
-  - probe: {name: page, within: 5m, from: heal}
+  - probe: {name: page, within: 8s, from: heal}
   - node-deaths: {max: 0}
 recover: 1s
 "#;
@@ -74,7 +74,7 @@ fn probes_judge_a_drill_without_workload() {
     let ran = home.run(&format!("run s.yaml {outputs}"));
     let ran = ran.expect(
         0,
-        &["PASS", "observation begins", "ok    probe: page: ", "; required within 5m of the heal"],
+        &["PASS", "observation begins", "ok    probe: page: ", "; required within 8s of the heal"],
     );
     assert_no_clients(&ran.out);
     assert_no_clients(&ran.err);
@@ -95,7 +95,7 @@ fn probes_judge_a_drill_without_workload() {
 
 #[test]
 fn failing_probe_fails_the_drill() {
-    let home = home(&SCENARIO.replace("within: 5m", "within: 2s"), "mark");
+    let home = home(&SCENARIO.replace("within: 8s", "within: 2s"), "mark");
     home.run("run s.yaml").expect(1, &["FAIL  probe: ", "page not back after", "status 503"]);
 }
 
@@ -107,6 +107,25 @@ fn probe_that_fails_for_too_long_aborts_the_drill() {
     let ran = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1 kill: healed"]);
     assert!(!ran.out.contains("PASS"), "{}", ran.out);
     home.assert_nothing_left();
+}
+
+#[test]
+fn blind_guard_prevents_the_fault_unless_that_is_allowed() {
+    let blind =
+        "probes:\n  - {name: errors, command: {run: [echo, NaN]}, every: 200ms}\n  - {name: page";
+    let scenario = SCENARIO.replace("probes: [{name: page", blind).replace("200ms}]", "200ms}");
+    let scenario = scenario
+        .replace("  - probe: {name: page, within: 8s, from: heal}\n", "")
+        .replace("probes: [{probe: page}], wait: 5m", "wait: 1s");
+    let guarded = |more: &str| {
+        let guard =
+            format!("guards: [{{abort_when: {{probe: errors, for: 1s{more}}}}}]\nrecover: 1s");
+        home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml")
+    };
+    let ran = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
+    assert!(!ran.err.contains("injecting"), "{}", ran.err);
+    guarded(", above: 1%, on_no_data: continue")
+        .expect(0, &["guards: probe errors had no result for"]);
 }
 
 #[test]

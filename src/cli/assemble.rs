@@ -235,7 +235,7 @@ pub fn options(input: &Input, places: &Places, began: String) -> Result<drill::O
         let availability = spec.abort_when.availability?;
         Some(Guard { availability, window: spec.abort_when.length.0 })
     };
-    let probes = probes::create(scenario, places).map_err(CliError::Failed)?;
+    let probes = probes::create(scenario, plan, places).map_err(CliError::Failed)?;
     Ok(drill::Options {
         folder: places.folder.clone(),
         header,
@@ -245,14 +245,15 @@ pub fn options(input: &Input, places: &Places, began: String) -> Result<drill::O
             success: steady.success.value,
             rate: steady.rate.value,
             wait: steady.wait.0,
+            before_each: steady.before == scenario::Before::Each,
         },
         guards: scenario.guards.iter().filter_map(guard).collect(),
         probes,
         #[cfg(feature = "http")]
-        receivers: probes::receivers(scenario),
+        receivers: super::alerts::receivers(scenario),
         probe_guards: probes::guards(scenario),
         steady_probes: probes::steady(scenario),
-        probe_returns: probes::returns(scenario),
+        awaited: probes::awaited(scenario),
         setup: scenario.setup.iter().map(hook).collect(),
         teardown: scenario.teardown.iter().map(hook).collect(),
         workload: workload.map(|workload| engine::Options {

@@ -4,6 +4,8 @@
 mod abilities;
 #[cfg(feature = "agents")]
 mod agents;
+#[cfg(feature = "http")]
+mod alerts;
 pub mod args;
 mod assemble;
 mod bounded;

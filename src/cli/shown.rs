@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::drill::event::{Began, Event, Planned, Progress, Stamped};
 use crate::history::{NodeEvent, NodeEventKind, SampleValue, Standing, Time};
 use crate::inventory::NodeId;
+use crate::quantity::Level;
 use crate::report::{plain, plural};
 use crate::secret::scrub;
 
@@ -51,6 +52,14 @@ pub(super) fn words(event: &Event, real_traffic: bool) -> Option<(Weight, String
             let left = humantime::format_duration(left);
             let text = format!("not recovered yet; the {load} continues for up to {left}");
             (Weight::Plain, text)
+        }
+        Event::Postponed { id, why } => (Weight::Plain, format!("fault {} waits: {why}", id + 1)),
+        Event::Observing { left } => {
+            let left = clock(*left + Duration::from_secs(1));
+            (
+                Weight::Plain,
+                format!("probes need more samples; the {load} continues for up to {left}"),
+            )
         }
         Event::Steady(s) if real_traffic => match s.held {
             true => (Weight::Plain, "steady state holds: the probes meet their limits".into()),
@@ -135,7 +144,7 @@ fn node_words(NodeEvent { node, kind, .. }: &NodeEvent) -> (Weight, String) {
 /// Formats the latest samples of all probes: `login ok, replicas 3`.
 pub(super) fn samples(latest: &[(String, SampleValue)]) -> String {
     let sample = |(name, value): &(String, SampleValue)| match value {
-        SampleValue::Number(figure) => format!("{name} {figure}"),
+        SampleValue::Number(figure) => format!("{name} {}", Level::Number(0.0).show(*figure)),
         SampleValue::Holds => format!("{name} ok"),
         SampleValue::Fails(why) => format!("{name} FAILS: {why}"),
         SampleValue::Unknown(why) => format!("{name} unknown: {why}"),
@@ -266,6 +275,7 @@ impl State {
                 (self.load_began, self.phase) = (Some(Time::ZERO + began), self.under_load());
             }
             Event::Steady(_) | Event::NotRecoveredYet { .. } => {}
+            Event::Postponed { .. } | Event::Observing { .. } => {}
         }
     }
 

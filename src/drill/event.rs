@@ -46,6 +46,18 @@ pub enum Event {
         /// Maximum time that the `recovery` checks still allow.
         left: Duration,
     },
+    /// A fault is due, but the system is not ready for it. This fault and all later ones wait.
+    Postponed {
+        /// The fault's index in the plan.
+        id: u32,
+        /// The guard or the steady state that it waits for.
+        why: String,
+    },
+    /// The plan is complete, but checks of probes or alerts need further samples. The load continues.
+    Observing {
+        /// Maximum time that the checks need.
+        left: Duration,
+    },
     /// The result of measuring the steady state before the first fault.
     Steady(Steady),
     /// A fault is being injected.

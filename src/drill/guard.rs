@@ -51,6 +51,17 @@ pub fn tripped(guards: &[Guard], monitor: &Monitor, load_began: Time, now: Time)
     })
 }
 
+/// Describes the first guard whose condition holds now, however briefly. `rate`: offered operations per second.
+pub fn objection(guards: &[Guard], monitor: &Monitor, rate: f64, now: Time) -> Option<String> {
+    let recent = Duration::from_secs_f64((OPERATIONS as f64 / rate.max(1e-3)).max(1.0));
+    guards.iter().find_map(|guard| {
+        let seen = monitor.over_last(now, recent).success().unwrap_or_default();
+        let describe =
+            || format!("guard: availability {}, limit {}", seen.rounded(), guard.availability);
+        (seen < guard.availability).then(describe)
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::super::monitor::tests::{monitor, returns};

@@ -11,12 +11,17 @@ pub mod journal;
 pub mod live_checker;
 mod members;
 mod monitor;
+pub mod observation;
 pub mod origin;
+pub mod probe_guard;
 pub mod probing;
+mod readiness;
 mod reconcile;
 mod recovery;
+mod samples;
 mod schedule;
 mod stages;
+mod timeline;
 pub mod watchdog;
 
 use std::collections::BTreeSet;
@@ -42,8 +47,11 @@ use guard::Guard;
 use journal::Journal;
 use live_checker::{Alarm, LiveChecker};
 use monitor::Monitor;
-use probing::{ProbeGuard, Probing, Samples};
+use observation::Awaited;
+use probe_guard::ProbeGuard;
+use probing::Probing;
 use reconcile::Commanded;
+use samples::Samples;
 use watchdog::Watchdog;
 
 /// The options of a drill.
@@ -68,8 +76,8 @@ pub struct Options {
     pub probe_guards: Vec<ProbeGuard>,
     /// The probes that must meet their limits before the first fault.
     pub steady_probes: Vec<spec::Probe>,
-    /// The checks of probes that the load waits for, like those of `recovery`.
-    pub probe_returns: Vec<spec::Probe>,
+    /// The checks of probes and alerts that the load waits for, like those of `recovery`.
+    pub awaited: Vec<Awaited>,
     /// Commands to run before the nodes start.
     pub setup: Vec<Command>,
     /// Commands to run after the nodes are shut down, even if the setup failed or never ran.
@@ -107,6 +115,8 @@ pub struct SteadyState {
     pub rate: Ratio,
     /// How long the faults wait until the steady state holds.
     pub wait: Duration,
+    /// Whether later faults wait for it, too.
+    pub before_each: bool,
 }
 
 /// Mechanisms that heal even if the drill cannot. All of them are only absent in tests.

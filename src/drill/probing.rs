@@ -1,19 +1,19 @@
-//! Samples the probes during the load, records the samples, and answers guards and the steady state.
+//! Samples the probes during the load, and records the samples.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::check::spec;
+use super::samples::Samples;
+use super::{Drill, Options};
 use crate::history::file::Writer;
-use crate::history::{Sample, SampleValue, Time};
-use crate::probe::Probe;
+use crate::history::{Detail, Sample, SampleValue, Time, Timing};
 #[cfg(feature = "http")]
-use crate::probe::{alerts::Selector, receiver};
+use crate::probe::instances::{Instances, Selector};
+use crate::probe::{Probe, Reading};
 use crate::runtime;
 use crate::workload::Clock;
 
@@ -24,6 +24,8 @@ pub struct Probing {
     pub name: String,
     /// The time between the starts of two samples. A sample that takes longer delays the next one.
     pub every: Duration,
+    /// The lag that the scenario states. `None`: the probe derives it.
+    pub lag: Option<Duration>,
     /// The probe.
     pub probe: Arc<dyn Probe>,
 }
@@ -38,186 +40,146 @@ pub struct Receiver {
     pub alerts: Vec<(String, Selector)>,
 }
 
-#[cfg(feature = "http")]
-impl Receiver {
+/// Passes samples to the record and to the drill.
+#[derive(Clone)]
+struct Recorder {
+    samples: Arc<Samples>,
+    writer: Arc<Writer>,
+    clock: Clock,
+}
+
+impl Recorder {
+    fn reading(&self, probe: &str, at: Time, returned: Time, reading: Reading) {
+        if let Some(age) = reading.age {
+            self.writer.sample(&Sample { returned, ..Detail::Age.sample(probe, at, age) });
+        }
+        for value in reading.values.iter().cloned() {
+            self.writer.sample(&Sample { probe: probe.into(), at, returned, value });
+        }
+        self.samples.with(probe, |series| {
+            series.readings.push((at, reading.values));
+            series.started_at = None;
+        });
+    }
+
+    fn timing(&self, probing: &Probing, derived: Timing) {
+        // A query that averages over a range misses nothing between two scrapes.
+        let refresh = if derived.min_lag.is_zero() { derived.refresh } else { Duration::ZERO };
+        let timing = probing.lag.map_or(derived, |lag| Timing::new(lag, lag, refresh));
+        let name = &probing.name;
+        if self.samples.with(name, |series| std::mem::replace(&mut series.timing, timing)) != timing
+        {
+            timing.samples(name, self.clock.now()).iter().for_each(|s| self.writer.sample(s));
+        }
+    }
+
+    /// Samples a probe until the future is dropped.
+    async fn sample(&self, probing: &Probing) {
+        let Probing { name, every, probe, .. } = probing;
+        let request = self.samples.with(name, |series| series.request.clone());
+        let mut tick = tokio::time::interval(*every);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut is_timing_known = false;
+        loop {
+            tokio::select! {
+                biased;
+                _ = tick.tick() => {}
+                () = request.notified() => tick.reset(),
+            }
+            let at = self.clock.now();
+            self.samples.with(name, |series| series.started_at = Some(at));
+            let reading =
+                probe.sample().await.unwrap_or_else(|why| SampleValue::Unknown(why).into());
+            let has_result = matches!(reading.values.first(), Some(SampleValue::Number(_)));
+            self.reading(name, at, self.clock.now(), reading);
+            // With a result, the server is ready and has the metrics.
+            if has_result
+                && !is_timing_known
+                && let Some(timing) = probe.timing().await
+            {
+                self.timing(probing, timing);
+                is_timing_known = true;
+            }
+        }
+    }
+
     /// Records the notifications until `end`.
-    pub(super) async fn start(
-        &self,
-        writer: &Arc<Writer>,
-        clock: Clock,
-        end: &CancellationToken,
-    ) -> Result<(), String> {
-        let (sender, mut notified) = tokio::sync::mpsc::unbounded_channel();
-        receiver::listen(&self.address, sender).await?;
-        let (alerts, writer, end) = (self.alerts.clone(), writer.clone(), end.clone());
-        runtime::spawn(async move {
-            loop {
-                let alert = tokio::select! {
-                    biased;
-                    () = end.cancelled() => return,
-                    Some(alert) = notified.recv() => alert,
-                };
-                let at = clock.now();
-                for (name, selector) in &alerts {
-                    let Some(firing) = alert.is_firing(selector) else { continue };
-                    let value = SampleValue::Number(f64::from(u8::from(firing)));
-                    writer.sample(&Sample { probe: name.clone(), at, returned: at, value });
+    #[cfg(feature = "http")]
+    async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), String> {
+        let (sender, mut notifications) = tokio::sync::mpsc::unbounded_channel();
+        crate::probe::receiver::listen(&receiver.address, sender).await?;
+        let alerts = receiver.alerts.iter().cloned().map(|alert| (alert, Instances::default()));
+        let mut alerts: Vec<_> = alerts.collect();
+        runtime::spawn(end.run_until_cancelled_owned(async move {
+            while let Some(notification) = notifications.recv().await {
+                for ((name, selector), instances) in &mut alerts {
+                    let Some(reading) = notification.apply(selector, instances) else { continue };
+                    let at = self.clock.now();
+                    self.reading(name, at, at, reading);
                 }
             }
-        });
+        }));
         Ok(())
     }
 }
 
-/// Aborts the drill if a probe is beyond its limits for too long.
-#[derive(Debug, Clone)]
-pub struct ProbeGuard {
-    /// The probe and its limits.
-    pub limits: spec::Probe,
-    /// How long it may be beyond them.
-    pub length: Duration,
-}
-
-/// The samples since each probe's value last changed between good and bad would depend on the limits, so all samples of
-/// the drill are kept: a few bytes each.
-#[derive(Debug, Default)]
-pub(super) struct Samples(Mutex<BTreeMap<String, Vec<(Time, SampleValue)>>>);
-
-impl Samples {
-    fn add(&self, sample: Sample) {
-        let mut all = self.0.lock().unwrap_or_else(|p| p.into_inner());
-        all.entry(sample.probe).or_default().push((sample.at, sample.value));
-    }
-
-    /// Returns the first bad sample since the last good one. Samples without a result do not count.
-    fn bad_since(&self, limits: &spec::Probe) -> Option<(Time, SampleValue)> {
-        let all = self.0.lock().unwrap_or_else(|p| p.into_inner());
-        let mut first = None;
-        for (at, value) in all.get(&limits.name)?.iter().rev() {
-            match limits.is_good(value) {
-                Some(true) => break,
-                Some(false) => first = Some((*at, value.clone())),
-                None => {}
-            }
-        }
-        first
-    }
-
-    /// Returns the latest sample of each probe.
-    pub(super) fn latest(&self) -> Vec<(String, SampleValue)> {
-        let all = self.0.lock().unwrap_or_else(|p| p.into_inner());
-        let last = all.iter().filter_map(|(name, samples)| Some((name, samples.last()?)));
-        last.map(|(name, (_, value))| (name.clone(), value.clone())).collect()
-    }
-
-    /// Returns why a probe does not meet its limits now. `None`: it does.
-    pub(super) fn missed(&self, limits: &spec::Probe) -> Option<String> {
-        let all = self.0.lock().unwrap_or_else(|p| p.into_inner());
-        let name = &limits.name;
-        let Some((_, value)) = all.get(name).and_then(|samples| samples.last()) else {
-            return Some(format!("probe {name} has no sample yet"));
-        };
-        let is_good = limits.is_good(value) == Some(true);
-        (!is_good).then(|| format!("probe {name}: {}", words(value)))
-    }
-
-    /// Describes the first guard that trips, if any.
-    pub(super) fn tripped(&self, guards: &[ProbeGuard], now: Time) -> Option<String> {
-        guards.iter().find_map(|guard| {
-            let (since, value) = self.bad_since(&guard.limits)?;
-            let (name, length) = (&guard.limits.name, humantime::format_duration(guard.length));
-            (now.since(since) >= guard.length).then(|| {
-                format!("guard: probe {name} was beyond its limits for {length}: {}", words(&value))
-            })
-        })
-    }
-}
-
-fn words(value: &SampleValue) -> String {
-    match value {
-        SampleValue::Number(figure) => figure.to_string(),
-        SampleValue::Holds => "it has no figure to compare".into(),
-        SampleValue::Fails(why) | SampleValue::Unknown(why) => why.clone(),
-    }
-}
-
 /// Takes one sample of each probe, to find those that can never have a result.
-pub(super) async fn try_all(probes: &[Probing]) -> Result<(), String> {
-    let tried = join_all(probes.iter().map(|own| async {
-        own.probe.sample().await.map_err(|why| format!("probe {}: {why}", own.name))
-    }));
-    tried.await.into_iter().try_for_each(|tried| tried.map(drop))
-}
-
-/// Samples all probes until `end`.
-pub(super) fn start(
-    probes: &[Probing],
-    samples: &Arc<Samples>,
-    writer: &Arc<Writer>,
-    clock: Clock,
-    end: &CancellationToken,
-) {
-    for Probing { name, every, probe } in probes.iter().cloned() {
-        let (samples, writer, end) = (samples.clone(), writer.clone(), end.clone());
-        runtime::spawn(async move {
-            let mut tick = tokio::time::interval(every);
-            tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                tokio::select! {
-                    biased;
-                    () = end.cancelled() => return,
-                    _ = tick.tick() => {}
-                }
-                let at = clock.now();
-                let value = tokio::select! {
-                    biased;
-                    () = end.cancelled() => return,
-                    value = probe.sample() => value.unwrap_or_else(SampleValue::Unknown),
-                };
-                let sample = Sample { probe: name.clone(), at, returned: clock.now(), value };
-                writer.sample(&sample);
-                samples.add(sample);
+async fn try_all(options: &Options) -> Result<(), String> {
+    let tried = join_all(options.probes.iter().map(|Probing { name, probe, .. }| async move {
+        let reading = probe.sample().await.map_err(|why| format!("probe {name}: {why}"))?;
+        let guards =
+            options.probe_guards.iter().map(|g| (&g.limits, "`above` or `below` to its guard"));
+        let steady = options.steady_probes.iter();
+        let steady = steady.map(|limits| (limits, "`at_most` or `at_least` in `steady_state`"));
+        let mut uses = guards.chain(steady).filter(|(limits, _)| limits.name == *name);
+        match uses.find(|(limits, _)| reading.values.iter().any(|value| limits.lacks_limit(value)))
+        {
+            Some((_, fields)) => {
+                Err(format!("probe {name} returns a number, which needs a limit: add {fields}"))
             }
-        });
-    }
+            None => Ok(()),
+        }
+    }));
+    tried.await.into_iter().collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::quantity::Level;
+impl Drill {
+    fn recorder(&self) -> Recorder {
+        Recorder { samples: self.samples.clone(), writer: self.writer.clone(), clock: self.clock }
+    }
 
-    fn samples(values: &[f64]) -> Samples {
-        let samples = Samples::default();
-        for (at, value) in (0..).zip(values) {
-            let (at, value) = (Time(at * 1_000_000_000), SampleValue::number(*value));
-            samples.add(Sample { probe: "p".into(), at, returned: at, value });
+    /// Tries each probe, and listens for notifications until `end`.
+    pub(super) async fn prepare_probes(&self, end: &CancellationToken) -> Result<(), String> {
+        try_all(&self.options).await?;
+        #[cfg(feature = "http")]
+        for receiver in &self.options.receivers {
+            self.recorder().receive(receiver, end.clone()).await?;
         }
-        samples
+        #[cfg(not(feature = "http"))]
+        let _ = end;
+        Ok(())
     }
 
-    fn at_most(limit: f64) -> spec::Probe {
-        let at_most = Some(Level::Number(limit));
-        spec::Probe { name: "p".into(), at_most, ..spec::Probe::default() }
+    /// Samples all probes until `end`.
+    pub(super) fn start_probes(&self, end: &CancellationToken) {
+        for probing in self.options.probes.iter().cloned() {
+            let recorder = self.recorder();
+            recorder.timing(&probing, probing.probe.estimated_timing());
+            let sample = async move { recorder.sample(&probing).await };
+            runtime::spawn(end.clone().run_until_cancelled_owned(sample));
+        }
     }
 
-    #[test]
-    fn guard_trips_if_the_probe_stays_beyond_its_limit() {
-        let tripped = |values: &[f64], now: u64| {
-            let guard = ProbeGuard { limits: at_most(1.0), length: Duration::from_secs(3) };
-            samples(values).tripped(&[guard], Time(now * 1_000_000_000))
-        };
-        assert_eq!(tripped(&[0.0, 2.0, 2.0, 2.0], 3), None);
-        assert!(tripped(&[0.0, 2.0, 2.0, 2.0, 2.0], 4).unwrap().contains("probe p"));
-        assert_eq!(tripped(&[2.0, 2.0, 0.0, 2.0, 2.0], 4), None, "it was good in between");
-        assert!(tripped(&[2.0, f64::NAN, 2.0, 2.0], 3).is_some(), "missing data is not good");
-    }
-
-    #[test]
-    fn latest_sample_decides_about_the_steady_state() {
-        assert_eq!(samples(&[5.0, 0.0]).missed(&at_most(1.0)), None);
-        assert!(samples(&[0.0, 5.0]).missed(&at_most(1.0)).unwrap().contains('5'));
-        assert!(samples(&[f64::NAN]).missed(&at_most(1.0)).is_some());
-        assert!(Samples::default().missed(&at_most(1.0)).unwrap().contains("no sample"));
+    /// Records for how long each guard had no result since `began`.
+    pub(super) fn record_guards(&self, began: Time) {
+        let now = self.clock.now();
+        let mut guards: Vec<_> = self.options.probe_guards.iter().collect();
+        guards.sort_by_key(|guard| &guard.limits.name);
+        guards.dedup_by_key(|guard| &guard.limits.name);
+        for guard in guards {
+            let name = &guard.limits.name;
+            let unguarded = self.samples.with(name, |series| guard.unguarded(series, began, now));
+            self.writer.sample(&Detail::Unguarded.sample(name, now, unguarded));
+        }
     }
 }

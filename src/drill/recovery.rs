@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::SteadyState;
 use super::monitor::Monitor;
-use super::probing::Samples;
 use crate::check::spec;
 use crate::history::{FaultSpan, Time};
 use crate::quantity::{Ratio, Span};
@@ -28,20 +27,6 @@ pub(super) fn remaining(
     let open = checks.iter().filter_map(|check| {
         let left = deadline(check.from, check.within, spans)?.since(now);
         (!left.is_zero() && !is_back(check, monitor, steady, rate, now)).then_some(left)
-    });
-    open.max()
-}
-
-/// Like [`remaining`], for probes that have to meet their limits again after a heal.
-pub(super) fn remaining_of_probes(
-    checks: &[spec::Probe],
-    samples: &Samples,
-    spans: &[&FaultSpan],
-    now: Time,
-) -> Option<Duration> {
-    let open = checks.iter().filter_map(|check| {
-        let left = deadline(spec::Since::Heal, check.within?, spans)?.since(now);
-        (!left.is_zero() && samples.missed(check).is_some()).then_some(left)
     });
     open.max()
 }

@@ -3,7 +3,7 @@
 //!
 //! Changes may overlap. While one waits for a node to restart, the next fault is injected on time.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -12,14 +12,14 @@ use futures::stream::FuturesUnordered;
 
 use super::event::Event;
 use super::reconcile::Reconciler;
-use super::stages::{INTERRUPTED, planned_span};
-use super::{Drill, Options, guard, recovery};
+use super::stages::INTERRUPTED;
+use super::timeline::Timeline;
+use super::{Drill, Options, observation, recovery};
 use crate::condition::Condition;
 use crate::fault::Effect;
-use crate::history::{Change, FaultSpan, LoadSpan, Steady, Time};
+use crate::history::{Change, END_OF_PLAN, FaultSpan, LoadSpan, Sample, SampleValue, Time};
 use crate::inventory::{Inventory, NodeId};
 use crate::plan::{Binding, PlannedFault};
-use crate::quantity::Ratio;
 use crate::target::News;
 use crate::workload::client::Driver;
 
@@ -47,81 +47,6 @@ enum Kind {
 
 type Changes<'a> = FuturesUnordered<BoxFuture<'a, Done>>;
 
-/// The remaining part of the plan.
-struct Timeline {
-    /// The start of the plan's time. This is when the load began, plus the time that the faults waited for the steady
-    /// state.
-    began: Time,
-    /// How long the faults have waited for the steady state.
-    waited: Duration,
-    /// Whether the steady state did not hold at the last check.
-    unsteady: bool,
-    end: Time,
-    pending: VecDeque<PlannedFault>,
-    /// Faults that are due, but wait for another fault to heal.
-    waiting: Vec<PlannedFault>,
-    heals: BTreeSet<(Time, u32)>,
-    spans: BTreeMap<u32, FaultSpan>,
-    /// Planned duration of the load after the last heal.
-    rest: Duration,
-    /// Whether the load has continued after `end`, because the system had not recovered.
-    extended: bool,
-}
-
-impl Timeline {
-    fn next(&self) -> Option<Time> {
-        let injection = self.pending.front().map(|f| self.began + f.at);
-        let heal = self.heals.first().map(|(at, _)| *at);
-        injection.into_iter().chain(heal).min()
-    }
-
-    /// When the fault may be injected, if it follows another one. `None`: the other one is not healed yet.
-    fn turn(&self, fault: &PlannedFault) -> Option<Time> {
-        let planned = self.began + fault.at;
-        let Some(before) = fault.after.and_then(|id| self.spans.get(&id)) else {
-            return Some(planned);
-        };
-        let pause = fault.at.saturating_sub(before.planned_at + before.planned_for);
-        before.healed.as_ref().map(|healed| planned.max(healed.effective + pause))
-    }
-
-    /// Schedules the faults that were waiting for fault `id` to heal.
-    fn release_dependents(&mut self, id: u32) {
-        let all = std::mem::take(&mut self.waiting);
-        let (due, waiting) = all.into_iter().partition(|fault| fault.after == Some(id));
-        self.waiting = waiting;
-        for fault in due {
-            self.reschedule(fault);
-        }
-    }
-
-    /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
-    /// system gets the full recovery time again.
-    fn extend_recovery(&mut self, healed: Time) {
-        if self.end.since(healed) < self.rest.mul_f64(0.9) {
-            self.end = healed + self.rest;
-        }
-    }
-
-    fn reschedule(&mut self, mut fault: PlannedFault) {
-        match self.turn(&fault) {
-            None => self.waiting.push(fault),
-            Some(at) => {
-                // The fault no longer depends on another one.
-                (fault.at, fault.after) = (at.since(self.began), None);
-                let place = self.pending.partition_point(|other| other.at <= fault.at);
-                self.pending.insert(place, fault);
-            }
-        }
-    }
-
-    fn put_off(&mut self, by: Duration) {
-        self.waited += by;
-        self.began = self.began + by;
-        self.end = self.end + by;
-    }
-}
-
 impl Drill {
     /// Runs the plan, and heals all faults before it returns. `Err`: why it ended early. `began`: when the load
     /// began. If the faults waited for the steady state, it is moved to the time from which the load counts.
@@ -132,23 +57,10 @@ impl Drill {
         inventory: &Inventory,
         began: &mut Time,
     ) -> Result<(), String> {
-        let plan = &self.options.plan;
-        let last = plan.faults.iter().map(PlannedFault::end).max().unwrap_or_default();
-        let mut timeline = Timeline {
-            began: *began,
-            waited: Duration::ZERO,
-            unsteady: false,
-            end: *began + plan.load,
-            pending: plan.faults.iter().cloned().collect(),
-            waiting: vec![],
-            heals: BTreeSet::new(),
-            rest: plan.load.saturating_sub(last),
-            extended: false,
-            spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
-        };
+        let mut timeline = Timeline::new(&self.options.plan, *began);
         let mut changes: Changes = FuturesUnordered::new();
         let result = self.follow(reconciler, driver, inventory, &mut timeline, &mut changes).await;
-        *began = timeline.began;
+        *began = timeline.counts_from;
         // Changes in progress are completed first, then all active faults are healed.
         let heal = async {
             while let Some(done) = changes.next().await {
@@ -181,7 +93,7 @@ impl Drill {
         loop {
             let next = timeline.next();
             let complete = next.is_none() && changes.is_empty() && self.clock.now() >= timeline.end;
-            if complete && !self.awaits_recovery(timeline) {
+            if complete && !self.awaits_recovery(timeline) && !self.awaits_samples(timeline) {
                 return Ok(());
             }
             let wake = next.unwrap_or(timeline.end.max(self.clock.now() + TICK));
@@ -195,23 +107,38 @@ impl Drill {
                 Some(done) = changes.next(), if !changes.is_empty() => self.note(timeline, done),
                 _ = tick.tick() => {
                     ticks += 1;
-                    self.tick(load_began, timeline.began, ticks)?;
+                    self.tick(load_began, timeline.counts_from, ticks)?;
                 }
             }
         }
     }
 
-    /// Whether the load has to continue after its planned end, until the system has recovered.
-    fn awaits_recovery(&self, timeline: &mut Timeline) -> bool {
+    /// Returns how much longer a `recovery` check allows, if the system has not recovered.
+    fn time_to_recover(&self, timeline: &Timeline) -> Option<Duration> {
         let Options { recovery: checks, steady, header, .. } = &self.options;
         let rate = header.workload.rate.per_second();
         let spans: Vec<_> = timeline.spans.values().collect();
-        let now = self.clock.now();
-        let left = recovery::remaining(checks, &self.monitor, steady, rate, &spans, now);
-        let probes = &self.options.probe_returns;
-        let left = left.max(recovery::remaining_of_probes(probes, &self.samples, &spans, now));
+        recovery::remaining(checks, &self.monitor, steady, rate, &spans, self.clock.now())
+    }
+
+    /// Whether the load has to continue after its planned end, until the system has recovered.
+    fn awaits_recovery(&self, timeline: &mut Timeline) -> bool {
+        let left = self.time_to_recover(timeline).filter(|_| timeline.end_of_plan.is_none());
         if let Some(left) = left.filter(|_| !std::mem::replace(&mut timeline.extended, true)) {
             self.tell(Event::NotRecoveredYet { left });
+        }
+        left.is_some()
+    }
+
+    /// Whether the load has to continue, until the checks of probes and alerts have their samples.
+    fn awaits_samples(&self, timeline: &mut Timeline) -> bool {
+        let (now, spans) = (self.clock.now(), Vec::from_iter(timeline.spans.values()));
+        let end = timeline.end_of_plan.unwrap_or(now);
+        let left = observation::remaining(&self.options.awaited, &self.samples, &spans, end, now);
+        if let Some(left) = left.filter(|_| timeline.end_of_plan.replace(end).is_none()) {
+            let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
+            self.writer.sample(&Sample { probe, at: end, returned: end, value });
+            self.tell(Event::Observing { left });
         }
         left.is_some()
     }
@@ -226,9 +153,7 @@ impl Drill {
                 None => Event::Observed { elapsed, latest: self.samples.latest() },
             });
         }
-        let tripped = guard::tripped(&self.options.guards, &self.monitor, began, now);
-        let tripped = tripped.or_else(|| self.samples.tripped(&self.options.probe_guards, now));
-        tripped.or_else(|| self.broken()).map_or(Ok(()), Err)
+        self.tripped_guard(began, now).or_else(|| self.broken()).map_or(Ok(()), Err)
     }
 
     /// Starts all changes that are due.
@@ -247,76 +172,88 @@ impl Drill {
                 Done { id, kind: Kind::Heal, change: reconciler.heal(id).await }
             }));
         }
-        while timeline.pending.front().is_some_and(|f| timeline.began + f.at <= now) {
+        while let Some(fault) = timeline.pending.front().filter(|f| timeline.began + f.at <= now) {
+            let (id, is_due) = (fault.id, timeline.turn(fault).is_some_and(|at| at <= now));
             let first = timeline.pending.len() == self.options.plan.faults.len();
-            if first && !self.is_steady(timeline)? {
+            if first && !self.is_steady(timeline, id)? {
+                timeline.counts_from = timeline.began;
                 self.writer.load(LoadSpan { began: timeline.began, ended: None });
                 break;
             }
+            if !first
+                && is_due
+                && let Some(why) = self.objection(timeline.last_change(), now)
+            {
+                return self.postpone(timeline, id, why);
+            }
             let Some(fault) = timeline.pending.pop_front() else { break };
-            if timeline.turn(&fault).is_none_or(|at| at > now) {
-                timeline.reschedule(fault);
-            } else {
+            if is_due {
+                timeline.waited = Duration::ZERO;
                 changes.push(Box::pin(self.inject(reconciler, driver, inventory, fault)));
+            } else {
+                timeline.reschedule(fault);
             }
         }
         Ok(())
     }
 
-    /// Whether the first fault may be injected. If there is no steady state yet, all faults are postponed. Once it
-    /// holds, the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting time has
-    /// passed.
-    fn is_steady(&self, timeline: &mut Timeline) -> Result<bool, String> {
-        let wanted = self.options.steady;
-        let rate = self.options.header.workload.rate.per_second() * wanted.rate.fraction();
-        let now = self.clock.now();
-        let has_clients = self.options.workload.is_some();
-        let mut steady = match has_clients {
-            true => self.monitor.steady(now, wanted.window, wanted.success, rate),
-            false => Steady { from: now, to: now, success: Ratio::new(1.0), rate: 0.0, held: true },
-        };
-        let missed = self.options.steady_probes.iter().find_map(|own| self.samples.missed(own));
+    /// Postpones a fault and all later ones by a tick. `Err`: the fault has waited too long. It waits at least until
+    /// the `recovery` checks of earlier faults are decided.
+    fn postpone(&self, timeline: &mut Timeline, id: u32, why: String) -> Result<(), String> {
+        if timeline.waited >= self.longest_wait() && self.time_to_recover(timeline).is_none() {
+            let waited = humantime::format_duration(Duration::from_secs(timeline.waited.as_secs()));
+            return Err(format!(
+                "fault {} was not injected after waiting for {waited}: {why}",
+                id + 1
+            ));
+        }
+        if timeline.postponed.replace(id) != Some(id) {
+            self.tell(Event::Postponed { id, why });
+        }
+        timeline.put_off(TICK);
+        Ok(())
+    }
+
+    /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
+    /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
+    /// time has passed.
+    fn is_steady(&self, timeline: &mut Timeline, id: u32) -> Result<bool, String> {
+        let (now, wait) = (self.clock.now(), self.options.steady.wait);
+        let mut steady = self.steady_load(now);
+        let missed = self.unsteady_probe(None, now);
         let load_held = steady.held;
         steady.held &= missed.is_none();
         let dead = self.dead.lock().unwrap_or_else(|p| p.into_inner()).clone();
-        if !steady.held && dead.is_empty() && timeline.waited < wanted.wait {
+        if !steady.held && dead.is_empty() && timeline.waited < wait {
             if timeline.waited.is_zero() {
-                self.tell(Event::NotSteadyYet { steady, missed, wait: wanted.wait });
+                self.tell(Event::NotSteadyYet { steady, missed, wait });
             }
             timeline.put_off(TICK);
             timeline.unsteady = true;
             return Ok(false);
         }
+        if steady.held
+            && dead.is_empty()
+            && let Some(why) = self.guard_objection(now)
+        {
+            timeline.unsteady = true;
+            return self.postpone(timeline, id, why).map(|()| false);
+        }
         if steady.held && std::mem::take(&mut timeline.unsteady) {
             timeline.put_off(now.since(timeline.began));
             return Ok(false);
         }
-        if has_clients || !self.options.steady_probes.is_empty() {
+        if self.options.workload.is_some() || !self.options.steady_probes.is_empty() {
             self.writer.steady(steady);
             self.tell(Event::Steady(steady));
         }
-        match steady.held {
-            true if dead.is_empty() => Ok(true),
-            true => {
-                let dead: Vec<&str> = dead.iter().map(NodeId::as_str).collect();
-                Err(format!(
-                    "no steady state before the first fault: {} died; nothing was injected",
-                    dead.join(", ")
-                ))
-            }
-            false if load_held => Err(format!(
-                "no steady state before the first fault: {}; nothing was injected",
-                missed.unwrap_or_default()
-            )),
-            false => Err(format!(
-                "no steady state before the first fault: within {}, {} succeeded (expected {}), \
-                 at {:.1} operations/s (expected {rate:.1}); nothing was injected",
-                humantime::format_duration(wanted.window),
-                steady.success.rounded(),
-                wanted.success,
-                steady.rate,
-            )),
-        }
+        let why = match steady.held {
+            true if dead.is_empty() => return Ok(true),
+            true => format!("{} died", Vec::from_iter(dead.iter().map(NodeId::as_str)).join(", ")),
+            false if load_held => missed.unwrap_or_default(),
+            false => self.describe_unsteady(&steady),
+        };
+        Err(format!("no steady state before the first fault: {why}; nothing was injected"))
     }
 
     async fn inject(
@@ -376,6 +313,7 @@ impl Drill {
                 Event::Healed { id, what: span.what.clone(), took, effective, unproven }
             }
             Kind::Injection(effect) => {
+                self.samples.request_all();
                 timeline.heals.insert((change.effective + span.planned_for, id));
                 (span.what, span.nodes) = (effect.what, effect.victims);
                 span.injected = Some(change);
@@ -402,69 +340,5 @@ fn news(span: &FaultSpan, conditions: Option<BTreeMap<NodeId, Condition>>) -> Ne
         what: span.what.clone(),
         healed: conditions.is_none(),
         conditions: conditions.unwrap_or_default(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::Plan;
-
-    fn second(at: u64) -> Time {
-        Time(at * 1_000_000_000)
-    }
-
-    fn changed(at: u64) -> Change {
-        let (at, evidence) = (second(at), vec![]);
-        Change { issued: at, effective: at, measured: at, evidence, unproven: None }
-    }
-
-    /// Two faults of 2 s each, with 3 s between the end of the first and the start of the second.
-    fn timeline() -> Timeline {
-        let plan = r#"{"scenario": "s", "seed": 1, "target": "local", "inventory": [], "load": {"secs": 20, "nanos": 0},
-            "faults": [
-                {"id": 0, "fault": "kill", "line": 1, "at": {"secs": 5, "nanos": 0}, "length": {"secs": 2, "nanos": 0},
-                    "effect": {"known": {"what": "", "victims": [], "conditions": {}}}},
-                {"id": 1, "fault": "kill", "line": 1, "at": {"secs": 10, "nanos": 0}, "length": {"secs": 2, "nanos": 0},
-                    "effect": {"known": {"what": "", "victims": [], "conditions": {}}}, "after": 0}
-            ]}"#;
-        let plan: Plan = serde_json::from_str(plan).unwrap();
-        Timeline {
-            began: second(100),
-            waited: Duration::ZERO,
-            unsteady: false,
-            end: second(120),
-            pending: plan.faults.iter().skip(1).cloned().collect(),
-            waiting: vec![],
-            heals: BTreeSet::new(),
-            spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
-            rest: Duration::from_secs(8),
-            extended: false,
-        }
-    }
-
-    #[test]
-    fn dependent_fault_waits_for_heal_and_planned_pause() {
-        let mut timeline = timeline();
-        let fault = timeline.pending.pop_front().unwrap();
-        assert_eq!(timeline.turn(&fault), None);
-        timeline.reschedule(fault);
-        assert!(timeline.next().is_none() && timeline.waiting.len() == 1);
-        timeline.spans.get_mut(&0).unwrap().healed = Some(changed(130));
-        timeline.release_dependents(0);
-        assert_eq!((timeline.next(), timeline.waiting.len()), (Some(second(133)), 0));
-        // Once rescheduled, the fault is not postponed again.
-        let fault = timeline.pending.pop_front().unwrap();
-        assert_eq!(timeline.turn(&fault), Some(second(133)));
-    }
-
-    #[test]
-    fn late_heal_extends_recovery_time() {
-        let ends = |healed: u64| {
-            let mut timeline = timeline();
-            timeline.extend_recovery(second(healed));
-            timeline.end
-        };
-        assert_eq!([ends(112), ends(114), ends(140)], [second(120), second(122), second(148)]);
     }
 }

@@ -11,10 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::event::{Began, Event, Planned, Stamped};
 use super::members::{Told, Watch};
 use super::reconcile::Reconciler;
-use super::{Drill, MakeDriver, probing};
-use crate::history::{FaultSpan, LoadSpan, NodeEvent, NodeEventKind, Time};
+use super::timeline::planned_span;
+use super::{Drill, MakeDriver};
+use crate::history::{LoadSpan, NodeEvent, NodeEventKind, Time};
 use crate::inventory::{AddressBook, Inventory, NodeId};
-use crate::plan::{Binding, PlannedFault};
+use crate::plan::PlannedFault;
 use crate::runtime;
 use crate::workload::client::Driver;
 use crate::workload::{Sink, engine, final_reads};
@@ -206,16 +207,11 @@ impl Drill {
         let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
         reconciler.commanded = self.commanded.clone();
         let end_of_load = CancellationToken::new();
-        probing::try_all(&self.options.probes).await?;
-        #[cfg(feature = "http")]
-        for receiver in &self.options.receivers {
-            receiver.start(&self.writer, clock, &end_of_load).await?;
-        }
+        self.prepare_probes(&end_of_load).await?;
         let mut began = clock.now();
         self.writer.load(LoadSpan { began, ended: None });
         self.tell(Event::LoadBegan);
-        let probes = &self.options.probes;
-        probing::start(probes, &self.samples, &self.writer, clock, &end_of_load);
+        self.start_probes(&end_of_load);
         let work = self.options.workload.clone().map(|options| {
             let options = engine::Options { from: began, until: FAR, ..options };
             let sink = self.monitor.clone() as Arc<dyn Sink>;
@@ -223,6 +219,7 @@ impl Drill {
         });
         let scheduled = self.schedule(&reconciler, driver.as_ref(), inventory, &mut began).await;
         end_of_load.cancel();
+        self.record_guards(began);
         self.writer.load(LoadSpan { began, ended: Some(clock.now()) });
         self.tell(Event::LoadEnded);
         let ended = tokio::select! {
@@ -335,24 +332,5 @@ impl Drill {
                 tokio::time::sleep(LEADER_PERIOD).await;
             }
         })
-    }
-}
-
-/// The record of a planned fault before its injection.
-pub(super) fn planned_span(fault: &PlannedFault) -> FaultSpan {
-    let (what, nodes) = match &fault.effect {
-        Binding::Known(effect) => (effect.what.clone(), effect.victims.clone()),
-        Binding::Late { what, .. } => (what.clone(), vec![]),
-    };
-    FaultSpan {
-        id: fault.id,
-        fault: fault.fault.clone(),
-        what,
-        line: fault.line,
-        nodes,
-        planned_at: fault.at,
-        planned_for: fault.length,
-        injected: None,
-        healed: None,
     }
 }

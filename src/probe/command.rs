@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use super::Probe;
+use super::{Probe, Reading};
 use crate::command::{self, CommandEnv, CommandError};
 use crate::history::SampleValue;
 
@@ -20,17 +20,22 @@ pub struct Program {
 }
 
 impl Probe for Program {
-    fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
         Box::pin(async {
             let ran = command::output(self.argv.clone(), self.timeout, self.env.clone()).await;
-            Ok(match ran {
+            let value = match ran {
                 Ok(output) => figure(&output),
-                Err(error @ (CommandError::Start { .. } | CommandError::GivenUp { .. })) => {
+                Err(
+                    error @ (CommandError::Start { .. }
+                    | CommandError::GivenUp { .. }
+                    | CommandError::TooMuchOutput { .. }),
+                ) => {
                     return Err(error.to_string());
                 }
                 Err(error @ CommandError::Late { .. }) => SampleValue::Unknown(error.why()),
                 Err(error) => SampleValue::Fails(error.why()),
-            })
+            };
+            Ok(value.into())
         })
     }
 }
@@ -48,7 +53,10 @@ mod tests {
     async fn run(script: &str) -> Result<SampleValue, String> {
         let argv = ["sh", "-c", script].map(String::from).to_vec();
         let timeout = Duration::from_secs(30);
-        Program { argv, timeout, env: CommandEnv::default() }.sample().await
+        Program { argv, timeout, env: CommandEnv::default() }
+            .sample()
+            .await
+            .map(|mut reading| reading.values.remove(0))
     }
 
     #[tokio::test]
@@ -58,6 +66,14 @@ mod tests {
         let failed = run("echo 3; echo no such host >&2; exit 2").await;
         assert!(matches!(failed, Ok(SampleValue::Fails(why)) if why.contains("no such host")));
         assert!(matches!(run("echo NaN").await, Ok(SampleValue::Unknown(_))));
+    }
+
+    #[tokio::test]
+    async fn endless_output_is_refused() {
+        assert!(run("yes").await.unwrap_err().contains("more than 1 MiB"));
+        assert!(
+            run("head -c 2000000 /dev/zero >&2").await.unwrap_err().contains("more than 1 MiB")
+        );
     }
 
     #[tokio::test]

@@ -9,25 +9,63 @@ pub mod alerts;
 mod api;
 mod command;
 #[cfg(feature = "http")]
+mod diagnosis;
+#[cfg(feature = "http")]
+pub mod instances;
+#[cfg(feature = "http")]
+mod lag;
+#[cfg(feature = "http")]
+pub mod page;
+#[cfg(feature = "http")]
 pub mod prometheus;
 #[cfg(feature = "http")]
+mod promql;
+#[cfg(feature = "http")]
 pub mod receiver;
+#[cfg(feature = "http")]
+mod server;
 mod tcp;
 #[cfg(feature = "http")]
 pub mod web;
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 
 pub use command::Program;
 pub use tcp::Port;
 
-use crate::history::SampleValue;
+use crate::history::{SampleValue, Timing};
+
+/// The result of a probe at one time.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Reading {
+    /// At least one value. Each must meet the limits.
+    pub values: Vec<SampleValue>,
+    /// For how long the newest firing instance of an alert has been active.
+    pub age: Option<Duration>,
+}
+
+impl From<SampleValue> for Reading {
+    fn from(value: SampleValue) -> Reading {
+        Reading { values: vec![value], age: None }
+    }
+}
 
 /// Takes one sample at a time.
 pub trait Probe: Debug + Send + Sync {
     /// Takes a sample. It returns after the probe's timeout at the latest. `Err`: the probe can never have a result,
     /// for example because the query is invalid or the login is refused.
-    fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>>;
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>>;
+
+    /// Returns how the samples follow the system, as far as that is known without asking a server.
+    fn estimated_timing(&self) -> Timing {
+        Timing::default()
+    }
+
+    /// Asks the server how the samples follow the system. `None`: it is unavailable.
+    fn timing(&self) -> BoxFuture<'_, Option<Timing>> {
+        Box::pin(async { Some(self.estimated_timing()) })
+    }
 }

@@ -3,32 +3,30 @@
 use futures::future::BoxFuture;
 use serde::Deserialize;
 
-use super::Probe;
-use super::api::{Api, refused};
+use super::api::Api;
+use super::server::Labels;
 use super::web::Access;
-use crate::history::SampleValue;
+use super::{Probe, Reading, lag};
+use crate::history::{SampleValue, Timing};
 use crate::secret::Secret;
 
-/// A query whose result is one number.
+/// Parameters of each query. By default, VictoriaMetrics answers with data that is 30 s old. Other servers ignore them.
+const FRESH: [(&str, &str); 2] = [("nocache", "1"), ("latency_offset", "1ms")];
+
+const NO_RATIO: &str = "no data; a counter has no series before it has counted anything, so write \
+                        a ratio as `(sum(...) or vector(0)) / sum(...)`";
+
+/// A query whose result is a number for each series.
 #[derive(Debug)]
 pub struct Query {
     api: Api,
     query: String,
 }
 
-/// An answer of the API.
-#[derive(Debug, Deserialize)]
-struct Answer {
-    data: Option<Data>,
-    #[serde(default, rename = "errorType")]
-    error_type: String,
-    #[serde(default)]
-    error: String,
-}
-
+/// The result of a query.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
-enum Data {
+pub(super) enum Data {
     Scalar(Value),
     Vector(Vec<Series>),
     Matrix(serde::de::IgnoredAny),
@@ -39,7 +37,9 @@ enum Data {
 type Value = (f64, String);
 
 #[derive(Debug, Deserialize)]
-struct Series {
+pub(super) struct Series {
+    #[serde(default)]
+    pub metric: Labels,
     value: Option<Value>,
 }
 
@@ -51,78 +51,91 @@ impl Query {
 }
 
 impl Probe for Query {
-    fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
-        Box::pin(self.api.sample("query", Some(&self.query), read))
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+        Box::pin(async {
+            match self.api.get("query", &[("query", &self.query), FRESH[0], FRESH[1]]).await {
+                Ok(data) => read(&self.query, data),
+                Err(failure) => failure.into_reading(),
+            }
+        })
+    }
+
+    fn estimated_timing(&self) -> Timing {
+        lag::estimate(&self.query)
+    }
+
+    fn timing(&self) -> BoxFuture<'_, Option<Timing>> {
+        Box::pin(async { lag::discover(&self.api, &self.query).await.ok() })
     }
 }
 
-/// Reads an answer. `Err`: each further answer will be the same.
-fn read(status: u16, body: &[u8]) -> Result<SampleValue, String> {
-    let unknown = |why: String| Ok(SampleValue::Unknown(why));
-    refused(status)?;
-    let Ok(answer) = serde_json::from_slice::<Answer>(body) else {
-        return unknown(format!("status {status}, and no answer of the Prometheus API"));
-    };
-    let value = match answer.data {
-        None if answer.error_type == "bad_data" => {
-            return Err(format!("Prometheus refused the query: {}", answer.error));
-        }
-        None => return unknown(format!("Prometheus: {}", answer.error)),
-        Some(Data::Scalar((_, value))) => value,
-        Some(Data::Vector(series)) => match series.as_slice() {
-            [] => return unknown("no data".into()),
-            [Series { value: Some((_, value)) }] => value.clone(),
-            [_] => return unknown("a histogram instead of a number".into()),
-            several => {
-                let n = several.len();
-                return unknown(format!("{n} series instead of one: aggregate them, as sum(...)"));
-            }
-        },
-        Some(Data::Matrix(_) | Data::String(_)) => {
+/// Reads a result. Of several series, it keeps those that decide about any limit: the lowest, the highest, and one
+/// without a number. `Err`: each further answer will be the same.
+fn read(query: &str, data: Data) -> Result<Reading, String> {
+    let all = match data {
+        Data::Scalar(value) => vec![Some(value)],
+        Data::Vector(series) => series.into_iter().map(|series| series.value).collect(),
+        Data::Matrix(_) | Data::String(_) => {
             return Err("the query has no number as its result: a range or a text".into());
         }
     };
-    // Prometheus writes `+Inf`.
-    match value.trim_start_matches('+').parse() {
-        Ok(value) => Ok(SampleValue::number(value)),
-        Err(_) => unknown(format!("`{value}` instead of a number")),
+    let (mut numbers, mut unknown) = (vec![], None);
+    for value in all {
+        // Prometheus writes `+Inf`.
+        match value.map(|(_, text)| (text.trim_start_matches('+').parse::<f64>(), text)) {
+            Some((Ok(number), _)) if !number.is_nan() => numbers.push(number),
+            Some((_, text)) => unknown = Some(format!("the value is {text}")),
+            None => unknown = Some("a histogram instead of a number".into()),
+        }
     }
+    numbers.sort_by(f64::total_cmp);
+    let extremes = numbers.first().into_iter().chain(numbers.last().filter(|_| numbers.len() > 1));
+    let mut values: Vec<_> = extremes.map(|number| SampleValue::number(*number)).collect();
+    values.extend(unknown.map(SampleValue::Unknown));
+    if values.is_empty() {
+        let is_bare_ratio = query.contains('/') && !query.contains("vector(");
+        values.push(SampleValue::Unknown(if is_bare_ratio { NO_RATIO } else { "no data" }.into()));
+    }
+    Ok(Reading { values, age: None })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::quantity::Level;
 
-    fn vector(result: &str) -> Result<SampleValue, String> {
-        let data = format!(r#"{{"resultType":"vector","result":{result}}}"#);
-        read(200, format!(r#"{{"status":"success","data":{data}}}"#).as_bytes())
+    fn of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
+        let data = serde_json::from_str(&format!(r#"{{"resultType":"{kind}","result":{result}}}"#));
+        read(query, data.unwrap()).map(|reading| reading.values)
     }
 
-    fn is_unknown(value: Result<SampleValue, String>, word: &str) -> bool {
-        matches!(value, Ok(SampleValue::Unknown(why)) if why.contains(word))
-    }
-
-    #[test]
-    fn one_number_is_a_result_and_all_else_is_not() {
-        let series = |value: &str| format!(r#"{{"metric":{{}},"value":[1.5,"{value}"]}}"#);
-        assert_eq!(vector(&format!("[{}]", series("0.25"))), Ok(SampleValue::Number(0.25)));
-        assert!(is_unknown(vector("[]"), "no data"));
-        assert!(is_unknown(vector(&format!("[{}]", series("NaN"))), "NaN"));
-        assert!(is_unknown(vector(&format!("[{}]", series("+Inf"))), "inf"));
-        assert!(is_unknown(vector(&format!("[{0},{0}]", series("1"))), "2 series"));
-        let scalar = br#"{"status":"success","data":{"resultType":"scalar","result":[1,"3"]}}"#;
-        assert_eq!(read(200, scalar), Ok(SampleValue::Number(3.0)));
-        assert!(is_unknown(read(502, b"<html>"), "status 502"));
-        let busy = br#"{"status":"error","errorType":"timeout","error":"query timed out"}"#;
-        assert!(is_unknown(read(503, busy), "timed out"));
+    fn vector(values: &[&str]) -> Vec<SampleValue> {
+        let series: Vec<_> = values
+            .iter()
+            .map(|value| format!(r#"{{"metric":{{}},"value":[1.5,"{value}"]}}"#))
+            .collect();
+        of("up", "vector", &format!("[{}]", series.join(","))).unwrap()
     }
 
     #[test]
-    fn invalid_query_and_refused_login_are_final() {
-        let bad = br#"{"status":"error","errorType":"bad_data","error":"parse error: unclosed ("}"#;
-        assert!(read(400, bad).unwrap_err().contains("unclosed"));
-        assert!(read(401, b"").unwrap_err().contains("`auth`"));
-        let range = br#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#;
-        assert!(read(200, range).is_err());
+    fn result_has_the_series_that_decide() {
+        use SampleValue::{Number, Unknown};
+        assert_eq!(vector(&["0.25"]), [Number(0.25)]);
+        assert_eq!(vector(&[]), [Unknown("no data".into())]);
+        assert_eq!(vector(&["+Inf"]), [Number(Level::INFINITY)]);
+        assert_eq!(
+            vector(&["2", "NaN", "-Inf", "3"]),
+            [Number(-Level::INFINITY), Number(3.0), Unknown("the value is NaN".into())]
+        );
+        assert_eq!(of("3", "scalar", r#"[1,"3"]"#), Ok(vec![Number(3.0)]));
+        assert!(of("up[1m]", "matrix", "[]").is_err());
+    }
+
+    #[test]
+    fn ratio_without_data_names_the_remedy() {
+        assert_eq!(
+            of("errors / all", "vector", "[]"),
+            Ok(vec![SampleValue::Unknown(NO_RATIO.into())])
+        );
     }
 }

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Probe;
+use super::{Probe, Reading};
 use crate::history::SampleValue;
 
 /// A TCP port.
@@ -19,17 +19,18 @@ pub struct Port {
 }
 
 impl Probe for Port {
-    fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
         Box::pin(async {
             let address = &self.address;
-            Ok(match timeout(self.timeout, TcpStream::connect(address)).await {
+            let value = match timeout(self.timeout, TcpStream::connect(address)).await {
                 Ok(Ok(_)) => SampleValue::Holds,
                 Ok(Err(why)) => SampleValue::Fails(format!("no connection to {address}: {why}")),
                 Err(_) => SampleValue::Fails(format!(
                     "no connection to {address} within {}",
                     humantime::format_duration(self.timeout)
                 )),
-            })
+            };
+            Ok(value.into())
         })
     }
 }

@@ -1,18 +1,14 @@
-//! Requests over HTTP: how to reach and to log in to a server, and the probe of a page.
+//! Requests over HTTP: how to reach and to log in to a server, and how much of an answer is read.
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Client, Proxy};
+use reqwest::{Client, ClientBuilder, Proxy, Response};
 
-use super::Probe;
-use crate::history::SampleValue;
 use crate::secret::Secret;
 use crate::workload::client::tls::{self, Tls};
 
-/// The maximum part of an answer that is searched for the expected text.
+/// The maximum size of an answer to a probe.
 const BODY_MAX: usize = 16 << 20;
 
 /// How to reach a server and to log in.
@@ -44,6 +40,15 @@ pub enum Auth {
 impl Access {
     /// Creates the client for all requests to the server with this URL.
     pub fn client(&self, url: &Secret) -> Result<Client, String> {
+        self.client_with(url, |builder| builder)
+    }
+
+    /// Like [`Access::client`], with further options.
+    pub fn client_with(
+        &self,
+        url: &Secret,
+        options: impl FnOnce(ClientBuilder) -> ClientBuilder,
+    ) -> Result<Client, String> {
         let revealed = |secret: &Secret, what: &str| {
             secret.reveal().map(str::to_string).ok_or_else(|| format!("the {what} is unknown"))
         };
@@ -84,7 +89,7 @@ impl Access {
             let proxy = Proxy::all(revealed(proxy, "proxy")?);
             builder = builder.proxy(proxy.map_err(|_| "`proxy` is not the URL of a proxy")?);
         }
-        builder.build().map_err(|e| format!("cannot create the HTTP client: {e}"))
+        options(builder).build().map_err(|e| format!("cannot create the HTTP client: {e}"))
     }
 }
 
@@ -95,55 +100,22 @@ fn header(value: &str, what: &str) -> Result<HeaderValue, String> {
     Ok(value)
 }
 
-/// A page with an expected status and content.
-#[derive(Debug)]
-pub struct Page {
-    client: Client,
-    url: Secret,
-    status: Vec<RangeInclusive<u16>>,
-    contains: Option<String>,
+/// Reads the body of an answer. `None`: it is too long.
+pub(super) async fn body(mut answer: Response) -> reqwest::Result<Option<Vec<u8>>> {
+    if answer.content_length().is_some_and(|length| length > BODY_MAX as u64) {
+        return Ok(None);
+    }
+    let mut body = vec![];
+    while let Some(chunk) = answer.chunk().await? {
+        if body.len() + chunk.len() > BODY_MAX {
+            return Ok(None);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Some(body))
 }
 
-impl Page {
-    /// Creates a probe that expects this status, and this text if there is one.
-    pub fn new(
-        access: &Access,
-        url: Secret,
-        status: Vec<RangeInclusive<u16>>,
-        contains: Option<String>,
-    ) -> Result<Page, String> {
-        Ok(Page { client: access.client(&url)?, url, status, contains })
-    }
-
-    async fn ask(&self) -> Result<SampleValue, String> {
-        let url = self.url.reveal().ok_or("the URL is unknown")?;
-        let mut answer = match self.client.get(url).send().await {
-            Ok(answer) => answer,
-            Err(error) => return Ok(SampleValue::Fails(tls::explained(&error))),
-        };
-        let status = answer.status().as_u16();
-        if !self.status.iter().any(|range| range.contains(&status)) {
-            return Ok(SampleValue::Fails(format!("status {status}")));
-        }
-        let mut body = vec![];
-        loop {
-            match answer.chunk().await {
-                Ok(Some(chunk)) if body.len() < BODY_MAX => body.extend(chunk),
-                Ok(_) => break,
-                Err(error) => return Ok(SampleValue::Fails(tls::explained(&error))),
-            }
-        }
-        Ok(match &self.contains {
-            Some(text) if !String::from_utf8_lossy(&body).contains(text) => {
-                SampleValue::Fails(format!("the answer does not contain `{text}`"))
-            }
-            _ => SampleValue::Holds,
-        })
-    }
-}
-
-impl Probe for Page {
-    fn sample(&self) -> BoxFuture<'_, Result<SampleValue, String>> {
-        Box::pin(self.ask())
-    }
+/// Describes an answer that is too long.
+pub(super) fn too_long() -> String {
+    format!("the answer has more than {} MiB, the limit for a probe", BODY_MAX >> 20)
 }

@@ -29,6 +29,9 @@ fn hook_timeout() -> Span {
 pub struct GuardSpec {
     /// Heal all faults and end the drill as inconclusive when this condition holds.
     pub abort_when: At<Guard>,
+    /// The same as `on_no_data` in `abort_when`.
+    #[serde(default)]
+    pub on_no_data: Option<OnNoData>,
 }
 
 /// The condition of a guard: either a minimum `availability`, or a `probe` with limits.
@@ -50,6 +53,37 @@ pub struct Guard {
     /// How long the condition must last.
     #[serde(rename = "for", deserialize_with = "bounds::some_time")]
     pub length: Span,
+    /// What to do if the probe has no result for that time. Default: abort.
+    #[serde(default)]
+    pub on_no_data: Option<OnNoData>,
+}
+
+/// What a guard does if its probe has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnNoData {
+    /// Start no fault without a result, and end the drill if there is none for the guard's `for`.
+    Abort,
+    /// Continue without the guard's protection. The report says for how long.
+    Continue,
+}
+
+impl GuardSpec {
+    /// What to do if the probe has no result, if the scenario says so.
+    pub fn on_no_data(&self) -> Option<OnNoData> {
+        self.abort_when.on_no_data.or(self.on_no_data)
+    }
+}
+
+/// Which faults wait for the steady state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Before {
+    /// Only the first one.
+    #[default]
+    First,
+    /// Each one.
+    Each,
 }
 
 /// The maximum number of nodes and zones that faults may affect at the same time. Default: no limit.
@@ -78,12 +112,21 @@ pub struct SteadyState {
     pub wait: Span,
     /// Probes that must meet their limits as well.
     pub probes: Vec<Steady>,
+    /// Which faults wait for these conditions. Default: first.
+    pub before: Before,
 }
 
 impl Default for SteadyState {
     fn default() -> Self {
         let (success, rate) = (At::nowhere(Ratio::new(0.99)), At::nowhere(Ratio::new(0.9)));
         let window = At::nowhere(Span::secs(3));
-        SteadyState { window, success, rate, wait: Span::secs(30), probes: vec![] }
+        SteadyState {
+            window,
+            success,
+            rate,
+            wait: Span::secs(30),
+            probes: vec![],
+            before: Before::First,
+        }
     }
 }

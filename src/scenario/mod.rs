@@ -41,7 +41,7 @@ pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use http::{HttpClient, HttpRequest, ToNodes};
 pub use json::Json;
-pub use limits::{BlastRadius, Guard, GuardSpec, Hook, SteadyState};
+pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use node_commands::NodeCommands;
 pub use notify::NotifySpec;
 pub use placeholders::{Part, Piece, Template, TemplateError, Variable};

@@ -27,20 +27,25 @@ pub struct ProbeSpec {
     pub command: Option<At<CommandProbe>>,
     /// Whether a port accepts connections.
     pub tcp: Option<At<TcpProbe>>,
-    /// The time between the starts of two samples. Default: 1s.
-    #[serde(default = "every_default", deserialize_with = "bounds::some_time")]
-    pub every: Span,
+    /// The time between the starts of two samples. Default: 1s, or less if a check with `holds` needs a finer
+    /// resolution.
+    #[serde(default, deserialize_with = "interval")]
+    pub every: Option<Span>,
+    /// How long after a change of the system the probe shows only the new state. Default: for `prometheus`, the query's
+    /// ranges plus the scrape interval; otherwise 0s.
+    pub lag: Option<Span>,
 }
 
-fn every_default() -> Span {
-    Span::secs(1)
+fn interval<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
+    bounds::some_time(d).map(Some)
 }
 
 fn timeout_default() -> Span {
     Span::secs(5)
 }
 
-/// An instant query, whose result is one number. Several series, no data and NaN are no result.
+/// An instant query, whose result is a number. Of several series, each must meet the limits. No data, NaN and a
+/// partial answer are no result.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PrometheusProbe {
@@ -49,6 +54,9 @@ pub struct PrometheusProbe {
     pub url: At<Secret>,
     /// The query in PromQL.
     pub query: String,
+    /// Headers of each request, such as Mimir's `X-Scope-OrgID`.
+    #[serde(default)]
+    pub headers: BTreeMap<String, At<Secret>>,
     /// How long to wait for the answer. Default: 5s.
     #[serde(default = "timeout_default", deserialize_with = "bounds::some_time")]
     pub timeout: Span,
@@ -73,6 +81,10 @@ pub struct HttpProbe {
     pub status: StatusCodes,
     /// Text that the answer must contain.
     pub contains: Option<String>,
+    /// Whether to follow redirects to other pages. Default: false, because a login page would hide an outage. Redirects
+    /// that change only the scheme, the port or a slash at the end are always followed.
+    #[serde(default)]
+    pub follow_redirects: bool,
     /// Headers of the request.
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
@@ -161,6 +173,8 @@ impl ProbeSpec {
             found.push(("prometheus.url".to_string(), &mut own.url));
             found.extend(own.proxy.iter_mut().map(|own| ("prometheus.proxy".to_string(), own)));
             found.extend(own.auth.iter_mut().flat_map(|auth| auth.value.secrets("prometheus")));
+            let headers = own.headers.iter_mut();
+            found.extend(headers.map(|(name, own)| (format!("prometheus.headers.{name}"), own)));
         }
         if let Some(At { value: own, .. }) = &mut self.http {
             found.push(("http.url".to_string(), &mut own.url));

@@ -2,6 +2,7 @@
 //! with the same code that drills real systems but in virtual time. Each reported figure must match the known value
 //! within its stated resolution.
 
+mod probes;
 mod scripted;
 
 use std::collections::BTreeMap;
@@ -58,6 +59,14 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
 
 /// Runs one drill, from the steady state to the final reads.
 fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
+    drill_with(system, load, |_| {})
+}
+
+fn drill_with(
+    system: &Arc<System>,
+    load: Load,
+    change: impl FnOnce(&mut drill::Options),
+) -> (Ended, Record) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -106,7 +115,7 @@ fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
             timeout: Span(load.timeout),
         },
     };
-    let options = drill::Options {
+    let mut options = drill::Options {
         folder: folder.path().to_path_buf(),
         header,
         plan,
@@ -115,6 +124,7 @@ fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
             success: Ratio::new(0.99),
             rate: Ratio::new(0.9),
             wait: Duration::from_secs(30),
+            before_each: false,
         },
         guards: vec![],
         setup: vec![],
@@ -127,9 +137,10 @@ fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
         receivers: vec![],
         probe_guards: vec![],
         steady_probes: vec![],
-        probe_returns: vec![],
+        awaited: vec![],
         live_checker: None,
     };
+    change(&mut options);
     let ended = runtime.block_on(async {
         let (events, mut told) = tokio::sync::mpsc::unbounded_channel();
         tokio::spawn(async move { while told.recv().await.is_some() {} });

@@ -55,10 +55,14 @@ impl Rules<'_> {
             self.named(wanted.probe.place, &wanted.probe, &names);
         }
         for guard in &scenario.guards {
+            let on_no_data = guard.on_no_data();
             let (place, guard) = (guard.abort_when.place, &guard.abort_when.value);
             match (&guard.availability, &guard.probe) {
                 (Some(_), None) if guard.above.is_some() || guard.below.is_some() => {
                     self.refuse(place, "`above` and `below` are for figures of a `probe`", None);
+                }
+                (Some(_), None) if on_no_data.is_some() => {
+                    self.refuse(place, "`on_no_data` is for a `probe`", None);
                 }
                 (Some(_), None) => {}
                 (None, Some(probe)) => self.named(probe.place, probe, &names),

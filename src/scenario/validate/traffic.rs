@@ -1,6 +1,7 @@
 //! Rules for drills on real traffic. They have no `workload`, so nothing that needs clients can work.
 
 use super::Rules;
+use crate::check::Spec;
 use crate::fault::Place;
 
 impl Rules<'_> {
@@ -10,7 +11,8 @@ impl Rules<'_> {
         if scenario.workload.is_some() {
             return;
         }
-        if scenario.probes.is_empty() {
+        let has_alert = scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)));
+        if scenario.probes.is_empty() && !has_alert {
             let message = "expected a `workload`, or `probes` that observe the system, found none";
             let help = "with a `workload`, clients generate the load; without one, the users do";
             return self.refuse(Place::default(), message, Some(help.into()));

@@ -153,7 +153,7 @@ codes! {
     Inconclusive {
         /// The drill ended before its plan was done.
         Aborted "aborted",
-        /// An alert was already firing before the fault.
+        /// An alert was already pending or firing before the fault.
         AlertAlreadyFiring "alert-already-firing",
         /// The state of an alert is unknown.
         AlertUnknown "alert-unknown",

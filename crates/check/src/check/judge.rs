@@ -9,7 +9,8 @@ use super::credibility::overload;
 use super::load::Load;
 use super::spec::{self, Spec};
 use super::{
-    Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, credibility, injection,
+    Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, credibility, guards,
+    injection,
 };
 use crate::history::Record;
 
@@ -41,6 +42,7 @@ pub fn judge_allowed(
     if record.header.workload.has_clients() {
         cases.push(drill("enough work", credibility::work(record)));
     }
+    cases.extend(guards::coverage(record).map(|finding| drill("guards", finding)));
     if record.faults.is_empty() {
         cases.push(drill("faults", Finding::new(Code::NotApplicable, words::BASELINE)));
     }

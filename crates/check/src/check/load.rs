@@ -77,16 +77,22 @@ pub struct Load<'a> {
 impl<'a> Load<'a> {
     /// Returns the load of a record, or `None` if there is none.
     pub fn of(record: &'a Record) -> Option<Load<'a>> {
+        Load::until(record, record.end_of_plan())
+    }
+
+    /// Returns the load up to this time, or all of it.
+    pub fn until(record: &'a Record, until: Option<Time>) -> Option<Load<'a>> {
         let counts = record.load.map_or(Time::ZERO, |load| load.began);
         let is_load = |o: &&Operation| o.stage == Stage::Load && o.invoked >= counts;
         let operations = record.operations.iter().filter(is_load);
         let dropped = record.dropped.iter().filter(|due| **due >= counts);
         let dropped = dropped.map(|due| Point::Dropped(*due));
         let mut points: Vec<_> = operations.map(Point::Started).chain(dropped).collect();
+        points.retain(|p| until.is_none_or(|until| p.due() <= until));
         points.sort_unstable_by_key(|p| (p.at(), p.returned()));
         let (first, last) = (points.first()?.at(), points.last()?.at());
         let began = record.load.map_or(first, |l| l.began);
-        let ended = record.load.and_then(|l| l.ended).unwrap_or(last);
+        let ended = until.or(record.load.and_then(|l| l.ended)).unwrap_or(last);
         // A history of more than 2^32 operations does not fit into memory anyway.
         let places = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
         let mut answers: Vec<u32> = places.filter(|&i| points[i as usize].ok()).collect();

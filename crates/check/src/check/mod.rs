@@ -85,6 +85,7 @@ mod exec;
 pub mod explanation;
 mod fifo;
 mod finding;
+mod guards;
 mod injection;
 #[cfg(test)]
 mod invented;

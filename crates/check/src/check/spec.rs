@@ -204,8 +204,8 @@ pub struct Probe {
     /// The minimum figure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<Level>,
-    /// The minimum percentage of samples that meet the limits or, without limits, whose condition holds. Default:
-    /// 100%.
+    /// The minimum percentage of the time in which the probe meets the limits or, without limits, its condition holds.
+    /// Default: each sample must do so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holds: Option<Ratio>,
     /// The phase of the drill to check. Default: all.
@@ -225,6 +225,7 @@ impl Probe {
     pub fn is_good(&self, value: &SampleValue) -> Option<bool> {
         let has_limit = self.at_most.is_some() || self.at_least.is_some();
         match value {
+            SampleValue::Number(_) if !has_limit => None,
             SampleValue::Number(figure) => {
                 let low = self.at_least.is_none_or(|limit| *figure >= limit.value());
                 let high = self.at_most.is_none_or(|limit| *figure <= limit.value());

@@ -43,7 +43,7 @@ impl Timeline {
 
     /// Determines the phases of a drill, which may have no load.
     pub fn of_record(record: &Record) -> Timeline {
-        if let Some(load) = Load::of(record) {
+        if let Some(load) = Load::until(record, None) {
             return Timeline::of(&load);
         }
         let never = Time(u64::MAX);
@@ -78,6 +78,19 @@ impl Timeline {
             Some((_, to)) if at < to => When::Faulted,
             _ => When::Recovered,
         }
+    }
+
+    /// Returns the parts of the time from `from` to `to` that belong to a phase.
+    pub fn spans(&self, when: When, from: Time, to: Time) -> Vec<(Time, Time)> {
+        let next_faults = self.faulted.iter().skip(1).map(|(start, _)| *start).chain([to]);
+        let spans = match when {
+            When::All => vec![(from, to)],
+            When::Steady => vec![(from, self.first_fault)],
+            When::Faulted => self.faulted.clone(),
+            When::Recovered => self.faulted.iter().map(|(_, end)| *end).zip(next_faults).collect(),
+        };
+        let spans = spans.into_iter().map(|(start, end)| (start.max(from), end.min(to)));
+        spans.filter(|(start, end)| start < end).collect()
     }
 
     /// Whether a given time belongs to the phase that a check asks for.

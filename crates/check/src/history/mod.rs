@@ -3,6 +3,7 @@
 //! [`Record`] is the form in memory, [`file`] the form on disk. A record contains facts only; checks derive the
 //! verdicts.
 
+mod detail;
 pub mod encoding;
 pub mod file;
 pub mod foreign;
@@ -16,6 +17,7 @@ mod told;
 pub mod transactions;
 mod wrong;
 
+pub use detail::{Detail, END_OF_PLAN, Timing};
 pub use noticed::Noticed;
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Time;
+use crate::quantity::Level;
 
 /// A sample of a probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -21,7 +22,7 @@ pub struct Sample {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SampleValue {
-    /// A finite number.
+    /// A finite number. JSON has no infinity, so 1e308 stands for it.
     Number(f64),
     /// The probed condition holds.
     Holds,
@@ -32,11 +33,11 @@ pub enum SampleValue {
 }
 
 impl SampleValue {
-    /// Creates the value of a number. NaN and infinity are unknown.
+    /// Creates the value of a number. NaN is unknown.
     pub fn number(value: f64) -> SampleValue {
-        match value.is_finite() {
-            true => SampleValue::Number(value),
-            false => SampleValue::Unknown(format!("the value is {value}")),
+        match value.is_nan() {
+            false => SampleValue::Number(value.clamp(-Level::INFINITY, Level::INFINITY)),
+            true => SampleValue::Unknown(format!("the value is {value}")),
         }
     }
 }

@@ -23,6 +23,9 @@ pub enum Level {
 const LEVEL: &str = "a number, a percentage or a duration, such as 3, 1% or 250ms";
 
 impl Level {
+    /// The figure that stands for infinity in a record.
+    pub const INFINITY: f64 = 1e308;
+
     /// Returns the number to compare figures with.
     pub fn value(self) -> f64 {
         match self {
@@ -39,6 +42,8 @@ impl Level {
             (value * scale).round() / scale
         };
         match self {
+            _ if figure >= Level::INFINITY => "infinity".into(),
+            _ if figure <= -Level::INFINITY => "-infinity".into(),
             Level::Number(_) => short(figure).to_string(),
             Level::Fraction(_) => format!("{}%", short(figure * 100.0)),
             Level::Seconds(_) if figure.abs() < 1.0 => format!("{} ms", short(figure * 1e3)),

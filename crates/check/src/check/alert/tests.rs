@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::check::invented::{kill, ms, record};
+use crate::history::LoadSpan;
 use crate::quantity::Span;
 
 /// The alert fires from `from` to `to`, in ms.
@@ -84,7 +85,7 @@ fn other_alerts_are_errors_only_if_they_are_new() {
 fn notification_must_arrive_in_time() {
     let delivered = |at: Option<u64>, limit| {
         let mut record = drill(0, 0);
-        record.load = Some(crate::history::LoadSpan { began: ms(0.0), ended: Some(ms(9000.0)) });
+        record.load = Some(LoadSpan { began: ms(0.0), ended: Some(ms(9000.0)) });
         if let Some(at) = at {
             push(&mut record, 2, at, 0, SampleValue::Number(1.0));
         }
@@ -98,4 +99,62 @@ fn notification_must_arrive_in_time() {
     assert_eq!(delivered(Some(3700), 600), Code::AlertTooSlow);
     assert_eq!(delivered(None, 1000), Code::AlertMissing);
     assert_eq!(delivered(Some(2000), 1000), Code::AlertAlreadyFiring);
+}
+
+/// Records that the alert in the firing samples of a stream has been active since this time.
+fn active_since(record: &mut Record, stream: usize, since: u64) {
+    let name = alert().samples()[stream].clone();
+    let firing =
+        record.samples.iter().filter(|s| s.probe == name && s.value == SampleValue::Number(1.0));
+    let age = |s: &Sample| Sample {
+        returned: s.returned,
+        ..Detail::Age.sample(&name, s.at, s.returned.since(ms(since as f64)))
+    };
+    let ages: Vec<_> = firing.map(age).collect();
+    record.samples.extend(ages);
+}
+
+#[test]
+fn alert_that_was_pending_before_the_fault_is_no_pass() {
+    for (since, expected) in [(3100, Code::Ok), (2900, Code::AlertAlreadyFiring)] {
+        let mut record = drill(3500, 5500);
+        active_since(&mut record, 0, since);
+        assert_eq!(code(1000, 1000, &record), expected);
+    }
+}
+
+#[test]
+fn notification_of_an_earlier_alert_is_no_pass() {
+    let delivered = |pending_since, firing_since| {
+        let mut record = drill(3500, 5500);
+        push(&mut record, 2, 3700, 0, SampleValue::Number(1.0));
+        active_since(&mut record, 0, pending_since);
+        active_since(&mut record, 2, firing_since);
+        let (delivered, receiver) = (Some(Span::secs(1)), Some("0.0.0.0:9099".into()));
+        Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() }).check(&record).code
+    };
+    assert_eq!(delivered(3100, 3500), Code::Ok);
+    assert_eq!(delivered(3100, 1000), Code::AlertAlreadyFiring, "it was repeated");
+    assert_eq!(delivered(2000, 3500), Code::AlertAlreadyFiring, "it was pending");
+}
+
+#[test]
+fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
+    let down = |mut record: Record, from: f64, to: f64| {
+        for sample in record.samples.iter_mut().filter(|s| (ms(from)..ms(to)).contains(&s.at)) {
+            sample.value = SampleValue::Unknown("no connection".into());
+        }
+        record
+    };
+    assert_eq!(code(1000, 1000, &down(drill(0, 0), 3200.0, 9000.0)), Code::AlertUnknown);
+    assert_eq!(code(1000, 1000, &down(drill(3500, 5500), 5200.0, 5600.0)), Code::AlertUnknown);
+    let only = Alert(spec::Alert { no_other_alerts: true, ..alert() });
+    assert_eq!(only.check(&down(drill(0, 0), 3200.0, 9000.0)).code, Code::AlertUnknown);
+}
+
+#[test]
+fn alert_that_never_fired_is_not_resolved() {
+    let resolves = Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() });
+    assert_eq!(resolves.check(&drill(0, 0)).code, Code::AlertUnknown);
+    assert_eq!(resolves.check(&drill(3500, 4500)).code, Code::Ok);
 }

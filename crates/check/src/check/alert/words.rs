@@ -1,28 +1,42 @@
 //! The sentences about an alert.
 
-use super::{Course, Outcome, Step};
+use super::Measured;
+use super::step::{Outcome, Step};
 use crate::check::describe;
 use crate::check::spec::Alert;
-use crate::history::{Record, Time};
+use crate::history::{Record, Sample, SampleValue, Time};
 use crate::quantity::Span;
 
 pub const NO_FAULT: &str = "no fault in the plan: no alert is expected";
 
-pub const OTHERS_UNKNOWN: &str = "the state of the other alerts is unknown";
+/// Says that other alerts may have fired. `sample`: one without a result.
+pub fn others_unknown(sample: Option<&Sample>) -> String {
+    match sample {
+        Some(Sample { at, value: SampleValue::Unknown(why), .. }) => {
+            format!("the state of the other alerts is unknown at {at}: {why}")
+        }
+        _ => "the state of the other alerts is unknown".into(),
+    }
+}
 
-/// Summarizes all faults. `blamed`: the step that decides.
-pub fn summary(spec: &Alert, all: &[Outcome], blamed: Option<&Outcome>) -> String {
+/// Summarizes all faults. `blamed`: the step that decides. `cause`: why the alert is missing, if known.
+pub fn summary(
+    spec: &Alert,
+    all: &[Measured],
+    blamed: Option<&Measured>,
+    cause: Option<&str>,
+) -> String {
     if let Some(blamed) = blamed {
-        return one(spec, blamed);
+        return one(spec, blamed) + &cause.map(|cause| format!("; {cause}")).unwrap_or_default();
     }
     let mut parts = vec![];
     for step in [Step::Fires, Step::Delivered, Step::Resolves] {
         let of = all.iter().filter(|one| one.step == step);
-        let slowest = of.max_by_key(|one| match one.course {
-            Course::After(took, _) => took,
+        let slowest = of.max_by_key(|one| match one.outcome {
+            Outcome::After(took, _) => took,
             _ => std::time::Duration::ZERO,
         });
-        parts.extend(slowest.map(course));
+        parts.extend(slowest.map(outcome));
     }
     match parts.is_empty() {
         true => format!("no alert but {} fired", spec.selector()),
@@ -31,8 +45,8 @@ pub fn summary(spec: &Alert, all: &[Outcome], blamed: Option<&Outcome>) -> Strin
 }
 
 /// Describes one step after a fault.
-pub fn one(spec: &Alert, one: &Outcome) -> String {
-    format!("{}: {} {}", describe::fault(one.fault), spec.selector(), course(one))
+pub fn one(spec: &Alert, one: &Measured) -> String {
+    format!("{}: {} {}", describe::fault(one.fault), spec.selector(), outcome(one))
 }
 
 /// Describes another alert that fired.
@@ -41,7 +55,7 @@ pub fn other(spec: &Alert, name: &str, record: &Record, at: Time) -> String {
     format!("{name} fired at {at}, {place}; allowed only {}", spec.selector())
 }
 
-fn course(one: &Outcome) -> String {
+fn outcome(one: &Measured) -> String {
     let (done, origin) = match one.step {
         Step::Fires => ("fired", "injection"),
         Step::Delivered => ("arrived", "injection"),
@@ -49,21 +63,25 @@ fn course(one: &Outcome) -> String {
     };
     let limit = Span(one.limit);
     let ms = |span: std::time::Duration| describe::millis(span.as_secs_f64() * 1e3);
-    match &one.course {
-        Course::NoOrigin => format!("has no proven {origin} from which to measure"),
-        Course::Already => "was already firing before the fault".into(),
-        Course::Unknown(why) => format!("has an unknown state: {why}"),
-        Course::After(took, _) if one.step == Step::Resolves && took.is_zero() => {
+    match &one.outcome {
+        Outcome::NoOrigin => format!("has no proven {origin} from which to measure"),
+        Outcome::AlreadyFiring => "was already firing before the fault".into(),
+        Outcome::ActiveBefore(lead) => {
+            format!("had become active {} before the fault, which did not cause it", ms(*lead))
+        }
+        Outcome::NeverFired => "did not fire, so nothing shows that it is resolved".into(),
+        Outcome::Unknown(why) => format!("has an unknown state: {why}"),
+        Outcome::After(took, _) if one.step == Step::Resolves && took.is_zero() => {
             "was not firing at the heal".into()
         }
-        Course::After(took, resolution) => {
+        Outcome::After(took, resolution) => {
             let resolution = match resolution.is_zero() {
                 true => String::new(),
                 false => format!(" \u{b1} {}", ms(*resolution)),
             };
             format!("{done} {}{resolution} after the {origin}, allowed {limit}", ms(*took))
         }
-        Course::Not(waited) => {
+        Outcome::Not(waited) => {
             let not = match one.step {
                 Step::Fires => "did not fire",
                 Step::Delivered => "did not arrive",

@@ -1,8 +1,12 @@
 //! Tests of the check `probe`, with a fault from 3 s to 5 s and a sample each 100 ms until 9 s.
 
+use std::time::Duration;
+
 use super::*;
+use crate::check::Code;
 use crate::check::invented::{kill, ms, record};
-use crate::check::spec::When;
+use crate::check::spec::{Since, When};
+use crate::history::{Sample, SampleValue, Time, Timing};
 use crate::quantity::{Level, Ratio, Span};
 
 /// A drill in which the probe `p` has these values, by the time in ms.
@@ -99,7 +103,13 @@ fn return_after_a_fault_is_compared_with_the_limit() {
     // Back between 900 and 1010 ms after the injection.
     assert_eq!(code(within(1, Injection), &raised(3200, 4000)), Code::TooUncertain);
     // The fault lasts 2 s.
-    assert_eq!(code(within(3, Injection), &raised(3200, 9000)), Code::TooShort);
+    assert_eq!(code(within(3, Injection), &raised(3200, 5500)), Code::TooShort);
+    assert_eq!(code(within(3, Injection), &raised(3200, 9000)), Code::ProbeTooSlow);
+    assert_eq!(
+        code(within(2, Injection), &raised(3200, 5000)),
+        Code::ProbeTooSlow,
+        "bad until the limit"
+    );
     assert_eq!(code(within(2, Heal), &raised(3200, 6500)), Code::Ok);
     assert_eq!(code(within(1, Heal), &raised(3200, 6500)), Code::ProbeTooSlow);
     assert_eq!(code(within(2, Heal), &raised(3200, 9000)), Code::ProbeTooSlow);
@@ -114,4 +124,118 @@ fn fields_that_do_not_fit_together_are_named() {
     let both = spec::Probe { when: Some(When::Faulted), ..spec };
     assert!(both.conflict().unwrap().contains("`when`"));
     assert!(spec::Probe { from: Some(Since::Heal), ..below() }.conflict().is_some());
+}
+
+#[test]
+fn number_needs_a_limit() {
+    let bare = spec::Probe { name: "p".into(), ..spec::Probe::default() };
+    assert_eq!(code(bare, &raised(0, 0)), Code::NoLimit);
+}
+
+#[test]
+fn each_series_must_meet_the_limit() {
+    let with = |value: SampleValue| {
+        let mut record = raised(0, 0);
+        let second = Sample { value, ..record.samples[40].clone() };
+        record.samples.insert(41, second);
+        code(below(), &record)
+    };
+    assert_eq!(with(SampleValue::Number(0.05)), Code::Ok);
+    assert_eq!(with(SampleValue::number(f64::INFINITY)), Code::ProbeFailed);
+    assert_eq!(with(SampleValue::number(f64::NAN)), Code::ProbeWithoutData);
+}
+
+fn holds(share: f64) -> spec::Probe {
+    spec::Probe { holds: Some(Ratio::new(share)), ..below() }
+}
+
+/// Keeps every `nth` sample.
+fn sparse(mut record: Record, nth: u64) -> Record {
+    record.samples.retain(|sample| sample.at.0 / 100_000_000 % nth == 0);
+    record
+}
+
+#[test]
+fn hanging_sample_counts_for_its_whole_time() {
+    let mut record = raised(0, 0);
+    record.samples.drain(31..60);
+    record.samples[30].returned = ms(6000.0);
+    record.samples[30].value = SampleValue::Fails("time-out".into());
+    assert_eq!(
+        code(holds(0.9), &record),
+        Code::ProbeFailed,
+        "1 of 61 samples, but a third of the time"
+    );
+    assert_eq!(code(holds(0.6), &record), Code::Ok);
+}
+
+#[test]
+fn limit_within_the_resolution_is_inconclusive() {
+    let record = sparse(raised(4100, 7900), 40);
+    assert_eq!(code(holds(0.9), &record), Code::TooUncertain);
+    assert_eq!(code(below(), &record), Code::TooUncertain, "the gaps are longer than the fault");
+    assert_eq!(code(within(1, Since::Injection), &record), Code::TooUncertain);
+    assert_eq!(Probe(holds(0.9)).check(&record).figures["probe_resolution_ms"], 3990.0);
+    let mut unsampled = raised(0, 0);
+    unsampled.faults[0] = kill(0, ms(3020.0), ms(3080.0));
+    assert_eq!(code(below(), &unsampled), Code::TooUncertain);
+}
+
+#[test]
+fn interrupted_drill_does_not_fail_a_share_of_the_time() {
+    let mut record = raised(3000, 5000);
+    crate::check::invented::whole(&mut record, 9000.0);
+    assert_eq!(code(holds(0.9), &record), Code::ProbeFailed);
+    record.end.as_mut().unwrap().aborted = Some("interrupted".into());
+    assert_eq!(code(holds(0.9), &record), Code::Aborted);
+    assert_eq!(code(below(), &record), Code::ProbeFailed, "one bad sample is enough");
+}
+
+#[test]
+fn missing_data_after_a_return_is_no_pass() {
+    let blind = |at| {
+        if at < 5500 { SampleValue::Number(0.0) } else { SampleValue::Unknown("no data".into()) }
+    };
+    assert_eq!(code(within(2, Since::Heal), &drill(blind)), Code::ProbeWithoutData);
+}
+
+/// Sets the lag, its minimum and the scrape interval, in ms.
+fn lagging(mut record: Record, times: [u64; 3]) -> Record {
+    let [lag, min_lag, refresh] = times.map(Duration::from_millis);
+    record.samples.extend(Timing::new(lag, min_lag, refresh).samples("p", Time::ZERO));
+    record
+}
+
+#[test]
+fn phases_are_judged_with_the_lag() {
+    let of = |when, from, to, lag| {
+        code(spec::Probe { when: Some(when), ..below() }, &lagging(raised(from, to), [lag, 0, 0]))
+    };
+    assert_eq!(of(When::Recovered, 3500, 6900, 2000), Code::Ok);
+    assert_eq!(of(When::Recovered, 3500, 7500, 2000), Code::ProbeFailed);
+    assert_eq!(
+        of(When::Faulted, 5500, 6500, 2000),
+        Code::ProbeFailed,
+        "the fault shows after its heal"
+    );
+    for when in [When::Faulted, When::Recovered, When::All] {
+        assert_eq!(of(when, 0, 0, 5000), Code::TooShort, "{when:?}");
+    }
+}
+
+#[test]
+fn return_is_judged_with_the_lag() {
+    let average = |from, to| lagging(raised(from, to), [2200, 1800, 200]);
+    assert_eq!(code(within(1, Since::Heal), &average(3200, 7000)), Code::Ok);
+    assert_eq!(code(within(1, Since::Heal), &average(3200, 8100)), Code::TooUncertain);
+    assert_eq!(code(within(1, Since::Heal), &average(3200, 8500)), Code::ProbeTooSlow);
+    assert_eq!(code(within(1, Since::Injection), &average(0, 0)), Code::Ok);
+    assert_eq!(code(within(1, Since::Injection), &average(5100, 7000)), Code::TooShort);
+    assert_eq!(code(within(1, Since::Heal), &lagging(raised(0, 0), [5000, 0, 0])), Code::TooShort);
+    // A throughput reaches a low minimum long before its range contains only good seconds.
+    let throughput =
+        drill(|at| SampleValue::Number(if (3200..7000).contains(&at) { 0.0 } else { 50.0 }));
+    let minimum =
+        spec::Probe { at_most: None, at_least: Some(Level::Number(1.0)), ..within(1, Since::Heal) };
+    assert_eq!(code(minimum, &lagging(throughput, [2200, 1800, 200])), Code::TooUncertain);
 }

@@ -2,66 +2,112 @@
 
 use std::time::Duration;
 
-use super::{Course, Return, Share};
-use crate::check::spec::{Probe, Since, When};
-use crate::check::{Code, describe, timeline};
-use crate::history::{Record, Sample, SampleValue};
+use super::readings::{Reading, Readings};
+use super::returns::{Outcome, Return, Returns};
+use super::share::Share;
+use crate::check::spec::{Probe, Since};
+use crate::check::{Code, Finding, describe, timeline};
+use crate::history::{Record, SampleValue};
+use crate::quantity::{Level, Ratio};
 
-/// Summarizes the samples of a phase: the measured value first, then the requirement.
-pub fn share(spec: &Probe, record: &Record, share: &Share, code: Code, when: When) -> String {
+/// The maximum number of samples in the evidence.
+const EVIDENCE: usize = 5;
+
+const OBSERVE_LONGER: &str = "observe longer (`recover`, `duration`), or set the probe's `lag`";
+
+/// Says that a number has no limit.
+pub fn no_limit(spec: &Probe) -> Finding {
     let name = &spec.name;
-    let phase = match when {
-        When::All => String::new(),
-        _ => format!(" in the {} phase", timeline::words(when)),
-    };
-    if share.samples == 0 {
-        return format!("{name}: no sample{phase}");
-    }
+    let summary =
+        format!("{name} returns a number, which needs a limit: add `at_most` or `at_least`");
+    Finding::new(Code::NoLimit, summary)
+}
+
+/// Describes the readings of a phase: the measured value first, then the requirement.
+pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> Finding {
+    let not_good = share.inside.iter().filter(|reading| reading.is_good != Some(true));
+    let evidence = not_good.take(EVIDENCE).map(|reading| {
+        let place = describe::place(record, reading.at);
+        format!("{}: {}, {place}", reading.at, value(spec, reading))
+    });
+    let failed = share.worst.filter(|_| share.code == Code::ProbeFailed);
+    let active = failed.and_then(|worst| describe::overlapping(record, worst.at, worst.at));
+    let summary = format!("{}: {}", spec.name, phase_summary(spec, record, readings, share));
+    Finding::new(share.code, summary).with_evidence(evidence).during(active.or(share.unobserved))
+}
+
+fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> String {
+    let phase = timeline::within(spec.when.unwrap_or_default());
+    let (lag, resolution) = (ms(readings.timing.lag), ms(share.resolution));
+    let samples = describe::count(share.inside.len(), "sample");
     let required = requirement(spec);
-    let samples = describe::count(share.samples, "sample");
-    let good = format!("{} of {samples}{phase}", share.good);
-    if let Some(first) = share.unknown.filter(|_| code == Code::ProbeWithoutData) {
-        let (missing, why) = (share.missing, value(spec, first));
-        return format!(
-            "{name}: {missing} of {samples}{phase} have no result, the first at {}: {why}; \
-             required {required}",
-            first.at
-        );
-    }
-    match (share.worst, share.range) {
-        (Some(worst), _) => {
-            let place = describe::place(record, worst.at);
-            let held = if spec.holds.is_some() { format!("; {good} held") } else { String::new() };
-            format!(
-                "{name}: {} at {}, {place}{held}; required {required}",
-                value(spec, worst),
-                worst.at
-            )
+    let sample_more = match share.resolution <= readings.timing.refresh {
+        true => "scrape more often, or let the fault last longer",
+        false => "take samples more often (`every`)",
+    };
+    let mut unknown = share.inside.iter().filter(|reading| reading.is_good.is_none());
+    match (share.code, share.unobserved.map(describe::fault), unknown.next()) {
+        (Code::TooShort, None, _) => {
+            format!("no sample{phase} after the probe's lag of {lag}: {OBSERVE_LONGER}")
         }
-        (None, Some((low, high))) => {
-            let shown = |figure| figure_of(spec, figure);
-            let range = match low == high {
-                true => shown(low),
-                false => format!("{} to {}", shown(low), shown(high)),
+        (Code::TooShort, Some(fault), _) => format!(
+            "the observation ended before the probe's lag of {lag} had passed after {fault}; \
+             {OBSERVE_LONGER}"
+        ),
+        (_, Some(fault), _) => {
+            format!("resolution {resolution}, which can miss an outage by {fault}; {sample_more}")
+        }
+        _ if share.inside.is_empty() => format!("no sample{phase}"),
+        (Code::ProbeWithoutData, _, Some(first)) => format!(
+            "{} of {samples}{phase} have no result, the first at {}: {}; required {required}",
+            unknown.count() + 1,
+            first.at,
+            value(spec, first)
+        ),
+        (code, ..) => {
+            let measured = match (share.worst, share.range) {
+                (Some(worst), _) => {
+                    let place = describe::place(record, worst.at);
+                    format!("{} at {}, {place}", value(spec, &worst), worst.at)
+                }
+                (None, Some((low, high))) if low == high => {
+                    format!("{} in {samples}{phase}", figure(spec, low))
+                }
+                (None, Some((low, high))) => {
+                    format!("{} to {} in {samples}{phase}", figure(spec, low), figure(spec, high))
+                }
+                (None, None) => format!("held in {samples}{phase}"),
             };
-            format!("{name}: {range} in {samples}{phase}, required {required}")
+            let held = Ratio::new(share.good).rounded();
+            let held = spec.holds.map(|_| format!("; held for {held} of the time"));
+            let remark = match code {
+                Code::TooUncertain => format!(", which is within the resolution: {sample_more}"),
+                Code::Aborted => ", but the drill ended early".into(),
+                _ => String::new(),
+            };
+            let (held, lag) = (held.unwrap_or_default(), lag_remark(readings));
+            let resolution = match share.resolution.is_zero() {
+                true => String::new(),
+                false => format!(", resolution {resolution}"),
+            };
+            format!("{measured}{held}{resolution}{lag}; required {required}{remark}")
         }
-        (None, None) => format!("{name}: {good} held, required {required}"),
     }
 }
 
-/// Describes a sample that was not good.
-pub fn sample(spec: &Probe, record: &Record, sample: &Sample) -> String {
-    format!("{}: {}, {}", sample.at, value(spec, sample), describe::place(record, sample.at))
+fn lag_remark(readings: &Readings) -> String {
+    match readings.timing.lag.is_zero() {
+        true => String::new(),
+        false => format!(", lag {}", ms(readings.timing.lag)),
+    }
 }
 
-/// Summarizes the time until the probe returned to its limits. `longest`: with its resolution.
-pub fn returns(
-    spec: &Probe,
-    blamed: Option<&Return>,
-    longest: Option<(Duration, Duration)>,
-) -> String {
-    let within = spec.within.unwrap_or_default();
+/// Describes the time until the probe returned to its limits.
+pub fn returns(spec: &Probe, readings: &Readings, returns: &Returns) -> Finding {
+    if returns.0.is_empty() {
+        return Finding::new(Code::NoFault, "no fault in the plan: nothing to return from");
+    }
+    let (name, within) = (&spec.name, spec.within.unwrap_or_default());
     let since = match spec.from.unwrap_or_default() {
         Since::Injection => "injection",
         Since::Heal => "heal",
@@ -70,41 +116,51 @@ pub fn returns(
         Some(_) => format!("{} ", requirement(spec)),
         None => String::new(),
     };
-    let required = format!("{limits}within {within} of the {since}");
-    match (blamed, longest) {
-        (Some(blamed), _) => format!("{}; required {required}", one(spec, blamed)),
-        (None, Some((took, resolution))) if !took.is_zero() => {
-            let name = &spec.name;
-            format!(
-                "{name}: back after {} \u{b1} {}; required {required}",
-                ms(took),
-                ms(resolution)
-            )
+    let blamed = returns.blamed();
+    let has_left = |one: &Return| matches!(one.outcome, Outcome::Back(..));
+    let measured = match (blamed, returns.longest()) {
+        (Some(blamed), _) => after_fault(spec, blamed),
+        (None, Some((took, resolution))) if returns.0.iter().any(has_left) => {
+            format!("{name}: back after {} \u{b1} {}", ms(took), ms(resolution))
         }
-        (None, _) => format!("{}: always within its limits; required {required}", spec.name),
-    }
+        (None, _) => format!("{name}: always within its limits"),
+    };
+    let lag = lag_remark(readings);
+    let summary = format!("{measured}{lag}; required {limits}within {within} of the {since}");
+    Finding::new(blamed.map_or(Code::Ok, |one| one.code), summary)
+        .during(blamed.map(|one| one.fault))
+        .with_evidence(returns.0.iter().map(|one| after_fault(spec, one)))
 }
 
-/// Describes how the probe developed after a fault.
-pub fn one(spec: &Probe, one: &Return) -> String {
-    let course = match &one.course {
-        Course::Missing(what) => format!("there was no {what}"),
-        Course::Unproven(what, why) => format!("its {what} was not proven: {why}"),
-        Course::NoData(None) => "no sample: take samples more often (`every`)".into(),
-        Course::NoData(Some(sample)) => format!("no result: {}", value(spec, sample)),
-        Course::Never => "always within its limits".into(),
-        Course::Back(took, resolution, last) => format!(
+fn after_fault(spec: &Probe, one: &Return) -> String {
+    let outcome = match &one.outcome {
+        Outcome::Missing(what) => format!("there was no {what}"),
+        Outcome::Unproven(what, why) => format!("its {what} was not proven: {why}"),
+        Outcome::NoData(None) => "no sample: take samples more often (`every`)".into(),
+        Outcome::NoData(Some(reading)) => {
+            format!("no result at {}: {}", reading.at, value(spec, reading))
+        }
+        Outcome::Stale(observed) => format!(
+            "was observed for {}, so its samples may still show the time before",
+            ms(*observed)
+        ),
+        Outcome::Coarse(resolution) => format!(
+            "can miss an outage of {}: sample (`every`) or scrape more often",
+            ms(*resolution)
+        ),
+        Outcome::Never => "always within its limits".into(),
+        Outcome::Back(took, resolution, last) => format!(
             "back after {} \u{b1} {}; the last bad sample was {} at {}",
             ms(*took),
             ms(*resolution),
             value(spec, last),
             last.at
         ),
-        Course::NotBack(waited, last) => {
+        Outcome::NotBack(waited, last) => {
             format!("not back after {}: {} at {}", ms(*waited), value(spec, last), last.at)
         }
     };
-    format!("{}: {} {course}", describe::fault(one.fault), spec.name)
+    format!("{}: {} {outcome}", describe::fault(one.fault), spec.name)
 }
 
 fn requirement(spec: &Probe) -> String {
@@ -119,20 +175,20 @@ fn requirement(spec: &Probe) -> String {
     }
 }
 
-/// Describes the value of a sample in the unit of the limit.
-fn value(spec: &Probe, sample: &Sample) -> String {
-    match &sample.value {
-        SampleValue::Number(figure) => figure_of(spec, *figure),
+/// Describes the value of a reading in the unit of the limit.
+fn value(spec: &Probe, reading: &Reading) -> String {
+    match reading.value {
+        SampleValue::Number(number) if reading.samples.len() > 1 => {
+            format!("{} in one of its series", figure(spec, *number))
+        }
+        SampleValue::Number(number) => figure(spec, *number),
         SampleValue::Holds => "it holds, but has no figure".into(),
         SampleValue::Fails(why) | SampleValue::Unknown(why) => why.clone(),
     }
 }
 
-fn figure_of(spec: &Probe, figure: f64) -> String {
-    match spec.at_most.or(spec.at_least) {
-        Some(limit) => limit.show(figure),
-        None => figure.to_string(),
-    }
+fn figure(spec: &Probe, figure: f64) -> String {
+    spec.at_most.or(spec.at_least).unwrap_or(Level::Number(0.0)).show(figure)
 }
 
 fn ms(span: Duration) -> String {

@@ -285,8 +285,8 @@ fn probed() -> Vec<Finding> {
 #[test]
 fn probes_are_described() {
     insta::assert_snapshot!(told(&probed()), @r#"
-    ok: errors: 0.2% in 100 samples, required at most 1%
-    probe-failed: errors: 20% at 3.200 s, during fault 1: kill n1; required at most 1%
+    ok: errors: 0.2% in 100 samples, resolution 95 ms; required at most 1%
+    probe-failed: errors: 20% at 3.200 s, during fault 1: kill n1, resolution 95 ms; required at most 1%
     probe-without-data: errors: 100 of 100 samples have no result, the first at 0.000 s: no data; required at most 1%
     ok: errors: back after 1.505 s ± 105 ms; required at most 1% within 3s of the injection
     probe-too-slow: fault 1: kill n1: errors back after 1.505 s ± 105 ms; the last bad sample was 20% at 4.400 s; required at most 1% within 1s of the injection

@@ -1,0 +1,178 @@
+//! Measures how long a probe was not good after each fault.
+//!
+//! The last bad reading, less the probe's lag, and the next good one bound this time. If the limit lies between them,
+//! there is no verdict. A good reading counts only if it cannot show the time before the change any more.
+
+use std::time::Duration;
+
+use super::readings::{FINE, Reading, Readings};
+use crate::check::spec::{self, Since};
+use crate::check::{Code, Finding, Verdict};
+use crate::history::{FaultSpan, Record, Time};
+use crate::quantity::Level;
+
+/// How a probe developed after each fault.
+pub struct Returns<'a>(pub Vec<Return<'a>>);
+
+/// How a probe developed after a fault.
+pub struct Return<'a> {
+    pub fault: &'a FaultSpan,
+    pub code: Code,
+    pub outcome: Outcome<'a>,
+}
+
+pub enum Outcome<'a> {
+    /// There was no such change (`injection` or `heal`).
+    Missing(&'static str),
+    /// The change was not proven, for this reason.
+    Unproven(&'static str, &'a str),
+    /// The verdict depends on this reading, which has no result, or there is none.
+    NoData(Option<Reading<'a>>),
+    /// The probe was good, but observed only for this time, which is less than its lag.
+    Stale(Duration),
+    /// The probe was good, but can miss an outage of this length.
+    Coarse(Duration),
+    /// The probe was never outside of its limits.
+    Never,
+    /// Good again after this time, with this resolution. The reading is the last one that was not good.
+    Back(Duration, Duration, Reading<'a>),
+    /// Still bad after this time.
+    NotBack(Duration, Reading<'a>),
+}
+
+/// The time after a change in which the probe has to return.
+struct Window<'a> {
+    origin: Time,
+    /// The heal, the next fault, or the end of the observation.
+    end: Time,
+    within: Duration,
+    /// The readings from the origin to the next fault.
+    readings: Vec<Reading<'a>>,
+}
+
+pub fn measure<'a>(
+    spec: &spec::Probe,
+    record: &'a Record,
+    readings: &'a Readings,
+    within: Duration,
+) -> Returns<'a> {
+    let (from, all) = (spec.from.unwrap_or_default(), readings.all());
+    let after = |fault: &'a FaultSpan| {
+        let (change, missing, what) = match from {
+            Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
+            Since::Heal => (&fault.healed, Code::FaultNotHealed, "heal"),
+        };
+        let Some(change) = change else { return (missing, Outcome::Missing(what)) };
+        if let Some(why) = &change.unproven {
+            return (Code::FaultNotProven, Outcome::Unproven(what, why));
+        }
+        let origin = if from == Since::Injection { change.effective } else { change.issued };
+        let others = record.faults.iter().filter_map(|f| f.injected.as_ref().map(|c| c.issued));
+        let next = others.filter(|at| *at > origin).min().unwrap_or(readings.ended);
+        let heal = fault.healed.as_ref().filter(|_| from == Since::Injection);
+        let end = heal.map_or(next, |heal| heal.issued.min(next));
+        let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));
+        Window { origin, end, within, readings: until_next.collect() }.judge(spec, readings)
+    };
+    let returns = record.faults.iter().map(|fault| {
+        let (code, outcome) = after(fault);
+        Return { fault, code, outcome }
+    });
+    Returns(returns.collect())
+}
+
+impl<'a> Window<'a> {
+    fn judge(&self, spec: &spec::Probe, readings: &Readings) -> (Code, Outcome<'a>) {
+        let Window { origin, end, within, .. } = *self;
+        let timing = readings.timing;
+        let (inside, later) = self.readings.split_at(self.readings.partition_point(|r| r.at < end));
+        let Some(last) = inside.last() else {
+            return (Code::ProbeWithoutData, Outcome::NoData(None));
+        };
+        let doubtful = inside.iter().rposition(|reading| reading.is_good != Some(true));
+        let bad = inside.iter().rfind(|reading| reading.is_good == Some(false));
+        let good = &inside[doubtful.map_or(0, |at| at + 1)..];
+        let Some(first_good) = good.first() else {
+            return self.not_back(inside, later, timing.lag);
+        };
+        // A good average of errors says that its whole range was good. A minimum throughput may be reached as soon as
+        // the range contains a few good seconds.
+        let covers_range =
+            timing.is_exact() || matches!(spec.at_least, None | Some(Level::Fraction(_)));
+        let known_lag = if covers_range { timing.min_lag } else { Duration::ZERO };
+        let most = first_good.returned.since(origin).saturating_sub(known_lag);
+        let least =
+            bad.map_or(Duration::ZERO, |bad| bad.at.since(origin).saturating_sub(timing.lag));
+        let back = |last: &Reading<'a>| Outcome::Back(most, most.saturating_sub(least), *last);
+        let doubtful = doubtful.map(|at| &inside[at]);
+        match (bad, doubtful) {
+            (Some(bad), _) if least > within => return (Code::ProbeTooSlow, back(bad)),
+            _ if most <= within => {}
+            (_, Some(bad)) if bad.is_good.is_some() => return (Code::TooUncertain, back(bad)),
+            (_, Some(unknown)) => return (Code::ProbeWithoutData, Outcome::NoData(Some(*unknown))),
+            (_, None) => return (Code::TooUncertain, Outcome::Coarse(most)),
+        }
+        // Readings after the heal cannot show a return, but they can show that the probe stayed good until the heal.
+        let mut still_good = later.iter().take_while(|reading| reading.is_good == Some(true));
+        if last.at < origin + timing.lag && !still_good.any(|r| r.at >= end + timing.lag) {
+            return (Code::TooShort, Outcome::Stale(end.since(origin)));
+        }
+        let gaps = good.windows(2).map(|pair| pair[1].at.since(pair[0].returned));
+        let gap = gaps.chain([end.since(last.returned)]).max().unwrap_or_default();
+        match timing.resolution(gap) {
+            coarse if coarse > within.max(FINE) => (Code::TooUncertain, Outcome::Coarse(coarse)),
+            _ => (Code::Ok, doubtful.map_or(Outcome::Never, back)),
+        }
+    }
+
+    /// Judges a window whose last reading is not good.
+    fn not_back(
+        &self,
+        inside: &[Reading<'a>],
+        later: &[Reading<'a>],
+        lag: Duration,
+    ) -> (Code, Outcome<'a>) {
+        let not_good = later.iter().take_while(|reading| reading.is_good != Some(true));
+        let bad = inside.iter().chain(not_good).filter(|r| r.is_good == Some(false)).last();
+        let length = self.end.since(self.origin);
+        // If the window ends with the limit, its last reading comes shortly before the limit.
+        let tolerance =
+            if length >= self.within { FINE.min(self.within / 5) } else { Duration::ZERO };
+        let not_back =
+            |bad: &Reading<'a>| Outcome::NotBack(bad.returned.since(self.origin).max(length), *bad);
+        match (bad, inside.last()) {
+            (Some(bad), _) if bad.at + tolerance > self.origin + self.within + lag => {
+                (Code::ProbeTooSlow, not_back(bad))
+            }
+            (Some(bad), Some(Reading { is_good: Some(false), .. })) => {
+                (Code::TooShort, not_back(bad))
+            }
+            (_, unknown) => (Code::ProbeWithoutData, Outcome::NoData(unknown.copied())),
+        }
+    }
+}
+
+impl<'a> Returns<'a> {
+    /// Returns the first fault with the worst verdict. `None`: all passed.
+    pub fn blamed(&self) -> Option<&Return<'a>> {
+        let verdict = Verdict::worst(self.0.iter().map(|one| one.code.verdict()));
+        self.0.iter().find(|one| verdict != Verdict::Pass && one.code.verdict() == verdict)
+    }
+
+    /// Returns the longest time until the probe was back, with its resolution.
+    pub fn longest(&self) -> Option<(Duration, Duration)> {
+        let times = self.0.iter().filter_map(|one| match one.outcome {
+            Outcome::Never => Some((Duration::ZERO, Duration::ZERO)),
+            Outcome::Back(took, resolution, _) => Some((took, resolution)),
+            _ => None,
+        });
+        times.max()
+    }
+
+    pub fn add_figures(&self, finding: Finding) -> Finding {
+        let Some((took, resolution)) = self.longest() else { return finding };
+        finding
+            .with_figure("probe_return_ms", took.as_secs_f64() * 1e3)
+            .with_figure("probe_return_resolution_ms", resolution.as_secs_f64() * 1e3)
+    }
+}
