@@ -14,7 +14,11 @@ fn statuses(report: &Value) -> String {
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let checks = cases.iter().filter(|case| case["kind"] == "check");
     let status = |case: &Value| {
-        format!("{}={}", case["name"].as_str().unwrap(), case["status"].as_str().unwrap())
+        format!(
+            "{}={}",
+            case["name"].as_str().unwrap().replace(' ', "_"),
+            case["status"].as_str().unwrap()
+        )
     };
     checks.map(status).collect::<Vec<_>>().join(" ")
 }
