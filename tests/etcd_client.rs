@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use firedrill::history::file::Invocation;
-use firedrill::history::{Call, Message, Outcome, Reply, Stage, Step, Time};
+use firedrill::history::{Call, Membership, Message, Outcome, Reply, Stage, Step, Time};
 use firedrill::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill::secret::Secret;
 use firedrill::workload::client::etcd::Etcd;
 use firedrill::workload::client::{Client, Driver};
 use firedrill::workload::generate::Mix;
@@ -36,6 +37,11 @@ impl Drop for Cluster {
 impl Cluster {
     /// Returns `None` and prints a message if etcd is not installed.
     fn start(size: usize) -> Option<Cluster> {
+        Cluster::with(size, &[])
+    }
+
+    /// Starts members with additional arguments.
+    fn with(size: usize, arguments: &[&str]) -> Option<Cluster> {
         if Command::new("etcd").arg("--version").stdout(Stdio::null()).status().is_err() {
             println!("skipped: etcd is not installed");
             return None;
@@ -60,7 +66,7 @@ impl Cluster {
             for (flag, value) in flags {
                 command.arg(flag).arg(value);
             }
-            let quiet = command.stdout(Stdio::null()).stderr(Stdio::null());
+            let quiet = command.args(arguments).stdout(Stdio::null()).stderr(Stdio::null());
             members.push(quiet.spawn().unwrap());
             let endpoints = [("client".to_string(), format!("127.0.0.1:{port}"))].into();
             nodes.push(Node { id: name.as_str().into(), zone: "a".into(), endpoints });
@@ -158,6 +164,58 @@ async fn every_model_works_with_a_real_etcd() {
     let replica = driver.read_replica(&"n1".into(), &Call::Read { key: 1 }).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
     assert_eq!(driver.read_replica(&"n1".into(), &Call::Dequeue { key: 1 }).await, None);
+
+    // Another run, with a proxy that answers as n1 does.
+    let address = cluster.inventory.nodes()[0].endpoints["client"].clone();
+    let book = ["balancer", "n1"].map(|node| (node.into(), address.clone())).into_iter().collect();
+    let other = Etcd::new(&book, Model::Register, 5, 10 * SECOND, "test2").unwrap();
+    assert_eq!(leader_other_than(&other, None).await.as_str(), "n1");
+    let members = Vec::from_iter(other.members().await.unwrap().into_values());
+    assert_eq!(members, [Membership::Outsider, Membership::Replica]);
+
+    let mut other = other.client(0).unwrap();
+    ok(&mut other, Call::Write { key: 1, value: 3 }).await;
+    driver.remove_data().await.unwrap();
+    assert_eq!(ok(&mut c, Call::Read { key: 1 }).await, Reply::Value(None));
+    assert_eq!(ok(&mut c, Call::Balances).await, Reply::Balances(Box::default()));
+    assert_eq!(ok(&mut other, Call::Read { key: 1 }).await, Reply::Value(Some(3)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_operation_fails_because_its_token_is_stale() {
+    let folder = TempDir::new().unwrap();
+    let shell = |script: &str| {
+        let out = Command::new("sh").args(["-ec", script]).current_dir(&folder).output().unwrap();
+        assert!(out.status.success(), "{out:?}");
+    };
+    shell("openssl genrsa -out key 2048; openssl rsa -in key -pubout -out public");
+    let keys = folder.path().display();
+    let jwt = format!("jwt,pub-key={keys}/public,priv-key={keys}/key,sign-method=RS256,ttl=3s");
+    let Some(cluster) = Cluster::with(1, &["--auth-token", &jwt, "--bcrypt-cost", "4"]) else {
+        return;
+    };
+    let driver = cluster.driver(Model::Counter, 20 * SECOND);
+    driver.prepare().await.unwrap();
+    let address = &cluster.inventory.nodes()[0].endpoints["client"];
+    let ask = format!(
+        "ask() {{ curl -sSf --noproxy '*' -H \"Authorization: $3\" http://{address}/v3/auth/$1 -d \"$2\"; }}
+        root='{{\"name\": \"root\", \"password\": \"secret\"}}'\n"
+    );
+    let grant =
+        r#"ask role/add '{"name": "root"}'; ask user/grant '{"user": "root", "role": "root"}'"#;
+    shell(&format!("{ask}ask user/add \"$root\"; {grant}; ask enable '{{}}'"));
+    let driver = driver.with_access(Some(("root".into(), Secret::literal("secret"))), None);
+    let mut client = driver.unwrap().client(0).unwrap();
+    let add = || Call::Add { key: 0, delta: 1 };
+    ok(&mut client, add()).await;
+
+    let token = r#"token=$(ask authenticate "$root" | sed 's/.*"token":"\([^"]*\)".*/\1/')"#;
+    let user = r#"ask user/add '{"name": "other", "password": "x"}' "$token""#;
+    shell(&format!("{ask}{token}; {user}"));
+    ok(&mut client, add()).await;
+    tokio::time::sleep(4 * SECOND).await; // the token expires
+    ok(&mut client, add()).await;
+    assert_eq!(ok(&mut client, Call::Total { key: 0 }).await, Reply::Value(Some(3)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

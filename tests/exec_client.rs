@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use firedrill::history::{Call, Outcome, Reply, Standing};
+use firedrill::history::{Call, Membership, Outcome, Reply, Standing};
 use firedrill::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::exec::{Exec, Options};
@@ -57,6 +57,26 @@ async fn answer_of_the_child_is_the_outcome() {
     assert_eq!(told(&answering(r#""fail":"no quorum""#)).await, fail);
     let unknown = Outcome::Unknown("reset".into());
     assert_eq!(told(&answering(r#""unknown":"reset""#)).await, unknown);
+}
+
+#[tokio::test]
+async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
+    let plain = answering(r#""ok":"done""#);
+    plain.prepare().await.unwrap();
+    assert_eq!((plain.members().await, plain.data()), (None, None));
+    let stranger = answering(r#""ok":"done","members":["n9"]"#).prepare().await.unwrap_err();
+    assert!(stranger.why.contains("names `n9` in `members`"), "{stranger}");
+
+    let script = r#"read -r hello; read -r prepare
+        echo '{"id":1,"ok":"done","members":["db"],"cleanup":true}'
+        read -r line; case $line in *cleanup*) echo '{"id":2,"fail":"read-only"}';; esac"#;
+    let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Endpoints::new() };
+    let driver = driver(&["sh", "-c", script], Inventory::new(vec![node("db"), node("web")]));
+    driver.prepare().await.unwrap();
+    let members = Vec::from_iter(driver.members().await.unwrap().into_values());
+    assert_eq!(members, [Membership::Replica, Membership::Outsider]);
+    assert!(driver.data().is_some());
+    assert_eq!(driver.remove_data().await, Err("read-only".into()));
 }
 
 #[tokio::test]

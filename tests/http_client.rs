@@ -109,6 +109,29 @@ async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
 }
 
 #[tokio::test]
+async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_there() {
+    let (other, asked) = server(|stream, _| {
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+    });
+    let redirect =
+        format!("HTTP/1.1 302 Found\r\nlocation: http://{other}/\r\nconnection: close\r\n\r\n");
+    let (own, _) = server(move |stream, _| stream.write_all(redirect.as_bytes()).unwrap());
+    let book = AddressBook::from_iter([("n1".into(), own.to_string())]);
+    let publish = |node: &str, at: SocketAddr| {
+        let published = [(80, at.to_string())].into();
+        let location = firedrill::inventory::Location::new([].into(), [].into(), published);
+        book.write_location(&node.into(), location);
+    };
+    publish("n1", own);
+    let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
+    let refused = told(&mut client).await;
+    assert!(matches!(&refused, Outcome::Fail(why) if why.contains("sends nothing")), "{refused:?}");
+    assert_eq!(asked.load(Ordering::SeqCst), 0);
+    publish("n2", other);
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+}
+
+#[tokio::test]
 async fn redirects_are_followed_unless_they_count_as_success() {
     let to =
         |at: &str| format!("HTTP/1.1 302 Found\r\nlocation: {at}\r\ncontent-length: 0\r\n\r\n");

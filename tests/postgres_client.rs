@@ -71,6 +71,20 @@ async fn every_model_works_with_a_real_postgresql() {
     let replica = driver.read_replica(&node, &Call::Txn { steps: steps.into() }).await;
     assert_eq!(replica, Some(Outcome::Ok(reply)));
     assert_eq!(driver.read_replica(&node, &Call::Dequeue { key: 1 }).await, None);
+
+    pair.psql(0, "INSERT INTO firedrill.registers VALUES ('other', 1, 1)");
+    driver.remove_data().await.unwrap();
+    let tables = ["registers", "counters", "elements", "accounts", "lists"];
+    let runs = tables.map(|table| format!("SELECT run FROM firedrill.{table}")).join(" UNION ");
+    pair.psql(0, &format!("DO $$ BEGIN ASSERT ARRAY({runs}) = ARRAY['other']; END $$"));
+
+    // The owner of the schema needs no right in the database.
+    pair.psql(0, "DROP SCHEMA firedrill CASCADE; CREATE ROLE drill LOGIN");
+    pair.psql(0, "CREATE SCHEMA firedrill AUTHORIZATION drill");
+    let owner = Login { user: "drill".into(), ..Login::default() };
+    let driver = pair.driver_with(owner, Model::Bank, 10 * SECOND);
+    driver.prepare().await.unwrap();
+    assert_eq!(driver.leader().await, Some("n1".into()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -33,7 +33,9 @@ fn start() -> Option<(Pair, TempDir)> {
     let pair = Pair::start()?;
     let folder = TempDir::new().unwrap();
     certificates::make(folder.path());
-    for name in ["server.pem", "expired.pem", "own.pem", "ca.pem", "server.key"] {
+    for name in
+        ["server.pem", "expired.pem", "own.pem", "common.pem", "old.pem", "ca.pem", "server.key"]
+    {
         pair.write(name, &std::fs::read(folder.path().join(name)).unwrap());
     }
     for user in ["both", "drill", "cert", "plain"] {
@@ -131,6 +133,14 @@ async fn sslmode_has_the_meaning_of_libpq() {
     works(&pair, login("drill", SslMode::VerifyCa, &with(file("own.pem"), None))).await;
     let other_name = with(file("own.pem"), Some("other.example"));
     refused(&pair, login("drill", SslMode::VerifyFull, &other_name), &name).await;
+
+    pair.set("ssl_cert_file = 'common.pem'");
+    let common = ["the common name does not count", "subjectAltName"];
+    refused(&pair, login("drill", SslMode::VerifyFull, &full), &common).await;
+    pair.set("ssl_cert_file = 'old.pem'");
+    refused(&pair, login("drill", SslMode::VerifyCa, &ca), &["X.509 version 1"]).await;
+    let old = Tls { identity: file("old.pem").zip(file("server.key")), ..full.clone() };
+    assert!(old.config().unwrap_err().contains("old.pem: the certificate has X.509 version 1"));
 
     pair.set("ssl_cert_file = 'expired.pem'");
     refused(&pair, login("drill", SslMode::VerifyCa, &ca), &["expired", "new certificate"]).await;

@@ -69,6 +69,32 @@ async fn every_model_works_with_a_real_redis() {
     let replica = driver.read_replica(&"r1".into(), &Call::Read { key: 1 }).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
     assert_eq!(driver.read_replica(&"r1".into(), &Call::Dequeue { key: 1 }).await, None);
+
+    group.tell("r1", "SET firedrill:test2:register:{1} 1").unwrap();
+    driver.remove_data().await.unwrap();
+    assert_eq!(
+        group.tell("r1", "KEYS *").unwrap(),
+        "*1\r\n$28\r\nfiredrill:test2:register:{1}\r\n"
+    );
+}
+
+/// The Sentinel monitors r1, which belongs to the user.
+#[tokio::test(flavor = "multi_thread")]
+async fn announced_server_that_is_no_node_receives_nothing() {
+    let (Some(users), Some(own)) = (Group::start(1, 1), Group::start(1, 0)) else { return };
+    users.wait_until("s1", "PING", &["PONG"]);
+    let book = AddressBook::from(&own.inventory());
+    let sentinel = format!("127.0.0.1:{}", users.ports["s1"]);
+    book.write(&"s1".into(), [("sentinel".to_string(), sentinel)].into());
+    let driver = Redis::new(&book, Options::default(), 10 * SECOND, "test").unwrap();
+    let why = driver.prepare().await.unwrap_err().why;
+    let port = users.ports["r1"];
+    assert!(why.contains(&format!("127.0.0.1:{port} is neither an address nor")), "{why}");
+    let write = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;
+    assert!(matches!(write, Outcome::Fail(_)), "{write:?}");
+    assert_eq!(driver.leader().await, None);
+    let commands = users.tell("r1", "INFO commandstats").unwrap();
+    assert!(!["_role:", "_get:", "_set:"].iter().any(|c| commands.contains(c)), "{commands}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,9 @@ mod signals;
 use std::process::Command;
 
 use firedrill::history::{Call, Outcome, Reply};
+use firedrill::inventory::Inventory;
 use firedrill::workload::client::Driver;
+use firedrill::workload::client::redis::{Options, Redis};
 use redis_client_group::{Extra, Group, SECOND, ok, standings};
 use runner::Home;
 use tempfile::TempDir;
@@ -61,6 +63,11 @@ async fn use_cluster(program: &str) {
     move_slot(&group, &mut client).await;
 
     assert_eq!(driver.leader().await, Some("r3".into()));
+    driver.remove_data().await.unwrap();
+    avoid_stranger(&group).await;
+    for node in ["r1", "r2", "r3"] {
+        assert_eq!(group.tell(node, "DBSIZE").unwrap(), ":0\r\n", "{node}");
+    }
     group.kill("r3");
     let write = Call::Write { key: 0, value: 3 };
     let mut attempts = 0;
@@ -75,6 +82,17 @@ async fn use_cluster(program: &str) {
     assert!(["r4", "r5", "r6"].contains(&leader.as_str()), "{leader}");
     let gone = "r3 absent: no connection: Connection refused (os error 111)";
     standings(&driver, &format!("r1 full, r2 full, {gone}, r4 full, r5 full, r6 full")).await;
+}
+
+/// A client for which r2 is not a node does not follow the cluster there.
+async fn avoid_stranger(group: &Group) {
+    let nodes = group.inventory().nodes().to_vec().into_iter();
+    let nodes = Inventory::new(nodes.filter(|node| node.id.as_str() != "r2").collect());
+    let driver = Redis::new(&(&nodes).into(), Options::default(), 5 * SECOND, "test").unwrap();
+    let why = driver.prepare().await.unwrap_err().why;
+    assert!(why.contains("so firedrill sends nothing to it"), "{why}");
+    let write = driver.client(0).unwrap().invoke(&Call::Write { key: 1, value: 1 }).await;
+    assert!(matches!(&write, Outcome::Fail(why) if why.contains("sends nothing")), "{write:?}");
 }
 
 /// Moves the slot of key 3 from r1 to r2, while a client uses it.

@@ -11,7 +11,8 @@ use super::places::Places;
 use super::prepared::Input;
 use super::{CliError, cluster, containers, probes};
 use crate::check::streaming::Streaming;
-use crate::check::{Spec, spec};
+use crate::check::{self, Spec, Verdict, spec};
+use crate::drill::cleanup::Cleanup;
 use crate::drill::guard::Guard;
 use crate::drill::live_checker::LiveChecker;
 use crate::drill::{self, Command, MakeDriver, SteadyState};
@@ -271,7 +272,22 @@ pub fn options(input: &Input, places: &Places, began: String) -> Result<drill::O
         redundancy: redundancy(scenario),
         recovery: recovery(scenario),
         live_checker: fail_fast.then(|| Box::<Followed>::default() as Box<dyn LiveChecker>),
+        cleanup: cleanup(scenario),
     })
+}
+
+/// The removal of the clients' data, if the nodes ran before the drill and the scenario does not keep the data.
+fn cleanup(scenario: &Scenario) -> Option<Cleanup> {
+    let is_foreign = match &scenario.target.value {
+        scenario::Target::Local(_) => false,
+        scenario::Target::Docker(docker) => docker.compose.is_none(),
+        scenario::Target::Kubernetes(_) => true,
+    };
+    if !is_foreign || scenario.workload.as_ref()?.keep {
+        return None;
+    }
+    let checks = checks(scenario);
+    Some(Cleanup(Arc::new(move |record| check::judge(record, &checks).verdict == Verdict::Fail)))
 }
 
 /// Checks operations during the drill.

@@ -91,6 +91,8 @@ pub(super) fn words(event: &Event, real_traffic: bool) -> Option<(Weight, String
         Event::FinalReads { reads } => {
             (Weight::Plain, format!("all faults healed; {} at the end", plural(*reads, "read")))
         }
+        Event::CleanedUp { data, kept: None } => (Weight::Plain, format!("removed {data}")),
+        Event::CleanedUp { data, kept: Some(why) } => (Weight::Mark, format!("kept {data}: {why}")),
         Event::Stopping => (Weight::Plain, "restoring the target".into()),
         Event::Ended { left_behind } if left_behind.is_empty() => {
             (Weight::Plain, "ended, target restored".into())
@@ -264,7 +266,7 @@ impl State {
             Event::LoadEnded => self.phase = "load ended",
             Event::MembersAwaited { .. } => self.phase = "members",
             Event::FinalReads { .. } => self.phase = "final reads",
-            Event::Stopping => self.phase = "stopping",
+            Event::CleanedUp { .. } | Event::Stopping => self.phase = "stopping",
             Event::Ended { .. } => self.phase = "ended",
             Event::NotSteadyYet { .. } => self.phase = GETTING_READY,
             // The load's start time is moved so that the first fault is due now, because the plan waited for the

@@ -120,6 +120,13 @@ pub enum Event {
         /// The number of reads.
         reads: usize,
     },
+    /// The clients' data was removed from a system that outlives the drill, or was not.
+    CleanedUp {
+        /// Where the data is.
+        data: String,
+        /// Why it stays. `None`: it was removed.
+        kept: Option<String>,
+    },
     /// The nodes are being shut down.
     Stopping,
     /// The drill has ended.

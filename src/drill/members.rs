@@ -3,6 +3,8 @@
 //! Invariant: between two records of a member, every poll returned the state in the first one. [`Watch::end`] records
 //! all members again, so that the record shows when polling ended.
 
+mod roster;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +17,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::event::{Event, Stamped};
 use crate::history::file::Writer;
-use crate::history::{NodeEvent, NodeEventKind, Standing, Time};
+use crate::history::{Membership, NodeEvent, NodeEventKind, Standing, Time};
 use crate::inventory::NodeId;
 use crate::runtime;
 use crate::workload::Clock;
 use crate::workload::client::{Driver, STANDINGS_LIMIT};
+pub(super) use roster::Roster;
 
 /// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -53,11 +56,16 @@ pub(super) struct Watch {
 }
 
 impl Watch {
-    /// Starts to poll these nodes.
-    pub(super) fn begin(nodes: Vec<NodeId>, driver: Arc<dyn Driver>, told: Told) -> Watch {
+    /// Starts to poll these nodes, except for those that are known not to be members.
+    pub(super) fn begin(
+        nodes: Vec<NodeId>,
+        roster: Arc<Roster>,
+        driver: Arc<dyn Driver>,
+        told: Told,
+    ) -> Watch {
         let (sender, seen) = watch::channel(Seen::default());
         let stop = CancellationToken::new();
-        let mut asking = Asking { nodes, driver, told, known: BTreeMap::new(), last: None };
+        let mut asking = Asking { nodes, roster, driver, told, known: BTreeMap::new(), last: None };
         let until = stop.clone();
         let task = runtime::spawn(async move {
             while !until.is_cancelled() {
@@ -124,6 +132,7 @@ struct Ask {
 
 struct Asking {
     nodes: Vec<NodeId>,
+    roster: Arc<Roster>,
     driver: Arc<dyn Driver>,
     told: Told,
     /// Each member's state in the latest poll.
@@ -147,6 +156,10 @@ impl Asking {
             answer.ok().flatten().into_iter().flatten().collect();
         let mut full = true;
         for node in self.nodes.clone() {
+            if self.roster.of(&node) == Some(Membership::Outsider) {
+                self.known.remove(&node);
+                continue;
+            }
             let standing = said.remove(&node).unwrap_or_else(|| Standing::Unknown(why.into()));
             full &= standing == Standing::Full;
             self.note(node, standing, ask);

@@ -4,6 +4,7 @@
 //! Invariant: every injected fault is healed before [`run`] returns, or listed in [`Ended::left_behind`]. If the
 //! runner is killed (SIGKILL), the watchdog heals instead.
 
+pub mod cleanup;
 pub mod event;
 pub mod guard;
 mod hooks;
@@ -93,6 +94,8 @@ pub struct Options {
     pub recovery: Vec<spec::Recovery>,
     /// A checker that aborts the drill when it finds a violation.
     pub live_checker: Option<Box<dyn LiveChecker>>,
+    /// Decides whether to remove the clients' data at the end. `None`: it is not removed.
+    pub cleanup: Option<cleanup::Cleanup>,
 }
 
 /// A command of the scenario.
@@ -182,6 +185,7 @@ pub async fn run(
         dead,
         healed,
         commanded: Default::default(),
+        roster: Arc::default(),
         alarm,
         samples: Arc::default(),
     };
@@ -234,6 +238,8 @@ struct Drill {
     healed: Mutex<Option<Time>>,
     /// Nodes that a custom fault may stop.
     commanded: Commanded,
+    /// Which nodes are members of the system.
+    roster: Arc<members::Roster>,
     /// Signals a violation found by the checker.
     alarm: Alarm,
     /// The samples of the probes.

@@ -269,8 +269,10 @@ impl Drill {
             Binding::Late { .. } => self.who_leads(driver).await,
             Binding::Known(_) => None,
         };
+        self.roster.freeze();
+        let members = self.roster.replicas();
         let inventory = inventory.moved(&self.target.zones());
-        let effect = match fault.bind(&inventory, leader.as_ref()) {
+        let effect = match fault.bind_among(&inventory, leader.as_ref(), members.as_deref()) {
             Ok(effect) => effect,
             Err(e) => {
                 let unproven = Some(e.to_string());

@@ -13,7 +13,7 @@ use super::members::{Told, Watch};
 use super::reconcile::Reconciler;
 use super::timeline::planned_span;
 use super::{Drill, MakeDriver};
-use crate::history::{LoadSpan, NodeEvent, NodeEventKind, Time};
+use crate::history::{LoadSpan, Membership, NodeEvent, NodeEventKind, Time};
 use crate::inventory::{AddressBook, Inventory, NodeId};
 use crate::plan::PlannedFault;
 use crate::runtime;
@@ -135,17 +135,21 @@ impl Drill {
             () = self.stop.soft.cancelled() => return Err(INTERRUPTED.into()),
             ready = driver.prepare() => ready.map_err(|e| e.to_string())?,
         }
+        let roster = self.roster.watch(driver.clone()).await;
         let leaders = self.watch_leader(driver.clone());
         let members =
             self.options.redundancy.map(|_| self.watch_members(&inventory, driver.clone()));
         let loaded = self.load(&inventory, driver.clone()).await;
+        self.roster.record(&self.writer, self.clock.now());
+        roster.abort();
         let back = self.members_back(members, loaded.is_ok()).await;
         let read = match loaded.and_then(|summary| back.map(|()| summary)) {
-            Ok(Some(summary)) => self.final_reads(&inventory, driver, summary).await,
+            Ok(Some(summary)) => self.final_reads(&inventory, driver.clone(), summary).await,
             Ok(None) => self.broken().map_or(Ok(()), Err),
             Err(why) => Err(why),
         };
         leaders.abort();
+        self.clean_up(driver.as_ref(), read.clone().err()).await;
         read
     }
 
@@ -159,7 +163,7 @@ impl Drill {
             0 => nodes.map(|node| node.id.clone()).collect(),
             _ => reached.map(|node| node.id.clone()).collect(),
         };
-        Watch::begin(nodes, driver, Told { writer, events, clock })
+        Watch::begin(nodes, self.roster.clone(), driver, Told { writer, events, clock })
     }
 
     /// Waits until all members have recovered after the last heal, at most as long as the checks permit. Returns
@@ -250,6 +254,8 @@ impl Drill {
             // Skip crashed nodes, because each read from them would time out.
             let dead = self.dead.lock().unwrap_or_else(|p| p.into_inner()).clone();
             let nodes = AddressBook::from(inventory).serving("client").into_iter();
+            let nodes =
+                nodes.filter(|id| self.roster.of(id).is_none_or(|m| m == Membership::Replica));
             let options = final_reads::Options {
                 nodes: nodes.filter(|id| !dead.contains(id)).collect(),
                 calls: summary.final_calls,

@@ -48,6 +48,8 @@ pub struct Scene<'a> {
     pub inventory: &'a Inventory,
     /// The current leader. `None` during planning.
     pub leader: Option<&'a NodeId>,
+    /// The members of the replicated system. `None`: they are unknown, as during planning, and all nodes count.
+    pub members: Option<&'a [NodeId]>,
     /// The zone of the clients. `None`: they are outside all zones and can reach every node.
     pub clients_in: Option<&'a str>,
     /// The seeded random choices.
@@ -88,7 +90,11 @@ impl Scene<'_> {
             Nodes::Leader => return Ok(vec![self.leader()?.clone()]),
             Nodes::Follower => {
                 let followers = self.followers(pool)?;
-                return Ok(self.draw.one_of(&followers).cloned().into_iter().collect());
+                // Prefer the node that planning selects, because the target has prepared for it.
+                let planned = self.draw.one_of(&self.others(pool)?).cloned();
+                let planned = planned.filter(|node| followers.contains(node));
+                let follower = planned.or_else(|| self.draw.one_of(&followers).cloned());
+                return Ok(follower.into_iter().collect());
             }
             Nodes::Followers => return self.followers(pool),
             Nodes::One => 1,
@@ -156,15 +162,29 @@ impl Scene<'_> {
         Ok((name, nodes))
     }
 
-    /// The nodes in `pool` other than the leader. Never empty.
+    /// The members in `pool` other than the leader. Never empty.
     fn followers(&self, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
-        let leader = self.leader()?;
-        let followers: Vec<_> = pool.iter().filter(|n| *n != leader).cloned().collect();
+        let mut followers = self.others(pool)?;
+        followers.retain(|node| self.members.is_none_or(|members| members.contains(node)));
         match followers.is_empty() {
+            true => Err(FaultError::new(format!(
+                "no node other than the leader `{}` has identified itself as a member; each member \
+                 needs the port `client`",
+                self.leader()?
+            ))),
+            false => Ok(followers),
+        }
+    }
+
+    /// The nodes in `pool` other than the leader. Never empty.
+    fn others(&self, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
+        let leader = self.leader()?;
+        let others: Vec<_> = pool.iter().filter(|n| *n != leader).cloned().collect();
+        match others.is_empty() {
             true => Err(FaultError::new(format!(
                 "no node other than the leader `{leader}` is available"
             ))),
-            false => Ok(followers),
+            false => Ok(others),
         }
     }
 

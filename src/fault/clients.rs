@@ -36,8 +36,13 @@ mod tests {
         let nodes = [("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc3")].map(node);
         let inventory = Inventory::new(nodes.into());
         let draw = Draw::new(1, "test");
-        let mut scene =
-            Scene { inventory: &inventory, leader: None, clients_in: Some("dc1"), draw };
+        let mut scene = Scene {
+            inventory: &inventory,
+            leader: None,
+            members: None,
+            clients_in: Some("dc1"),
+            draw,
+        };
         let spec: Spec = serde_json::from_str(fault).unwrap();
         let effect = spec.effect(&mut scene).unwrap();
         let cut = effect.conditions.iter().filter(|(_, condition)| {

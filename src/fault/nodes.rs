@@ -30,9 +30,9 @@ pub enum Nodes {
     All,
     /// The leader at injection time.
     Leader,
-    /// A random node other than the leader at injection time.
+    /// A random member other than the leader at injection time.
     Follower,
-    /// All nodes except the leader at injection time.
+    /// All members except the leader at injection time.
     Followers,
     /// This number of random nodes.
     Count(u32),

@@ -24,6 +24,7 @@ fn strike(json: serde_json::Value, leader: Option<&str>, seed: u64) -> Result<Ef
     spec(json).effect(&mut Scene {
         inventory: &inventory,
         leader: leader.as_ref(),
+        members: None,
         clients_in: None,
         draw,
     })
@@ -474,7 +475,8 @@ fn scaling_down_removes_highest_numbers() {
     let inventory = Inventory::new((0..11).map(node).collect());
     let scaled = |to: u32| {
         let draw = Draw::new(1, "test");
-        let mut scene = Scene { inventory: &inventory, leader: None, clients_in: None, draw };
+        let mut scene =
+            Scene { inventory: &inventory, leader: None, members: None, clients_in: None, draw };
         spec(serde_json::json!({"scale": {"to": to}})).effect(&mut scene).unwrap()
     };
     assert_eq!(names_of(&scaled(9)), ["etcd-9", "etcd-10"]);

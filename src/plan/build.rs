@@ -254,6 +254,7 @@ impl<'a> Builder<'a> {
         let mut scene = Scene {
             inventory: self.inventory,
             leader: None,
+            members: None,
             clients_in: self.clients_in(),
             draw: Draw::new(seed, BIND),
         };
@@ -387,6 +388,7 @@ impl<'a> Builder<'a> {
             let mut scene = Scene {
                 inventory: self.inventory,
                 leader: Some(leader),
+                members: None,
                 clients_in: self.clients_in(),
                 draw: Draw::new(planned.draw, BIND),
             };

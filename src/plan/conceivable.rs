@@ -43,7 +43,7 @@ pub(super) fn trial(
 ) -> Result<Vec<Effect>, FaultError> {
     let anybody = inventory.ids().next().filter(|_| spec.needs_leader());
     let draw = Draw::new(seed, "trial");
-    let mut scene = Scene { inventory, leader: anybody, clients_in, draw };
+    let mut scene = Scene { inventory, leader: anybody, members: None, clients_in, draw };
     match spec {
         Spec::RollingRestart(rolling) => {
             let turns = rolling.turns(&mut scene)?;

@@ -131,6 +131,16 @@ impl PlannedFault {
         inventory: &Inventory,
         leader: Option<&NodeId>,
     ) -> Result<Effect, BindError> {
+        self.bind_among(inventory, leader, None)
+    }
+
+    /// Like [`PlannedFault::bind`], if only these `members` can be followers.
+    pub fn bind_among(
+        &self,
+        inventory: &Inventory,
+        leader: Option<&NodeId>,
+        members: Option<&[NodeId]>,
+    ) -> Result<Effect, BindError> {
         let written = match (&self.effect, &self.written) {
             (Binding::Late { written, .. }, _) | (_, Some(written)) => written,
             (Binding::Known(effect), None) => return Ok(effect.clone()),
@@ -139,7 +149,8 @@ impl PlannedFault {
         let spec: Spec = serde_json::from_value(written.fault.clone()).map_err(|error| {
             BindError(format!("the fault cannot be read from the plan: {error}"))
         })?;
-        let mut scene = Scene { inventory, leader, clients_in, draw: Draw::new(self.draw, BIND) };
+        let mut scene =
+            Scene { inventory, leader, members, clients_in, draw: Draw::new(self.draw, BIND) };
         spec.effect(&mut scene).map_err(|error| BindError(error.to_string()))
     }
 

@@ -261,6 +261,22 @@ fn condition_combines_active_faults() {
 }
 
 #[test]
+fn only_members_are_followers() {
+    let [n1, n4] = ["n1", "n4"].map(NodeId::new);
+    for (nodes, seed) in ["follower", "followers"].into_iter().cycle().zip(0..10) {
+        let faults = format!(
+            "blast_radius: {{nodes: 5, zones: 3}}\n\
+             faults: [{{at: 5s, for: 5s, inject: {{pause: {{nodes: {nodes}}}}}}}]"
+        );
+        let plan = plan(&faults, seed).unwrap();
+        let bind = |members| plan.faults[0].bind_among(&plan.inventory, Some(&n1), Some(members));
+        let members = [n1.clone(), n4.clone()];
+        assert_eq!(bind(&members).unwrap().victims, members[1..]);
+        assert!(bind(&members[..1]).unwrap_err().0.contains("identified itself as a member"));
+    }
+}
+
+#[test]
 fn late_binding_is_deterministic_for_each_leader() {
     let plan =
         plan("faults: [{at: 5s, for: 5s, inject: {partition: {halves: [leader, {count: 2}]}}}]", 3);

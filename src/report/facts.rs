@@ -208,6 +208,7 @@ fn events(record: &Record) -> Vec<EventReport> {
     for event in &record.nodes {
         let node = &event.node;
         let what = match &event.kind {
+            kind if crate::history::Membership::of_event(kind).is_some() => continue,
             NodeEventKind::Died(how) => format!("{node} died unexpectedly: {how}"),
             NodeEventKind::Leads => format!("{node} leads"),
             NodeEventKind::Started

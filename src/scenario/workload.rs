@@ -42,6 +42,10 @@ pub struct Workload {
     /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: 1s.
     #[serde(default = "timeout_default", deserialize_with = "bounds::timeout")]
     pub timeout: Span,
+    /// Keep the clients' data in running containers and pods after the drill. Default: remove it, unless the drill
+    /// failed.
+    #[serde(default)]
+    pub keep: bool,
 }
 
 fn keys_default() -> At<u32> {
@@ -174,7 +178,7 @@ fn master_default() -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PostgresClient {
-    /// The role, which must be allowed to create a schema in the database. Default: postgres.
+    /// The role, which must own the schema `firedrill` or be allowed to create it. Default: postgres.
     #[serde(default = "postgres_default")]
     pub user: String,
     /// The password of the role. Default: none.

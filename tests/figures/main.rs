@@ -139,6 +139,7 @@ fn drill_with(
         steady_probes: vec![],
         awaited: vec![],
         live_checker: None,
+        cleanup: None,
     };
     change(&mut options);
     let ended = runtime.block_on(async {

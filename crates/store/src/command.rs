@@ -41,6 +41,8 @@ pub(crate) enum Op {
     Call(Call),
     /// Opens the accounts `0..accounts` with this balance. Existing accounts keep theirs.
     Open { accounts: u32, balance: i64 },
+    /// Removes all objects of the drill.
+    Remove,
     /// The first half of a transfer (only with the bug `dirty-transactions`).
     Withdraw { account: Key, amount: i64 },
     /// The second half of a transfer.

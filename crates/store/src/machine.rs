@@ -202,6 +202,8 @@ mod tests {
         assert_eq!(machine.read(2, &Call::Read { key: 1 }), Answer::Ok(Reply::Value(None)));
         machine.apply(&write(2, 6));
         assert_eq!(machine.read(1, &Call::Read { key: 1 }), value(5));
+        machine.apply(&Command { drill: 1, from: None, op: Op::Remove });
+        assert_eq!(machine.read(1, &Call::Read { key: 1 }), Answer::Ok(Reply::Value(None)));
         assert_eq!(machine.read(2, &Call::Read { key: 1 }), value(6));
     }
 }

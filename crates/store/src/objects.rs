@@ -29,6 +29,10 @@ impl Objects {
                 }
                 Answer::Ok(Reply::Done)
             }
+            Op::Remove => {
+                *self = Objects::default();
+                Answer::Ok(Reply::Done)
+            }
             Op::Withdraw { account, amount } => match self.withdraw(*account, *amount) {
                 Ok(()) => Answer::Ok(Reply::Done),
                 Err(why) => Answer::Refused(why),

@@ -6,6 +6,7 @@
 //!   node answers a read from its own replica without asking other nodes.
 //! - `{"client": 7, "seq": 1, "open": {"accounts": 5, "balance": 100}}`: opens bank accounts. Existing accounts do
 //!   not change.
+//! - `{"client": 7, "seq": 1, "remove": true}`: removes all objects of the client's drill.
 //! - `{"status": true}`: returns a [`Status`].
 //!
 //! `client` is never reused, and its upper 32 bits identify the drill. Each drill has its own objects. `seq` counts
@@ -68,6 +69,15 @@ pub enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         timeout_ms: Option<u64>,
     },
+    /// Removes all objects of the client's drill. Idempotent.
+    Remove {
+        /// The client's ID, which is never reused.
+        client: u64,
+        /// The sequence number of the request.
+        seq: u64,
+        /// Always `true`.
+        remove: bool,
+    },
     /// Requests the status of the node.
     Status {
         /// Always `true`.
@@ -82,7 +92,7 @@ impl Request {
             Request::Ask { timeout_ms, .. } | Request::Open { timeout_ms, .. } => {
                 timeout_ms.map(Duration::from_millis)
             }
-            Request::Status { .. } => None,
+            Request::Remove { .. } | Request::Status { .. } => None,
         }
     }
 

@@ -71,6 +71,10 @@ impl Service {
                 let op = Op::Open { accounts: open.accounts, balance: open.balance };
                 self.write(client, seq, vec![op], patience).await
             }
+            Request::Remove { client, seq, remove: true } => {
+                self.write(client, seq, vec![Op::Remove], patience).await
+            }
+            Request::Remove { .. } => Response::Fail("expected `\"remove\": true`".into()),
             Request::Status { .. } => Response::Fail("a status is not an operation".into()),
         }
     }

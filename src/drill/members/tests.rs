@@ -90,8 +90,10 @@ async fn watched(script: Script, healed: u64, limit: u64) -> (Vec<String>, u64, 
     let (events, _) = mpsc::unbounded_channel();
     let (clock, began) = (Clock::start(), Instant::now());
     let driver = Arc::new(Scripted { began, script: script.into(), asked: Mutex::new(0) });
-    let nodes = vec!["n1".into(), "n2".into()];
-    let mut watch = Watch::begin(nodes, driver.clone(), Told { writer, events, clock });
+    let nodes = vec!["n1".into(), "n2".into(), "proxy".into()];
+    let roster = Arc::new(Roster::default());
+    roster.update(Some([("proxy".into(), Membership::Outsider)].into()));
+    let mut watch = Watch::begin(nodes, roster, driver.clone(), Told { writer, events, clock });
     watch.back(ms(healed), ms(limit)).await;
     let waited = began.elapsed().as_millis() as u64;
     watch.end().await;
@@ -158,4 +160,18 @@ async fn omitted_member_is_unknown() {
     let script = vec![(0, Some(vec![("n1".into(), Standing::Full)]))];
     let (written, ..) = watched(script, 0, 300).await;
     assert!(written.contains(&"0..100 n2 unknown: the client did not report its state".into()));
+}
+
+#[test]
+fn members_are_those_before_the_first_fault() {
+    let roster = Roster::default();
+    assert_eq!(roster.replicas(), None);
+    let (n1, n2) = (NodeId::new("n1"), NodeId::new("n2"));
+    let (replica, outsider) = (Membership::Replica, Membership::Outsider);
+    roster.update(Some([(n1.clone(), replica), (n2.clone(), outsider)].into()));
+    // The system now reports a member that no node accounts for, and n1 is silent.
+    roster.update(Some([].into()));
+    roster.freeze();
+    assert!(!roster.update(Some([(n2.clone(), outsider)].into())));
+    assert_eq!((roster.replicas(), roster.of(&n2)), (Some(vec![n1]), None));
 }

@@ -16,7 +16,7 @@ use super::restore::What;
 use crate::agent::network::probe::Prober;
 use crate::condition::{Condition, Life, Links};
 use crate::control::{NodeAddresses, ProcessFaults, Wiring};
-use crate::inventory::{AddressBook, Inventory, Node, NodeId};
+use crate::inventory::{AddressBook, Inventory, Location, Node, NodeId};
 use crate::target::{self, TargetError};
 
 /// Empty, because conditions contain port numbers here: a port name may mean a different number on each node.
@@ -100,6 +100,7 @@ impl RunningTarget {
             let known = member.state.lock().await;
             let endpoints = member.endpoints(&known);
             self.book.write(&member.id, endpoints.clone());
+            self.locate(member, &known);
             let (id, zone) = (member.id.clone(), member.zone.clone());
             nodes.push(Node { id, zone, endpoints });
         }
@@ -174,9 +175,19 @@ impl RunningTarget {
         Some(What::Limits { container, name, own, set })
     }
 
+    /// Records the addresses by which servers may announce a node to clients.
+    fn locate(&self, member: &Member, known: &NodeState) {
+        let (hosts, published) = (known.now.addresses.clone(), known.now.published.clone());
+        if known.now.running {
+            let location = Location::new(hosts, member.ports.clone(), published);
+            self.book.write_location(&member.id, location);
+        }
+    }
+
     /// Records a node's current addresses, for its peers and for clients. Returns the addresses that are new, or
     /// `None` if nothing changed.
     pub(super) fn moved(&self, member: &Member, known: &NodeState) -> Option<Vec<IpAddr>> {
+        self.locate(member, known);
         let now = &known.now.addresses;
         if !now.is_empty() && self.book.write(&member.id, member.endpoints(known)) {
             tracing::info!("the address of {} changed", member.id);

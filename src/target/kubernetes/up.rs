@@ -27,7 +27,7 @@ use super::zones::Machines;
 use crate::agent::network::probe::Prober;
 use crate::condition::{Condition, Controller, Life, Power};
 use crate::control::{NodeAddresses, ProcessFaults, Wiring};
-use crate::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
+use crate::inventory::{AddressBook, Endpoints, Inventory, Location, Node, NodeId};
 use crate::target::{self, TargetError};
 
 /// The state of a target while its nodes are up.
@@ -98,6 +98,7 @@ impl RunningTarget {
             let known = member.state.lock().await;
             let endpoints = self.endpoints(&member.id, &known.now);
             self.book.write(&member.id, endpoints.clone());
+            self.locate(&member.id, &known.now);
             let (id, zone) = (member.id.clone(), member.zone());
             nodes.push(Node { id, zone, endpoints });
         }
@@ -216,11 +217,18 @@ impl RunningTarget {
     /// Updates the node's addresses for clients, or withdraws them.
     pub(super) fn publish(&self, member: &Member) {
         let now = member.now.borrow().clone();
+        self.locate(&member.id, &now);
         match self.reach.way(&member.id, &now) {
             Way::There => drop(self.book.write(&member.id, self.endpoints(&member.id, &now))),
             Way::AsBefore => {}
             Way::Nowhere => self.book.withdraw(&member.id),
         }
+    }
+
+    /// Records the addresses by which servers may announce a node to clients.
+    fn locate(&self, node: &NodeId, now: &State) {
+        let (hosts, ports) = (now.addresses.clone(), self.with.options.ports.clone());
+        self.book.write_location(node, Location::new(hosts, ports, BTreeMap::new()));
     }
 
     /// The addresses at which clients reach a node with this pod.

@@ -1,6 +1,7 @@
 //! Clients, which send calls to the drilled system. A call never returns an error. Its outcome says whether it took
 //! effect, as far as the client knows.
 
+pub mod addresses;
 #[cfg(any(feature = "postgres", feature = "redis"))]
 mod attempts;
 #[cfg(feature = "etcd")]
@@ -12,6 +13,7 @@ mod failure;
 mod health;
 #[cfg(feature = "http")]
 pub mod http;
+mod membership;
 pub mod none;
 #[cfg(feature = "postgres")]
 pub mod postgres;
@@ -27,7 +29,7 @@ mod tls_stream;
 
 use futures::future::BoxFuture;
 
-use crate::history::{Call, Outcome, Process, Standing};
+use crate::history::{Call, Members, Outcome, Process, Standing};
 use crate::inventory::NodeId;
 
 /// An error that prevents the creation of a client, as opposed to a failed operation.
@@ -83,6 +85,18 @@ pub trait Driver: Send + Sync {
     /// this client cannot determine the state of members.
     fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async { None })
+    }
+    /// Asks the nodes whether they are members of the system. `None`: this client cannot tell members from other nodes.
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async { None })
+    }
+    /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
+    fn data(&self) -> Option<String> {
+        None
+    }
+    /// Removes the data of this run, and no other. Safe to repeat after an error. The caller sets the time limit.
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
     }
 }
 

@@ -20,10 +20,11 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use crate::history::{Call, Outcome, Process, Standing};
+use crate::history::{Call, Members, Outcome, Process, Standing};
 use crate::inventory::{AddressBook, NodeId};
 use crate::store::protocol::{Accounts, Redirect, Request, Response, Status};
 
+use super::membership::{self, Identity};
 use super::{Client, ClientError, Driver};
 
 mod connection;
@@ -45,6 +46,8 @@ const OVERLOADED: Duration = Duration::from_millis(50);
 const ATTEMPT: Duration = Duration::from_millis(100);
 /// The process number of the driver itself. Workers are numbered from 0.
 const DRIVER: Process = Process::MAX;
+/// The process number for the removal of the data.
+const REMOVER: Process = Process::MAX - 1;
 
 /// The driver for a cluster of store nodes.
 #[derive(Debug, Clone)]
@@ -65,7 +68,8 @@ impl StoreDriver {
         run: u32,
         accounts: Option<(u32, i64)>,
     ) -> StoreDriver {
-        let reached = book.nodes().into_iter().filter(|node| !book.endpoints(node).is_empty());
+        let reached =
+            book.serving("client").into_iter().filter(|node| !book.endpoints(node).is_empty());
         let nodes: Arc<[NodeId]> = reached.collect();
         let pools = nodes.iter().map(|_| Pool::default()).collect();
         let cluster = Cluster { nodes, pools, book: book.clone() };
@@ -86,12 +90,13 @@ impl StoreDriver {
         })
     }
 
-    async fn statuses(&self) -> Vec<Status> {
+    /// Returns the status of each node, if it answers.
+    async fn statuses(&self) -> Vec<Option<Status>> {
         let asked = self.cluster.nodes.iter().map(|node| async {
             let request = Request::Status { status: true };
             timeout(STATUS, self.cluster.once::<Status>(node, &request)).await.ok()?.ok()
         });
-        join_all(asked).await.into_iter().flatten().collect()
+        join_all(asked).await
     }
 
     async fn bring_up(&self) -> Result<(), ClientError> {
@@ -135,7 +140,8 @@ impl Driver for StoreDriver {
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        async { named_leader(&self.statuses().await) }.boxed()
+        async { named_leader(&self.statuses().await.into_iter().flatten().collect::<Vec<_>>()) }
+            .boxed()
     }
 
     fn read_replica<'a>(
@@ -162,6 +168,40 @@ impl Driver for StoreDriver {
 
     fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         async { Some(members::ask(&self.cluster).await) }.boxed()
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        async {
+            let all = self.cluster.book.nodes();
+            let identify = |(node, status): (&NodeId, Option<Status>)| {
+                let identity = status.map_or(Identity::Unknown, |status| {
+                    let named = all.iter().find(|other| other.as_str() == status.name);
+                    Identity::Server(Some(named.unwrap_or(node).clone()))
+                });
+                (node.clone(), identity)
+            };
+            let statuses = self.statuses().await;
+            let answers: Vec<_> = self.cluster.nodes.iter().zip(statuses).map(identify).collect();
+            // The store does not report its size. Its clients need a port of every member.
+            Some(membership::members(&self.cluster.book, &answers, Some(1)))
+        }
+        .boxed()
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the store's objects of drill {}", self.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        async {
+            let mut client = self.connect(REMOVER).map_err(|e| e.why)?;
+            let request = |client, seq| Request::Remove { client, seq, remove: true };
+            match client.ask(false, request).await {
+                Outcome::Ok(_) => Ok(()),
+                Outcome::Fail(why) | Outcome::Unknown(why) => Err(why.to_string()),
+            }
+        }
+        .boxed()
     }
 }
 

@@ -60,8 +60,11 @@ impl Tls {
             Some((cert, key)) => {
                 let chain = certificates(cert)?;
                 let private = private_key(key)?;
-                builder.with_client_auth_cert(chain, private).map_err(|e| {
-                    format!("{} does not belong to {}: {e}", key.display(), cert.display())
+                builder.with_client_auth_cert(chain, private).map_err(|e| match is_version_1(&e) {
+                    true => format!("{}: {VERSION_1}", cert.display()),
+                    false => {
+                        format!("{} does not belong to {}: {e}", key.display(), cert.display())
+                    }
                 })
             }
         }
@@ -323,11 +326,25 @@ async fn speaks(url: &str) -> bool {
     }
 }
 
+/// The remedy for a certificate without extensions, which older versions of `openssl x509 -req` create by default.
+const VERSION_1: &str = "the certificate has X.509 version 1, which is not supported; issue one \
+    of version 3, for example with the extension `subjectAltName`";
+
+/// rustls has no variant for this error, and does not export the type of its source.
+fn is_version_1(error: &Error) -> bool {
+    format!("{error:?}").contains("UnsupportedCertVersion")
+}
+
 /// Explains why the client or the server rejected a certificate.
 fn rejected(error: &Error) -> Option<String> {
     use CertificateError as Wrong;
     let remedy = match error {
         Error::InvalidCertificate(wrong) => match wrong {
+            _ if is_version_1(error) => VERSION_1,
+            Wrong::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+                "the common name does not count: the server needs a certificate with the extension \
+                 `subjectAltName`"
+            }
             Wrong::Expired | Wrong::ExpiredContext { .. } => "the server needs a new certificate",
             Wrong::NotValidForName | Wrong::NotValidForNameContext { .. } => {
                 "`tls: {server_name: NAME}` sets the name to expect"

@@ -1,7 +1,8 @@
 //! Convergence: after the heal all replicas hold the same data, equal to a final read through the system.
 //!
 //! For each object the check compares the last successful [`Stage::Replica`] read of each node. Sets are compared
-//! without order. If a node could not be read, the result is inconclusive.
+//! without order. If a node could not be read, the result is inconclusive. Nodes that store no data
+//! according to the record are left out.
 //!
 //! [`Stage::Replica`]: crate::history::Stage::Replica
 
@@ -10,7 +11,7 @@ mod words;
 use std::collections::BTreeMap;
 
 use super::{Check, Code, Finding, legend};
-use crate::history::{Call, Operation, Record, Stage};
+use crate::history::{Call, Membership, Operation, Record, Stage};
 use crate::inventory::NodeId;
 
 /// Compares the replicas with each other and with the final read.
@@ -48,7 +49,10 @@ impl Check for Convergence {
         }
         let differing: Vec<_> = objects.iter().filter_map(|nodes| differ(nodes)).collect();
         let n = objects.len();
-        let finding = match (differing.first(), unread(record, &objects)) {
+        let is_replica = |node: &&NodeId| Membership::of(record, node) == Membership::Replica;
+        let (replicas, others): (Vec<_>, Vec<_>) =
+            record.header.inventory.ids().partition(is_replica);
+        let finding = match (differing.first(), unread(&replicas, &objects)) {
             (Some(pair), _) => {
                 let shown = differing.iter().take(5).flatten().copied();
                 let summary = words::differ(pair, differing.len(), n);
@@ -58,10 +62,7 @@ impl Check for Convergence {
                 finding
             }
             (None, Some(node)) => Finding::new(Code::ReplicaNotRead, words::unread(node)),
-            (None, None) => {
-                let nodes = record.header.inventory.nodes().len();
-                Finding::pass(words::same(n, nodes))
-            }
+            (None, None) => Finding::pass(words::same(n, replicas.len(), &others)),
         };
         finding.with_figure("diverged_objects", differing.len() as f64)
     }
@@ -79,11 +80,11 @@ fn differ<'a>(nodes: &BTreeMap<Option<&str>, &'a Operation>) -> Option<[&'a Oper
 
 /// Returns a node whose replica was not read.
 fn unread<'a>(
-    record: &'a Record,
+    replicas: &[&'a NodeId],
     objects: &[&BTreeMap<Option<&str>, &Operation>],
 ) -> Option<&'a NodeId> {
     for nodes in objects {
-        for node in record.header.inventory.ids() {
+        for &node in replicas {
             let read = nodes.get(&Some(node.as_str()));
             if read.is_none_or(|o| !o.outcome.is_ok()) {
                 return Some(node);
@@ -91,4 +92,27 @@ fn unread<'a>(
         }
     }
     None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::invented::{ms, put, record, value};
+    use super::*;
+    use crate::history::NodeEvent;
+
+    #[test]
+    fn only_nodes_without_data_need_no_read() {
+        let mut record = record("register");
+        let read = Call::Read { key: 0 };
+        put(&mut record, 9, Stage::Replica, read, ms(1.0), Some(ms(2.0)), value(Some(1)));
+        record.operations[0].node = Some("n1".into());
+        for (node, membership) in [("n2", Membership::Witness), ("n3", Membership::Outsider)] {
+            assert_eq!(Convergence.check(&record).code, Code::ReplicaNotRead, "{node}");
+            let kind = membership.event(ms(0.0)).unwrap();
+            record.nodes.push(NodeEvent { at: ms(0.0), node: node.into(), kind });
+        }
+        let finding = Convergence.check(&record);
+        assert_eq!(finding.code, Code::Ok);
+        assert_eq!(finding.summary, "1 object the same on 1 node; not replicas: n2, n3");
+    }
 }

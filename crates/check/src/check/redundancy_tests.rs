@@ -3,7 +3,7 @@
 use super::invented::{kill, ms, record, whole};
 use super::spec::Redundancy;
 use super::{Code, Finding, Spec, Verdict};
-use crate::history::{NodeEvent, NodeEventKind, Record, Standing};
+use crate::history::{Membership, NodeEvent, NodeEventKind, Record, Standing};
 use crate::quantity::Span;
 
 pub(super) fn check(record: &Record) -> Finding {
@@ -52,6 +52,17 @@ fn member_that_returns_in_time_passes() {
     assert_eq!((finding.code, finding.fault), (Code::Ok, None), "{finding:?}");
     assert_eq!(finding.figures["redundancy_ms"], 1500.0);
     assert_eq!(finding.figures["fault1_redundancy_resolution_ms"], 600.0);
+}
+
+#[test]
+fn witness_must_return_and_outsider_need_not() {
+    for (membership, code) in
+        [(Membership::Witness, Code::MemberNotRestored), (Membership::Outsider, Code::Ok)]
+    {
+        let mut record = restarted_in_vain();
+        happened(&mut record, 14_000.0, "n1", membership.event(ms(14_000.0)).unwrap());
+        assert_eq!(check(&record).code, code, "{membership:?}");
+    }
 }
 
 /// n1 is started again and dies at once.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::history::{NodeEventKind, Record, Standing, Time};
+use crate::history::{Membership, NodeEventKind, Record, Standing, Time};
 use crate::inventory::NodeId;
 
 /// A state that a poll of a member found.
@@ -55,7 +55,7 @@ impl<'a> Standings<'a> {
     /// Collects the states of a record. Returns `None` if no member was polled.
     pub fn of(record: &'a Record) -> Option<Standings<'a>> {
         let mut members: BTreeMap<&NodeId, Vec<Found>> = BTreeMap::new();
-        for event in &record.nodes {
+        for event in record.nodes.iter().filter(|e| Membership::of_event(&e.kind).is_none()) {
             if let NodeEventKind::Stands { standing, after } = &event.kind {
                 let found = Found { at: event.at, after: *after, standing };
                 members.entry(&event.node).or_default().push(found);
@@ -66,6 +66,7 @@ impl<'a> Standings<'a> {
         let until = last.clone().map(|f| f.at).max()?;
         let spacing = last.map(|f| f.at.since(f.after)).max().unwrap_or_default();
         record.header.inventory.ids().for_each(|node| _ = members.entry(node).or_default());
+        members.retain(|node, _| Membership::of(record, node) != Membership::Outsider);
         Some(Standings { members, until, spacing })
     }
 

@@ -7,6 +7,7 @@ mod detail;
 pub mod encoding;
 pub mod file;
 pub mod foreign;
+mod membership;
 mod noticed;
 mod operation;
 mod packed;
@@ -18,6 +19,7 @@ pub mod transactions;
 mod wrong;
 
 pub use detail::{Detail, END_OF_PLAN, Timing};
+pub use membership::{Members, Membership};
 pub use noticed::Noticed;
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,

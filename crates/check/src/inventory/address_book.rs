@@ -5,12 +5,44 @@
 //! the node. Clients are not notified of changes: like applications, they keep a connection until it breaks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use super::{Inventory, NodeId};
 
 /// The addresses of a node, as `host:port` by the name of the port (`client`, ...).
 pub type Endpoints = BTreeMap<String, String>;
+
+/// All addresses of a container or pod. Servers may announce any of them to clients.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Location {
+    /// Its own IP addresses.
+    pub hosts: BTreeSet<IpAddr>,
+    /// Its own ports, by name.
+    pub ports: BTreeMap<String, u16>,
+    /// The addresses at which its ports are published, as `host:port` by its own port.
+    pub published: BTreeMap<u16, String>,
+}
+
+impl Location {
+    /// Creates a location.
+    pub fn new(
+        hosts: BTreeSet<IpAddr>,
+        ports: BTreeMap<String, u16>,
+        published: BTreeMap<u16, String>,
+    ) -> Location {
+        Location { hosts, ports, published }
+    }
+
+    /// Whether an address leads to the port of this name.
+    fn has(&self, port: &str, address: &str) -> bool {
+        let Some(port) = self.ports.get(port) else { return false };
+        let is_own = |at: SocketAddr| at.port() == *port && self.hosts.contains(&at.ip());
+        address.parse().is_ok_and(is_own)
+            || self.published.get(port).is_some_and(|at| at == address)
+    }
+}
 
 /// The addresses of all nodes. Clones share the same data.
 #[derive(Debug, Clone, Default)]
@@ -24,6 +56,7 @@ struct Pages {
     inner: BTreeMap<(String, String), NodeId>,
     /// The nodes whose addresses are hidden from clients.
     withdrawn: BTreeSet<NodeId>,
+    locations: BTreeMap<NodeId, Location>,
 }
 
 impl AddressBook {
@@ -67,6 +100,28 @@ impl AddressBook {
         pages.inner.insert((port.into(), address), node.clone());
     }
 
+    /// Replaces the location of a node. Its IP addresses no longer belong to other nodes, unless they had exactly the
+    /// same ones before, as containers that share a network namespace do. Ignores a location without any address,
+    /// because a node that is down keeps its addresses.
+    pub fn write_location(&self, node: &NodeId, location: Location) {
+        if location.hosts.is_empty() && location.published.is_empty() {
+            return;
+        }
+        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let before = pages.locations.remove(node).map(|before| before.hosts);
+        if let Some(before) = before.filter(|before| *before != location.hosts) {
+            for other in pages.locations.values_mut().filter(|other| other.hosts != before) {
+                other.hosts.retain(|host| !location.hosts.contains(host));
+            }
+        }
+        pages.locations.insert(node.clone(), location);
+    }
+
+    /// Returns the locations of the nodes that are containers or pods.
+    pub fn locations(&self) -> BTreeMap<NodeId, Location> {
+        self.pages().locations.clone()
+    }
+
     /// Returns the nodes, sorted by name.
     pub fn nodes(&self) -> Vec<NodeId> {
         self.pages().nodes.keys().cloned().collect()
@@ -100,7 +155,8 @@ impl AddressBook {
         let is_here = |ends: &Endpoints| ends.get(port).is_some_and(|own| own == address);
         let for_clients = nodes.find(|(_, ends)| is_here(ends)).map(|(node, _)| node);
         let inner = || pages.inner.get(&(port.to_string(), address.to_string()));
-        for_clients.or_else(inner).cloned()
+        let located = || pages.locations.iter().find(|(_, at)| at.has(port, address));
+        for_clients.or_else(inner).or_else(|| Some(located()?.0)).cloned()
     }
 
     /// Returns all addresses and their edition, which changes when an address changes.
@@ -186,6 +242,27 @@ mod tests {
         book.write_inner(&n1, "client", "inner:1".into());
         assert_eq!(book.owner("client", "inner:1"), Some(n1.clone()));
         assert_eq!(book.endpoint(&n1, "client").as_deref(), Some("a:1"), "clients use theirs");
+    }
+
+    #[test]
+    fn location_identifies_its_node_until_the_node_moves() {
+        let (book, n1, n2) = (book(), NodeId::new("n1"), NodeId::new("n2"));
+        let at = |host: u8| {
+            let published = [(1, format!("host:{host}"))].into();
+            Location::new(
+                [[10, 0, 0, host].into()].into(),
+                [("client".into(), 1)].into(),
+                published,
+            )
+        };
+        book.write_location(&n1, at(1));
+        book.write_location(&n2, at(2));
+        book.write_location(&n1, Location::default());
+        let owners = |all: [&str; 2]| all.map(|address| book.owner("client", address));
+        assert_eq!(owners(["10.0.0.1:1", "host:2"]), [Some(n1), Some(n2.clone())]);
+        assert_eq!(owners(["10.0.0.1:2", "host:3"]), [None, None]);
+        book.write_location(&n2, at(1));
+        assert_eq!(owners(["10.0.0.1:1", "10.0.0.2:1"]), [Some(n2), None]);
     }
 
     #[test]

@@ -13,6 +13,19 @@ use super::login::Login;
 use crate::inventory::{AddressBook, NodeId};
 use crate::workload::client::innermost;
 
+/// etcd's refusals of a token: it has expired, the member was restarted, or users or roles have changed since the
+/// login. The request had no effect. etcd's own client sends it again after a new login
+/// (`client/v3/retry_interceptor.go`).
+const STALE_TOKEN: [&str; 4] = [
+    "invalid auth token",
+    "revision of auth store is old",
+    "revision in header is old", // the same error in early versions of 3.4
+    "user name is empty",
+];
+
+/// How often a request is sent again with a new token.
+const LOGINS: usize = 3;
+
 /// The members, and the address book with their gateways, each at its endpoint `client`.
 #[derive(Debug)]
 pub(super) struct Members {
@@ -97,12 +110,17 @@ impl Gateway {
                 return send(http, url(path), None, body).await;
             };
             let login_url = url("auth/authenticate");
-            let token = login.token(http, &login_url).await?;
-            let answer = send(http, url(path), Some(&token), body).await;
-            if answer.as_ref().is_err_and(|trouble| trouble.why.contains("invalid auth token")) {
+            let is_stale = |e: &Trouble| STALE_TOKEN.iter().any(|words| e.why.contains(words));
+            let mut logins = 0;
+            loop {
+                let token = login.token(http, &login_url).await?;
+                let answer = send(http, url(path), Some(&token), body).await;
+                if logins == LOGINS || !answer.as_ref().is_err_and(is_stale) {
+                    return answer;
+                }
                 login.forget(&login_url, &token).await;
+                logins += 1;
             }
-            answer
         };
         let answer = match tokio::time::timeout_at(deadline, asked).await {
             Ok(answer) => answer,
@@ -157,6 +175,13 @@ impl Gateway {
         let answer = self.post("kv/range", &request, deadline).await?;
         let kvs = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
         kvs.iter().map(|kv| Ok((decode(&kv["key"])?, decode(&kv["value"])?))).collect()
+    }
+
+    /// Deletes all keys that begin with this folder and a slash.
+    pub(super) async fn delete(&mut self, folder: &str, deadline: Instant) -> Result<(), Trouble> {
+        let (first, end) = (format!("{folder}/"), format!("{folder}0"));
+        let request = json!({"key": encode(&first), "range_end": encode(&end)});
+        self.post("kv/deleterange", &request, deadline).await.map(drop)
     }
 
     /// Sets keys in one transaction if all comparisons hold. Returns whether they held.

@@ -59,7 +59,7 @@ impl Login {
         task.await.unwrap_or_else(|e| Err(Trouble::definite(format!("login: {e}"))))
     }
 
-    /// Forgets a token that the member did not accept: it has expired, or the member was restarted.
+    /// Forgets a token that the member did not accept.
     pub(super) async fn forget(&self, url: &str, refused: &str) {
         let slot = self.slot(url);
         let mut token = slot.lock().await;

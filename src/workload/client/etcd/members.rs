@@ -12,14 +12,14 @@ use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use super::Etcd;
 use super::gateway::Gateway;
-use super::{Etcd, elect};
 use crate::history::Standing;
 use crate::inventory::NodeId;
 use crate::workload::client::progress::keeps_up;
 
 /// The timeout for a member's status. It allows for a busy machine.
-const STATUS: Duration = Duration::from_secs(1);
+pub(super) const STATUS: Duration = Duration::from_secs(1);
 
 /// A member's report about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -75,13 +75,12 @@ impl Etcd {
         bare.unwrap_or(why)
     }
 
-    /// Returns the IDs in this member's list of members, or `None` if it does not answer.
-    async fn listed(&self, place: usize) -> Option<Vec<String>> {
+    /// Returns this member's list of members, or `None` if it does not answer.
+    pub(super) async fn list(&self, place: usize) -> Option<Vec<Value>> {
         let mut etcd: Gateway = self.gateway(place).ok()?;
         let deadline = Instant::now() + STATUS;
         let answer = etcd.post("cluster/member/list", &json!({}), deadline).await.ok()?;
-        let members = answer["members"].as_array()?;
-        Some(members.iter().filter_map(|m| m["ID"].as_str().map(String::from)).collect())
+        answer["members"].as_array().cloned()
     }
 
     /// Returns the state of each member.
@@ -89,26 +88,39 @@ impl Etcd {
         let nodes = &self.members.nodes;
         let all = 0..nodes.len();
         let answers = join_all(all.map(|place| self.status(place, STATUS))).await;
-        let leads: Vec<_> = answers
-            .iter()
-            .map(|a| a.as_ref().ok().map(|s| (s.id.clone(), s.leader.clone())))
-            .collect();
-        let leader = elect(nodes, &leads);
-        let place = nodes.iter().position(|node| Some(node) == leader.as_ref());
+        let leader = self.leader_of(&answers).await.map(|(id, _)| id);
+        let leads = |own: &Status| Some(&own.id) == leader.as_ref();
+        let place = answers.iter().position(|answer| answer.as_ref().is_ok_and(leads));
         let listed = match place {
-            Some(place) => self.listed(place).await,
+            Some(place) => self.list(place).await,
             None => None,
         };
+        let id = |member: &Value| member["ID"].as_str().map(String::from);
+        let listed: Option<Vec<_>> = listed.map(|listed| listed.iter().filter_map(id).collect());
+        let mut proxies = vec![];
         let mut known = self.known.lock().unwrap_or_else(|p| p.into_inner()).clone();
         for (node, status) in nodes.iter().zip(&answers) {
-            status.iter().for_each(|s| _ = known.insert(s.id.clone(), node.clone()));
+            // A proxy has no ID of its own.
+            let Ok(Status { id, .. }) = status else { continue };
+            let owner = self.node_of(id, &answers).await;
+            match owner.filter(|owner| owner != node) {
+                Some(_) => proxies.push(node),
+                None => drop(known.insert(id.clone(), node.clone())),
+            }
         }
         *self.known.lock().unwrap_or_else(|p| p.into_inner()) = known.clone();
         let goal = place.and_then(|place| answers[place].clone().ok());
         let round = Round { leader: goal.as_ref(), listed: listed.as_deref(), known: &known };
         let standings = nodes.iter().enumerate().map(|(place, node)| {
             let (status, round) = (answers[place].clone(), &round);
-            async move { (node.clone(), self.stands(place, node, status, round).await) }
+            let is_proxy = proxies.contains(&node);
+            async move {
+                let standing = match is_proxy {
+                    true => Standing::Unknown("another member answers at its port `client`".into()),
+                    false => self.stands(place, node, status, round).await,
+                };
+                (node.clone(), standing)
+            }
         });
         join_all(standings).await
     }

@@ -3,17 +3,17 @@
 //! Each process uses one member, chosen by the process number, over its own connection. While that member does not
 //! answer, the process uses the next one. Reads are linearizable. A replica read is a serializable read in etcd.
 //!
-//! The written data remains, all of it under `firedrill/RUN/`.
+//! All written data is under `firedrill/RUN/`.
 
 mod exchange;
 mod gateway;
+mod identity;
 mod login;
 mod members;
 mod objects;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -25,7 +25,7 @@ use super::failure::{Failure, retry};
 use super::health::Health;
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver};
-use crate::history::{Call, Outcome, Process, Standing};
+use crate::history::{self, Call, Outcome, Process, Standing};
 use crate::inventory::{AddressBook, NodeId};
 use crate::secret::Secret;
 use crate::workload::Model;
@@ -59,6 +59,9 @@ const PROBE: Duration = Duration::from_secs(1);
 /// The timeout for a member to name the leader.
 const STATUS: Duration = Duration::from_millis(500);
 
+/// The timeout for a member to remove the data of a run.
+const REMOVAL: Duration = Duration::from_secs(5);
+
 /// The driver for etcd.
 #[derive(Debug, Clone)]
 pub struct Etcd {
@@ -68,6 +71,7 @@ pub struct Etcd {
     keys: u32,
     timeout: Duration,
     known: members::Known,
+    owners: identity::Owners,
     /// The health of the members, shared by all clients.
     health: Arc<Health>,
 }
@@ -99,7 +103,16 @@ impl Etcd {
         let members = Arc::new(Members { nodes, book: book.clone(), access });
         let (objects, known) = (Objects::new(run), Default::default());
         let health = health(&members, objects.clone());
-        Ok(Etcd { members, objects, model, keys, timeout, known, health })
+        Ok(Etcd {
+            members,
+            objects,
+            model,
+            keys,
+            timeout,
+            known,
+            owners: Default::default(),
+            health,
+        })
     }
 
     /// Logs in with this user and password, and uses TLS with these options.
@@ -206,11 +219,8 @@ impl Driver for Etcd {
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async move {
-            let asked = (0..self.members.nodes.len()).map(|place| async move {
-                let status = self.status(place, STATUS).await.ok()?;
-                Some((status.id, status.leader))
-            });
-            elect(&self.members.nodes, &join_all(asked).await)
+            let asked = (0..self.members.nodes.len()).map(|place| self.status(place, STATUS));
+            self.leader_of(&join_all(asked).await).await.map(|(_, node)| node)
         })
     }
 
@@ -234,19 +244,29 @@ impl Driver for Etcd {
     fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async { Some(self.ask_members().await) })
     }
-}
 
-/// Returns the leader according to more than half of the members that answered.
-fn elect(nodes: &[NodeId], answers: &[Option<(String, Option<String>)>]) -> Option<NodeId> {
-    let mut votes = BTreeMap::<&str, usize>::new();
-    let heard = answers.iter().flatten();
-    heard.clone().filter_map(|(_, leader)| leader.as_deref()).for_each(|leader| {
-        *votes.entry(leader).or_default() += 1;
-    });
-    let (leader, _) = votes.into_iter().find(|(_, n)| 2 * n > heard.clone().count())?;
-    let is_leader = |answer: &Option<(String, _)>| matches!(answer, Some((id, _)) if id == leader);
-    let place = answers.iter().position(is_leader)?;
-    nodes.get(place).cloned()
+    fn members(&self) -> BoxFuture<'_, Option<history::Members>> {
+        Box::pin(async { Some(self.identify_members().await) })
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the keys with the prefix `{}/`", self.objects.prefix))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            let mut etcd = self.gateway(0).map_err(|e| e.why)?;
+            let mut deleted = Ok(());
+            // After an error, the gateway continues with the next member.
+            for _ in &self.members.nodes {
+                deleted = etcd.delete(&self.objects.prefix, Instant::now() + REMOVAL).await;
+                if deleted.is_ok() {
+                    break;
+                }
+            }
+            deleted.map_err(|trouble| trouble.why)
+        })
+    }
 }
 
 /// The connection of one process.

@@ -26,7 +26,7 @@ enum Decision {
 /// The names of the objects' keys. All keys of a run have the same prefix, so that runs do not interfere.
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
-    prefix: Arc<str>,
+    pub(super) prefix: Arc<str>,
 }
 
 fn failed(why: impl Into<Arc<str>>) -> Outcome {

@@ -10,35 +10,41 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::inventory::{Inventory, Node};
 
-fn nodes() -> Vec<NodeId> {
-    ["n1", "n2", "n3"].map(NodeId::new).to_vec()
-}
-
-/// A member's answer: its own ID, and the leader's.
-fn says(own: &str, leader: Option<&str>) -> Option<(String, Option<String>)> {
-    Some((own.to_string(), leader.map(str::to_string)))
+/// Returns the leader. Each word of `votes` is the ID of a member, followed by that of its leader if it has one.
+fn elect(votes: &str) -> Option<&str> {
+    let votes = votes.split_whitespace().map(|vote| vote.split_at(1));
+    identity::elect(votes.map(|(own, leader)| (own, Some(leader).filter(|id| !id.is_empty()))))
 }
 
 #[test]
 fn leader_is_followed_by_most_answering_members() {
-    let all = [says("a", Some("b")), says("b", Some("b")), says("c", Some("b"))];
-    assert_eq!(elect(&nodes(), &all), Some("n2".into()));
-    let one_is_down = [None, says("b", Some("c")), says("c", Some("c"))];
-    assert_eq!(elect(&nodes(), &one_is_down), Some("n3".into()));
+    assert_eq!(elect("ab bb cb"), Some("b"));
+    assert_eq!(elect("bc cc"), Some("c"));
 }
 
 #[test]
 fn deposed_leader_is_ignored() {
-    let split = [says("a", Some("a")), says("b", Some("b")), says("c", Some("b"))];
-    assert_eq!(elect(&nodes(), &split), Some("n2".into()));
+    assert_eq!(elect("aa bb cb"), Some("b"));
+    assert_eq!(elect("aa aa aa bb cb"), Some("b"), "proxies have no votes");
 }
 
 #[test]
 fn no_leader_without_majority_or_answers() {
-    assert_eq!(elect(&nodes(), &[None, None, None]), None);
-    assert_eq!(elect(&nodes(), &[says("a", None), says("b", None), says("c", Some("c"))]), None);
-    let leader_is_unreachable = [says("a", Some("c")), says("b", Some("c")), None];
-    assert_eq!(elect(&nodes(), &leader_is_unreachable), None);
+    assert_eq!(elect(""), None);
+    assert_eq!(elect("a b cc"), None);
+    assert_eq!(elect("ac bc"), None, "the leader is unreachable");
+}
+
+#[test]
+fn members_are_found_by_their_urls_and_names() {
+    let book = ["n1", "n2", "proxy"].map(|node| (node.into(), format!("{node}:1")));
+    let listed = [("1", "one", "n1.etcd"), ("2", "n2", "localhost"), ("3", "three", "other")];
+    let listed = listed.map(|(id, name, host)| {
+        let peer = format!("http://{host}:2380");
+        json!({"ID": id, "name": name, "peerURLs": [peer], "clientURLs": ["http://proxy:2379"]})
+    });
+    let nodes = identity::nodes_of(&book.into_iter().collect(), &listed);
+    assert_eq!(Vec::from_iter(nodes.into_values()), [Some("n1".into()), Some("n2".into()), None]);
 }
 
 #[test]

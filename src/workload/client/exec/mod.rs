@@ -9,20 +9,20 @@ mod child;
 mod protocol;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
 use super::{Client, ClientError, Driver};
-use crate::history::{Call, Outcome, Process, Reply, Standing};
+use crate::history::{Call, Members, Membership, Outcome, Process, Reply, Standing};
 use crate::inventory::{AddressBook, NodeId};
 use crate::secret::Secret;
 use crate::workload::Model;
 use child::{Child, Lost, News};
-use protocol::{Answer, Hello, Question};
+use protocol::{Answer, Hello, Prepared, Question};
 
 const NAME: &str = "exec";
 
@@ -64,6 +64,7 @@ pub struct Exec {
     /// other questions.
     survey: Mutex<Option<Child>>,
     knows_no_standings: AtomicBool,
+    prepared: OnceLock<Prepared>,
 }
 
 fn error(why: String) -> ClientError {
@@ -86,6 +87,7 @@ impl Exec {
             knows_no_leader: AtomicBool::default(),
             survey: Mutex::default(),
             knows_no_standings: AtomicBool::default(),
+            prepared: OnceLock::new(),
         }
     }
 
@@ -135,6 +137,18 @@ impl Driver for Exec {
             let command = self.options.command.join(" ");
             match self.ask(&Question::Prepare { prepare: true }, PREPARE).await {
                 Ok(Answer::Unsupported | Answer::Outcome(Outcome::Ok(Reply::Done))) => Ok(()),
+                Ok(Answer::Prepared(prepared)) => {
+                    let nodes = self.options.book.nodes();
+                    match prepared.members.iter().flatten().find(|node| !nodes.contains(node)) {
+                        Some(name) => Err(error(format!(
+                            "`{command}` names `{name}` in `members`; expected names of `endpoints`"
+                        ))),
+                        None => {
+                            self.prepared.get_or_init(|| prepared);
+                            Ok(())
+                        }
+                    }
+                }
                 Ok(other) => Err(error(format!(
                     "unexpected response of `{command}` to `prepare`: {other:?}"
                 ))),
@@ -159,7 +173,36 @@ impl Driver for Exec {
                     self.knows_no_leader.store(true, Ordering::Relaxed);
                     None
                 }
-                Answer::Outcome(_) | Answer::Standings(_) => None,
+                Answer::Outcome(_) | Answer::Standings(_) | Answer::Prepared(_) => None,
+            }
+        })
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async {
+            let members = self.prepared.get()?.members.as_ref()?;
+            let membership = |node: NodeId| match members.contains(&node) {
+                true => (node, Membership::Replica),
+                false => (node, Membership::Outsider),
+            };
+            Some(self.options.book.nodes().into_iter().map(membership).collect())
+        })
+    }
+
+    fn data(&self) -> Option<String> {
+        self.prepared.get()?.cleanup.then(|| format!("the data of the run {}", self.options.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            match self
+                .ask(&Question::Cleanup { cleanup: true }, PREPARE)
+                .await
+                .map_err(|e| e.why)?
+            {
+                Answer::Outcome(Outcome::Ok(_)) => Ok(()),
+                Answer::Outcome(Outcome::Fail(why) | Outcome::Unknown(why)) => Err(why.to_string()),
+                other => Err(format!("unexpected response to `cleanup`: {other:?}")),
             }
         })
     }

@@ -58,6 +58,8 @@ pub(super) enum Question<'a> {
     Replica { replica: &'a NodeId, call: &'a Call },
     /// Report the state of each member.
     Standings { standings: bool },
+    /// Remove the data of this run.
+    Cleanup { cleanup: bool },
 }
 
 impl Question<'_> {
@@ -81,12 +83,23 @@ fn line<T: Serialize>(value: &T) -> String {
     serde_json::to_string(value).unwrap_or_default() + "\n"
 }
 
+/// The optional parts of the answer to `prepare`. A child receives newer questions only if it asks for them here.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Prepared {
+    /// The nodes that are members of the system.
+    pub(super) members: Option<Vec<NodeId>>,
+    /// Whether the child can remove the data of the run.
+    pub(super) cleanup: bool,
+}
+
 /// A child's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Answer {
     Outcome(Outcome),
     Leader(Option<NodeId>),
     Standings(BTreeMap<NodeId, Standing>),
+    /// The data is prepared, and the child reports more about itself.
+    Prepared(Prepared),
     /// The child does not support this kind of question.
     Unsupported,
 }
@@ -103,6 +116,9 @@ struct Answered {
     #[serde(default, deserialize_with = "even_null")]
     leader: Option<Option<NodeId>>,
     standings: Option<BTreeMap<NodeId, Standing>>,
+    members: Option<Vec<NodeId>>,
+    #[serde(default)]
+    cleanup: bool,
 }
 
 /// Distinguishes `null`, which is an answer, from a missing field.
@@ -135,6 +151,13 @@ impl Answer {
                 shown(line)
             ));
         };
+        let prepared = Prepared { members: answered.members, cleanup: answered.cleanup };
+        let answer = match answer {
+            Answer::Outcome(Outcome::Ok(Reply::Done)) if prepared != Prepared::default() => {
+                Answer::Prepared(prepared)
+            }
+            answer => answer,
+        };
         match answer.fits(question) {
             true => Ok(answer),
             false => Err(format!("the response does not match the request: `{}`", shown(line))),
@@ -143,6 +166,7 @@ impl Answer {
 
     fn fits(&self, question: &Question) -> bool {
         match (question, self) {
+            (question, Answer::Prepared(_)) => matches!(question, Question::Prepare { .. }),
             (Question::Standings { .. }, answer) => {
                 matches!(answer, Answer::Standings(_) | Answer::Unsupported)
             }
@@ -209,6 +233,7 @@ mod tests {
             Question::Prepare { prepare: true }.line(4, None),
             READ.line(5, Some(&moved)),
             STANDINGS.line(6, None),
+            Question::Cleanup { cleanup: true }.line(7, None),
         ];
         let documented = include_str!("../../../../docs/exec-client.md");
         for line in lines {

@@ -1,5 +1,6 @@
 //! Sends requests over a persistent connection, as a browser does, and logs in when that is necessary.
 
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,7 +12,9 @@ use super::alias::Alias;
 use super::request::{Numbers, Request};
 use super::session::Session;
 use super::{Service, error, innermost, tls};
+use crate::inventory::AddressBook;
 use crate::workload::client::ClientError;
+use crate::workload::client::addresses::leaves_nodes;
 
 /// The maximum number of consecutive redirects.
 const REDIRECTS: usize = 5;
@@ -173,7 +176,7 @@ fn client(
 ) -> Result<reqwest::Client, String> {
     let http = reqwest::Client::builder()
         .no_proxy() // a proxy from the environment could answer instead of the service
-        .redirect(redirects(Arc::clone(follows)))
+        .redirect(redirects(Arc::clone(follows), service.book.clone()))
         .cookie_provider(Arc::clone(session))
         .pool_max_idle_per_host(1)
         .connect_timeout(service.timeout)
@@ -193,13 +196,32 @@ fn quoted(text: &str) -> String {
     }
 }
 
-fn redirects(follows: Arc<AtomicBool>) -> Policy {
+/// The address in a URL, unless it takes a lookup to find it.
+fn socket_address(url: &Url) -> Option<SocketAddr> {
+    let host = match url.host_str()? {
+        "localhost" => Ipv4Addr::LOCALHOST.into(),
+        host => host.trim_matches(['[', ']']).parse().ok()?,
+    };
+    Some(SocketAddr::new(host, url.port_or_known_default()?))
+}
+
+fn redirects(follows: Arc<AtomicBool>, book: AddressBook) -> Policy {
     Policy::custom(move |attempt| {
         if !follows.load(Ordering::Relaxed) {
             return attempt.stop();
         }
         if attempt.previous().len() > REDIRECTS {
             return attempt.error(format!("more than {REDIRECTS} redirects"));
+        }
+        let from = attempt.previous().last().and_then(socket_address);
+        if let Some((from, to)) = from.zip(socket_address(attempt.url()))
+            && from != to
+            && leaves_nodes(&book, from, to)
+        {
+            return attempt.error(format!(
+                "redirect to {to}, which is neither an address nor a published port of a node, so \
+                 firedrill sends nothing to it"
+            ));
         }
         attempt.follow()
     })

@@ -38,15 +38,6 @@ impl Session {
         let question = "SELECT current_setting('transaction_read_only') = 'on'";
         self.client.query_typed_one(question, &[]).await?.try_get(0)
     }
-
-    /// Returns the timeline that this server writes, or `None` for a replica.
-    pub(super) async fn timeline(&self) -> Option<u32> {
-        let question = "SELECT CASE WHEN pg_is_in_recovery() THEN NULL \
-                        ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END";
-        let row = self.client.query_typed_one(question, &[]).await.ok()?;
-        let timeline: Option<String> = row.try_get(0).ok()?;
-        u32::from_str_radix(&timeline?, 16).ok()
-    }
 }
 
 /// An error of a statement.

@@ -4,6 +4,7 @@
 //! replaying the primary's log. A second server that accepts writes is behind, because it should follow the primary.
 //! Replicas that are fed only from an archive are not supported, and are reported as receiving no log.
 
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -12,44 +13,58 @@ use tokio::time::timeout;
 use super::connection::{Session, said};
 use super::session::Server;
 use super::{Postgres, newest};
-use crate::history::Standing;
+use crate::history::{Members, Standing};
 use crate::inventory::NodeId;
+use crate::workload::client::addresses::server_behind;
+use crate::workload::client::membership::{Identity, members};
 use crate::workload::client::progress::keeps_up;
 
 /// The timeout for a server's status, including the login.
 const STATUS: Duration = Duration::from_secs(2);
 
 /// Returns the position in the log, the timeline that a primary writes, whether a replica receives the log, and on
-/// which timeline. Any role can see that a WAL receiver exists, but not its state.
+/// which timeline. Any role can see that a WAL receiver exists, but not its state. The last columns are the address at
+/// which the server received the connection, and the number of its standbys.
 const QUESTION: &str = "SELECT pg_is_in_recovery(), \
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END \
         - '0/0'::pg_lsn)::bigint, \
     CASE WHEN pg_is_in_recovery() THEN NULL \
         ELSE substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8) END, \
     EXISTS (SELECT FROM pg_stat_wal_receiver), \
-    (SELECT received_tli FROM pg_stat_wal_receiver)";
+    (SELECT received_tli FROM pg_stat_wal_receiver), inet_server_addr(), inet_server_port(), \
+    (SELECT count(*) FROM pg_stat_replication JOIN pg_stat_activity USING (pid) \
+        WHERE datid IS NULL)";
 
 /// A server's report about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Status {
+pub(super) struct Status {
+    /// The node of the server. It is another one if a proxy was asked. `None`: the server is not a node.
+    pub(super) server: Option<NodeId>,
+    /// The number of standbys that receive its log.
+    standbys: usize,
     /// The position up to which it has written or replayed the log, in bytes.
     at: u64,
     /// The timeline that it writes. `None`: it is a replica.
-    timeline: Option<u32>,
+    pub(super) timeline: Option<u32>,
     /// Whether a replica receives the log.
     receives: bool,
     /// The timeline that a replica receives, if the role may see it.
     received: Option<u32>,
 }
 
-impl Session {
-    async fn status(&self) -> Result<Status, String> {
-        let row = self.client.query_typed_one(QUESTION, &[]).await.map_err(|e| said(&e))?;
+impl Server {
+    /// Returns the status of the server that answers a session with this node.
+    pub(super) async fn status(&self, session: &Session) -> Result<Status, String> {
+        let row = session.client.query_typed_one(QUESTION, &[]).await.map_err(|e| said(&e))?;
         let read = || {
             let (replica, at): (bool, Option<i64>) = (row.try_get(0)?, row.try_get(1)?);
             let timeline: Option<String> = row.try_get(2)?;
             let timeline = timeline.and_then(|t| u32::from_str_radix(&t, 16).ok());
+            let (host, port): (Option<IpAddr>, Option<i32>) = (row.try_get(5)?, row.try_get(6)?);
+            let listener = host.zip(port.and_then(|port| u16::try_from(port).ok()));
             Ok::<_, tokio_postgres::Error>(Status {
+                server: server_behind(&self.book, &self.node, listener.map(SocketAddr::from)),
+                standbys: row.try_get::<_, i64>(7)?.try_into().unwrap_or(0),
                 at: at.and_then(|at| u64::try_from(at).ok()).unwrap_or(0),
                 timeline: timeline.filter(|_| !replica),
                 receives: row.try_get(3)?,
@@ -60,28 +75,36 @@ impl Session {
     }
 }
 
-async fn status(server: &Server) -> Result<Status, String> {
+pub(super) async fn status(server: &Server) -> Result<Status, String> {
     let asked = async {
         let session = server.session(false).await.map_err(|failure| failure.why)?;
-        session.status().await
+        server.status(&session).await
     };
     let late = || Err(format!("no answer within {} s", STATUS.as_secs()));
     timeout(STATUS, asked).await.unwrap_or_else(|_| late())
 }
 
 impl Postgres {
+    /// Returns the membership of the nodes.
+    pub(super) async fn identify_members(&self) -> Option<Members> {
+        let statuses = join_all(self.servers.all().map(status)).await;
+        let primaries = statuses.iter().flatten().filter(|status| status.timeline.is_some());
+        let size = primaries.map(|primary| 1 + primary.standbys).max();
+        let identify = |(server, status): (&Server, Result<Status, String>)| {
+            let identity = status.map_or(Identity::Unknown, |own| Identity::Server(own.server));
+            (server.node.clone(), identity)
+        };
+        let answers: Vec<_> = self.servers.all().zip(statuses).map(identify).collect();
+        Some(members(&self.servers.all().next()?.book, &answers, size))
+    }
+
     /// Returns the state of each server.
     pub(super) async fn ask_members(&self) -> Vec<(NodeId, Standing)> {
         let answers = join_all(self.servers.all().map(status)).await;
-        let both = || self.servers.all().zip(&answers);
-        let primaries = both().filter_map(|(server, answer)| {
-            Some((answer.as_ref().ok()?.timeline?, server.node.clone()))
-        });
-        let leader = newest(primaries.collect());
-        let leads = |server: &Server| Some(&server.node) == leader.as_ref();
-        let leader = both().find_map(|(server, answer)| {
-            Some((&server.node, answer.as_ref().ok().filter(|_| leads(server))?))
-        });
+        let primaries = || answers.iter().flatten().filter(|status| status.timeline.is_some());
+        let timelines = primaries().filter_map(|status| status.timeline.zip(status.server.clone()));
+        let leader = newest(timelines.collect());
+        let leader = leader.as_ref().zip(primaries().find(|status| status.server == leader));
         let goal = leader.map(|(_, status)| status.at);
         let standings = self.servers.all().zip(&answers).map(|(server, answer)| async move {
             let at = match position(&server.node, answer, leader) {
@@ -105,6 +128,9 @@ fn position(
     leader: Option<(&NodeId, &Status)>,
 ) -> Result<u64, Standing> {
     let status = answer.as_ref().map_err(|why| Standing::Absent(why.clone()))?;
+    if status.server.as_ref() != Some(node) {
+        return Err(Standing::Unknown("another server answers at its port `client`".into()));
+    }
     let behind = |why: String| Err(Standing::Behind(why));
     let Some((leader, primary)) = leader else {
         return behind("there is no single primary".into());
@@ -129,13 +155,29 @@ fn position(
 mod tests {
     use super::*;
 
-    const PRIMARY: Status = Status { at: 5, timeline: Some(3), receives: false, received: None };
-    const REPLICA: Status = Status { at: 4, timeline: None, receives: true, received: Some(3) };
+    const PRIMARY: Status = Status {
+        server: None,
+        standbys: 1,
+        at: 5,
+        timeline: Some(3),
+        receives: false,
+        received: None,
+    };
+    const REPLICA: Status = Status {
+        server: None,
+        standbys: 0,
+        at: 4,
+        timeline: None,
+        receives: true,
+        received: Some(3),
+    };
 
     /// Returns the result for p2.
     fn of(status: Result<Status, String>, leader: Option<&str>) -> Result<u64, String> {
         let leader = leader.map(NodeId::new);
-        let leader = leader.as_ref().map(|leader| (leader, &PRIMARY));
+        let primary = PRIMARY;
+        let leader = leader.as_ref().map(|leader| (leader, &primary));
+        let status = status.map(|status| Status { server: Some("p2".into()), ..status });
         position(&"p2".into(), &status, leader).map_err(|s| s.words())
     }
 

@@ -4,8 +4,7 @@
 //! (`target_session_attrs=read-write`). It keeps this session until the session breaks or becomes read-only, and then
 //! continues with the next node. A replica read uses a session with that node.
 //!
-//! Not supported: load balancing of reads, and removing the written data (schema `firedrill`, with a column
-//! `run` in each table).
+//! The data is in the schema `firedrill`, with a column `run` in each table. Reads are not balanced among the servers.
 
 mod connection;
 mod encryption;
@@ -25,7 +24,7 @@ use super::failure::{Cause, Failure, retry};
 use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
-use crate::history::{Call, Outcome, Process, Standing};
+use crate::history::{Call, Members, Outcome, Process, Standing};
 use crate::inventory::{AddressBook, NodeId};
 use crate::secret::Secret;
 use crate::workload::Model;
@@ -44,7 +43,7 @@ const STATUS: Duration = Duration::from_secs(1);
 /// The login for PostgreSQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Login {
-    /// The role. It needs the right to create a schema in the database.
+    /// The role. It must own the schema `firedrill`, or be allowed to create it.
     pub user: String,
     /// The password, if the role needs one.
     pub password: Option<Secret>,
@@ -151,9 +150,8 @@ impl Driver for Postgres {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async {
             let asked = self.servers.all().map(|server| async {
-                let timeline = async { server.session(false).await.ok()?.timeline().await };
-                let timeline = timeout(STATUS, timeline).await.ok()??;
-                Some((timeline, server.node.clone()))
+                let status = timeout(STATUS, members::status(server)).await.ok()?.ok()?;
+                status.timeline.zip(status.server)
             });
             newest(join_all(asked).await.into_iter().flatten().collect())
         })
@@ -172,10 +170,16 @@ impl Driver for Postgres {
             let deadline = Instant::now() + self.timeout;
             let read = async {
                 let session = server.session(false).await?;
-                Ok::<_, Failure>(self.objects.ask(&session, call, deadline).await)
+                // A proxy has no replica.
+                Ok::<_, Failure>(
+                    match server.status(&session).await?.server.as_ref() == Some(node) {
+                        true => Some(self.objects.ask(&session, call, deadline).await),
+                        false => None,
+                    },
+                )
             };
             Some(match timeout_at(deadline, read).await {
-                Ok(Ok(answer)) => answer.outcome,
+                Ok(Ok(answer)) => answer?.outcome,
                 Ok(Err(failure)) => Outcome::Fail(failure.at(node).why.into()),
                 Err(_) => Outcome::Fail(format!("{node}: time-out").into()),
             })
@@ -185,12 +189,29 @@ impl Driver for Postgres {
     fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async { Some(self.ask_members().await) })
     }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(self.identify_members())
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the rows with the run `{}` in the schema `firedrill`", self.objects.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            let found = self.servers.writable(0, Duration::from_secs(2)).await;
+            let (_, session) = found.map_err(|(_, why)| why)?;
+            self.objects.remove(&session).await.map_err(|trouble| trouble.why)
+        })
+    }
 }
 
 /// Returns the primary with the newest timeline, because an old primary that was cut off still considers itself the
 /// primary. `None`: no server is a primary, or two have the same timeline.
 fn newest(mut primaries: Vec<(u32, NodeId)>) -> Option<NodeId> {
     primaries.sort();
+    primaries.dedup(); // a server may have answered through its proxies too
     let (timeline, node) = primaries.pop()?;
     primaries.last().is_none_or(|(before, _)| *before < timeline).then_some(node)
 }

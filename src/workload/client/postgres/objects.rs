@@ -18,7 +18,6 @@ use crate::workload::Model;
 
 /// All statements are safe to repeat.
 const TABLES: &str = "
-CREATE SCHEMA IF NOT EXISTS firedrill;
 CREATE TABLE IF NOT EXISTS firedrill.registers
     (run text, key bigint, value bigint NOT NULL, PRIMARY KEY (run, key));
 CREATE TABLE IF NOT EXISTS firedrill.counters
@@ -30,6 +29,8 @@ CREATE TABLE IF NOT EXISTS firedrill.accounts
 CREATE TABLE IF NOT EXISTS firedrill.lists
     (run text, key bigint, items bigint[] NOT NULL, PRIMARY KEY (run, key));
 ";
+
+const TABLE_NAMES: [&str; 5] = ["registers", "counters", "elements", "accounts", "lists"];
 
 const OPEN_ACCOUNTS: &str = "INSERT INTO firedrill.accounts (run, key, balance) \
     SELECT $1, key, $3 FROM generate_series(0, $2 - 1) AS key ON CONFLICT DO NOTHING";
@@ -63,7 +64,7 @@ const APPEND: &str = "INSERT INTO firedrill.lists AS l (run, key, items) \
 /// The rows of one run.
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
-    run: Arc<str>,
+    pub(super) run: Arc<str>,
 }
 
 /// The outcome of a call, and whether its session can be used again.
@@ -100,9 +101,18 @@ impl Objects {
 
     /// Creates the tables, and the accounts that do not exist yet.
     pub(super) async fn create(&self, session: &Session, accounts: u32) -> Result<(), Failure> {
-        session.client.batch_execute(TABLES).await.map_err(|e| match e.code() {
+        let created = async {
+            // `IF NOT EXISTS` needs the right to create a schema, even if it exists.
+            let question = "SELECT to_regnamespace('firedrill') IS NULL";
+            if session.client.query_typed_one(question, &[]).await?.try_get::<_, bool>(0)? {
+                session.client.batch_execute("CREATE SCHEMA IF NOT EXISTS firedrill").await?;
+            }
+            session.client.batch_execute(TABLES).await
+        };
+        created.await.map_err(|e| match e.code() {
             Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-                let needed = "the role in `user` must be allowed to create the schema `firedrill`";
+                let needed = "the role in `user` must be allowed to create the schema `firedrill`, \
+                              or own it and its tables";
                 Failure::settings(format!("{}; {needed}", said(&e)))
             }
             _ => said(&e).into(),
@@ -111,6 +121,15 @@ impl Objects {
             let (accounts, balance) = (i64::from(accounts), Model::OPENING_BALANCE);
             let opened = self.execute(session, OPEN_ACCOUNTS, &[accounts, balance]).await;
             opened.map_err(|trouble| trouble.why)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the rows of this run. The tables stay, because other runs may use them.
+    pub(super) async fn remove(&self, session: &Session) -> Result<(), Trouble> {
+        for table in TABLE_NAMES {
+            let statement = format!("DELETE FROM firedrill.{table} WHERE run = $1");
+            self.execute(session, &statement, &[]).await?;
         }
         Ok(())
     }

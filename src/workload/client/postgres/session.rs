@@ -30,7 +30,7 @@ pub(super) struct Server {
     pub(super) node: NodeId,
     access: Arc<Access>,
     /// Has the server's address, at the node's endpoint `client`.
-    book: AddressBook,
+    pub(super) book: AddressBook,
 }
 
 /// All servers.

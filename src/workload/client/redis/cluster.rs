@@ -16,7 +16,7 @@ use super::connect::{Link, SERVER_LOGIN};
 use super::objects::{Answer, Objects};
 use super::primary::{Directory, SERVER};
 use super::slots::{Member, Redirection, View, slot};
-use crate::history::{Call, Key, Outcome};
+use crate::history::{Call, Outcome};
 use crate::inventory::NodeId;
 use crate::runtime;
 
@@ -30,22 +30,23 @@ impl Directory {
     /// Asks all servers for their view of the cluster. Returns an empty view if none is in a cluster.
     pub(super) async fn survey_cluster(&self, patience: Duration) -> View {
         let servers = self.at(SERVER);
-        let asked = servers.iter().map(async |(_, address)| {
+        let asked = servers.iter().map(async |(node, address)| {
             let asked = async {
                 let mut question = cmd("CLUSTER");
                 question.arg("NODES");
                 let mut link = self.dial(address).await?;
                 let answer = link.connection.ask(&question, SERVER_LOGIN).await?;
-                from_redis_value::<String>(answer).map_err(|e| Failure::from(e.to_string()))
+                let answer = from_redis_value::<String>(answer).map_err(|e| e.to_string())?;
+                let server = self.server_of(node, &mut link).await?;
+                Ok::<_, Failure>((server.ok_or("its server is not a node")?, answer))
             };
             timeout(patience, asked).await.ok()?.ok()
         });
         let answers = all_answers(asked, Option::is_some).await;
         let mut view = View::default();
-        for ((node, _), answer) in servers.into_iter().zip(answers) {
-            if let Some(answer) = answer.flatten() {
-                view.add(node, &answer);
-            }
+        // A server may have answered through its proxies too.
+        for (node, answer) in answers.into_iter().flatten().flatten().collect::<BTreeMap<_, _>>() {
+            view.add(&node, &answer);
         }
         // Members that did not answer keep their IDs.
         let known = self.cluster.view();
@@ -78,21 +79,33 @@ impl Directory {
         });
     }
 
-    /// Connects to the node that serves a key.
-    pub(super) async fn primary_of_key(&self, key: Key) -> Result<Link, Failure> {
-        let owner =
-            self.cluster.view().owner(slot(key)).cloned().ok_or("no node serves the key")?;
-        let address = self.reach(&owner).await.ok_or("its address is unknown")?;
-        self.dial(&address).await
+    /// Connects to the node that serves a slot.
+    pub(super) async fn primary_of_slot(&self, slot: u16) -> Result<Link, Failure> {
+        let owner = self.cluster.view().owner(slot).cloned().ok_or("no node serves the key")?;
+        self.dial(&self.reach(&owner).await?).await
     }
 
-    /// Returns the address at which clients reach a member.
-    async fn reach(&self, member: &Member) -> Option<String> {
-        if let Some(node) = &member.node {
-            return self.book.endpoint(node, SERVER);
+    /// Fails if clients cannot use a member that serves slots.
+    pub(super) async fn check_primaries(&self) -> Result<(), Failure> {
+        let view = self.cluster.view();
+        for (_, member) in view.members.iter().filter(|(id, _)| view.serves(id)) {
+            self.reach(member).await?;
         }
-        let (host, port) = member.names.first()?.rsplit_once(':')?;
-        Some(self.named(host, port.parse().ok()?).await)
+        Ok(())
+    }
+
+    /// Returns the address at which clients reach a member. Fails if the member is not a node.
+    async fn reach(&self, member: &Member) -> Result<String, Failure> {
+        let mut address = Err("its address is unknown".into());
+        if let Some(own) = member.node.as_ref().and_then(|node| self.book.endpoint(node, SERVER)) {
+            return Ok(own);
+        }
+        for (host, port) in member.names.iter().filter_map(|name| name.rsplit_once(':')) {
+            if let (Err(_), Ok(port)) = (&address, port.parse()) {
+                address = self.named(host, port).await.reach();
+            }
+        }
+        address
     }
 }
 
@@ -156,7 +169,7 @@ impl Links {
         to: &Member,
         once: bool,
     ) -> Result<Link, Failure> {
-        let address = directory.reach(to).await.ok_or("its address is unknown")?;
+        let address = directory.reach(to).await?;
         let mut link = match self.0.remove(&address).filter(Link::is_open) {
             Some(link) => link,
             None => directory.dial(&address).await?,

@@ -95,15 +95,17 @@ impl Redis {
 
     async fn sentinel_stands(&self, node: &NodeId, leader: Option<&NodeId>) -> Standing {
         let Some(address) = self.directory.book.endpoint(node, SENTINEL) else {
-            return Standing::Absent("it is no longer a server or a Sentinel".into());
+            return Standing::Absent("it is neither a server nor a Sentinel".into());
         };
         match timeout(STATUS, self.directory.ask_sentinel(&address)).await {
             Err(_) => Standing::Absent("its Sentinel did not answer in time".into()),
             Ok(Err(failure)) => Standing::Absent(failure.why),
-            Ok(Ok(named)) => match (self.directory.server_at(&named), leader) {
+            Ok(Ok(named)) => match (named.node(), leader) {
                 (_, None) => Standing::Behind("the Sentinels do not agree on a primary".into()),
-                (own, most) if own.as_ref() == most => Standing::Full,
-                _ => Standing::Behind(format!("its Sentinel names {named} as the primary")),
+                (own, most) if own == most => Standing::Full,
+                _ => {
+                    Standing::Behind(format!("its Sentinel names {} as the primary", named.name()))
+                }
             },
         }
     }

@@ -6,10 +6,12 @@
 //! more. Only then does the process look for the primary again. Most client libraries work this way, which is why
 //! writes are lost when a primary is cut off.
 //!
-//! Not supported: retries, and removing the written data (all of it under `firedrill:RUN:`).
+//! The client connects only to nodes, whichever address a Sentinel or a cluster announces. It does not retry. All of
+//! its data is under `firedrill:RUN:`.
 
 mod cluster;
 mod connect;
+mod identity;
 mod members;
 mod objects;
 mod primary;
@@ -17,7 +19,8 @@ mod slots;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -29,14 +32,14 @@ use super::failure::{Cause, Failure, retry};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
-use crate::history::{Call, Outcome, Process, Standing};
+use crate::history::{Call, Members, Outcome, Process, Standing};
 use crate::inventory::{AddressBook, NodeId};
 use crate::secret::Secret;
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
 use objects::Objects;
 use primary::{Directory, SENTINEL, SERVER};
-use slots::Cluster;
+use slots::{Cluster, slot};
 
 const NAME: &str = "redis";
 
@@ -45,6 +48,9 @@ const PREPARE: Duration = Duration::from_secs(30);
 
 /// The timeout for a node to report its role.
 const STATUS: Duration = Duration::from_millis(500);
+
+/// The maximum number of keys that one command removes.
+const BATCH: usize = 500;
 
 /// The settings to connect to servers and Sentinels.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +87,7 @@ pub struct Redis {
     directory: Arc<Directory>,
     objects: Objects,
     timeout: Duration,
-    /// The nodes that store data. The others are Sentinels. Set by `prepare`.
+    /// The nodes that store data. The others are Sentinels or proxies. Set by `prepare`.
     servers: Arc<OnceLock<BTreeSet<NodeId>>>,
 }
 
@@ -96,9 +102,11 @@ impl Redis {
         run: &str,
     ) -> Result<Redis, ClientError> {
         let mut nodes = book.nodes();
-        // If any node has a port, nodes without one are not members.
-        if nodes.iter().any(|node| !book.endpoints(node).is_empty()) {
-            nodes.retain(|node| !book.endpoints(node).is_empty());
+        let has_port = |node: &NodeId| {
+            [SERVER, SENTINEL].iter().any(|port| book.endpoint(node, port).is_some())
+        };
+        if nodes.iter().any(has_port) {
+            nodes.retain(has_port);
         }
         for node in &nodes {
             let endpoints = book.endpoints(node);
@@ -169,12 +177,10 @@ impl Redis {
                 0 => {}
                 slots => return Err(format!("no node serves {slots} slots of the cluster").into()),
             }
+            self.directory.check_primaries().await?;
         }
         let read = async {
-            let mut link = match self.directory.cluster.is_known() {
-                true => self.directory.primary_of_key(0).await?,
-                false => self.directory.primary(0, Instant::now() + self.timeout).await?,
-            };
+            let mut link = self.primary(slot(0)).await?;
             let read = link.connection.ask(&self.objects.read(0), SERVER_LOGIN).await;
             read.map_err(|failure| failure.at(link.name()))
         };
@@ -183,6 +189,39 @@ impl Redis {
         // Already set if `prepare` has run before. The nodes' roles have not changed since.
         let _ = self.servers.set(servers.map(|(node, _)| node).collect());
         Ok(())
+    }
+
+    /// Deletes the keys that clients may have written. This needs no search among the user's keys.
+    async fn delete_keys(&self) -> Result<(), Failure> {
+        let is_cluster = self.directory.cluster.is_known();
+        if is_cluster {
+            self.directory.update_cluster().await;
+        }
+        // In a cluster, all keys of a command must have the same slot.
+        let mut slots = BTreeMap::<u16, Vec<String>>::new();
+        for (key, name) in self.objects.written() {
+            slots.entry(if is_cluster { slot(key) } else { 0 }).or_default().push(name);
+        }
+        let (view, mut links) = (self.directory.cluster.view(), BTreeMap::new());
+        for (slot, names) in slots {
+            let link = match links.entry(view.owner_id(slot)) {
+                Entry::Occupied(link) => link.into_mut(),
+                Entry::Vacant(link) => link.insert(self.primary(slot).await?),
+            };
+            for names in names.chunks(BATCH) {
+                let deleted = link.send(cmd("DEL").arg(names)).await;
+                deleted.map_err(|e| Failure::from(connect::said(&e)).at(link.name()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Connects to the primary, or in a cluster to that of this slot.
+    async fn primary(&self, slot: u16) -> Result<Link, Failure> {
+        match self.directory.cluster.is_known() {
+            true => self.directory.primary_of_slot(slot).await,
+            false => self.directory.primary(0, Instant::now() + self.timeout).await,
+        }
     }
 }
 
@@ -237,6 +276,23 @@ impl Driver for Redis {
 
     fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async { Some(self.ask_members().await) })
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async {
+            let servers = self.servers.get()?;
+            let sentinels = self.directory.at(SENTINEL).into_iter().map(|(node, _)| node.clone());
+            let sentinels: Vec<_> = sentinels.filter(|node| !servers.contains(node)).collect();
+            Some(self.directory.members(2 * STATUS, &sentinels).await)
+        })
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the keys `{}:*`", self.objects.prefix))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.why) })
     }
 }
 

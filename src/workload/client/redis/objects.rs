@@ -6,7 +6,8 @@
 //! Invariant: a change is a definite failure only if the server itself refused it, with an error that it raises
 //! before it runs a command.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use ::redis::{Cmd, FromRedisValue, RedisError, Value, cmd, from_redis_value};
 
@@ -41,7 +42,9 @@ const REFUSED: &[&str] = &[
 /// uses one name, so a cluster never refuses it with `CROSSSLOT`.
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
-    prefix: Arc<str>,
+    pub(super) prefix: Arc<str>,
+    /// The objects that clients have tried to create, by their key and kind.
+    written: Arc<Mutex<BTreeSet<(Key, &'static str)>>>,
 }
 
 /// The outcome of a call, and whether its connection can be used again.
@@ -54,7 +57,19 @@ pub(super) struct Answer {
 
 impl Objects {
     pub(super) fn new(run: &str) -> Objects {
-        Objects { prefix: format!("firedrill:{run}").into() }
+        Objects { prefix: format!("firedrill:{run}").into(), written: Arc::default() }
+    }
+
+    /// Returns the key and the name of each object that may exist.
+    pub(super) fn written(&self) -> Vec<(Key, String)> {
+        let written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        written.iter().map(|(key, kind)| (*key, self.name(kind, *key))).collect()
+    }
+
+    /// Returns a command that may create an object.
+    fn change(&self, command: &str, kind: &'static str, key: Key) -> Cmd {
+        self.written.lock().unwrap_or_else(PoisonError::into_inner).insert((key, kind));
+        self.on(command, kind, key)
     }
 
     fn on(&self, command: &str, kind: &str, key: Key) -> Cmd {
@@ -121,20 +136,22 @@ impl Objects {
     fn command(&self, call: &Call) -> Option<Cmd> {
         Some(match call {
             Call::Read { key } => self.read(*key),
-            Call::Write { key, value } => self.on("SET", "register", *key).arg(value).take(),
+            Call::Write { key, value } => self.change("SET", "register", *key).arg(value).take(),
             Call::Cas { key, from, to } => {
                 let name = self.name("register", *key);
                 cmd("EVAL").arg(CAS).arg(1).arg(name).arg(from).arg(to).take()
             }
-            Call::Add { key, delta } => self.on("INCRBY", "counter", *key).arg(delta).take(),
+            Call::Add { key, delta } => self.change("INCRBY", "counter", *key).arg(delta).take(),
             Call::Total { key } => self.on("GET", "counter", *key),
-            Call::Insert { key, element } => self.on("SADD", "set", *key).arg(element).take(),
+            Call::Insert { key, element } => self.change("SADD", "set", *key).arg(element).take(),
             Call::Elements { key } => self.on("SMEMBERS", "set", *key),
-            Call::Enqueue { key, element } => self.on("RPUSH", "queue", *key).arg(element).take(),
+            Call::Enqueue { key, element } => {
+                self.change("RPUSH", "queue", *key).arg(element).take()
+            }
             Call::Dequeue { key } => self.on("LPOP", "queue", *key),
             Call::Append { key, message } => {
                 let text = format!("{}/{}", message.sender, message.sequence);
-                self.on("RPUSH", "log", *key).arg(text).take()
+                self.change("RPUSH", "log", *key).arg(text).take()
             }
             Call::ReadLog { key, from } => self.on("LRANGE", "log", *key).arg(from).arg(-1).take(),
             Call::Transfer { .. } | Call::Balances | Call::Txn { .. } => return None,

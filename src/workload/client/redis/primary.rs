@@ -1,14 +1,13 @@
 //! Finds the primary, and connects to it.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ::redis::{cmd, from_redis_value};
 use futures::future::join_all;
-use tokio::net::lookup_host;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::super::addresses::{self, Destination};
 use super::super::attempts::{all_answers, first_success};
 use super::super::failure::{Cause, Failure};
 use super::super::tls;
@@ -25,6 +24,38 @@ pub(super) const SENTINEL: &str = "sentinel";
 
 /// The timeout for a node to show whether it uses TLS.
 const PROBE: Duration = Duration::from_secs(1);
+
+/// A server that a Sentinel or a member of a cluster announces.
+#[derive(Debug)]
+pub(super) struct Announced {
+    address: String,
+    /// `None`: the address belongs to no node.
+    server: Option<Destination>,
+}
+
+impl Announced {
+    pub(super) fn node(&self) -> Option<&NodeId> {
+        self.server.as_ref().map(|server| &server.node)
+    }
+    /// The node's name, or else the announced address.
+    pub(super) fn name(&self) -> &str {
+        self.node().map_or(self.address.as_str(), NodeId::as_str)
+    }
+    /// Returns the address for clients. Fails for a server that is not a node, because it may be another system.
+    pub(super) fn reach(self) -> Result<String, Failure> {
+        match self.server {
+            Some(Destination { node, address }) => {
+                address.ok_or_else(|| format!("{node} has no address for clients").into())
+            }
+            None => Err(Failure::settings(format!(
+                "the announced primary {} is neither an address nor a published port of a node, \
+                 so firedrill sends nothing to it; announce a node's name or address, or add \
+                 that server to the target",
+                self.address
+            ))),
+        }
+    }
+}
 
 /// The nodes' addresses, and the settings to connect to them.
 #[derive(Debug)]
@@ -46,21 +77,10 @@ impl Directory {
     pub(super) fn server_at(&self, address: &str) -> Option<NodeId> {
         self.book.owner(SERVER, address)
     }
-    /// Returns the address at which clients reach the server that other nodes call `host:port`. The host is a node's
-    /// name, also with a domain, or any of its addresses, or a name that resolves to one.
-    pub(super) async fn named(&self, host: &str, port: u16) -> String {
-        let address = format!("{host}:{port}");
-        let is_called = |name: &str| {
-            let rest = host.strip_prefix(name);
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-        };
-        let by_name = self.nodes.iter().find(|node| is_called(node.as_str())).cloned();
-        let mut node = by_name.or_else(|| self.server_at(&address));
-        if node.is_none() && host.parse::<IpAddr>().is_err() {
-            let resolved = lookup_host((host, port)).await.into_iter().flatten();
-            node = resolved.into_iter().find_map(|found| self.server_at(&found.to_string()));
-        }
-        node.and_then(|node| self.book.endpoint(&node, SERVER)).unwrap_or(address)
+    /// Finds the server that other nodes call `host:port`.
+    pub(super) async fn named(&self, host: &str, port: u16) -> Announced {
+        let server = addresses::announced(&self.book, host, port).await;
+        Announced { address: format!("{host}:{port}"), server }
     }
 
     /// Connects to a server, regardless of its role.
@@ -75,7 +95,7 @@ impl Directory {
     /// sent.
     pub(super) async fn primary(&self, turn: usize, deadline: Instant) -> Result<Link, Failure> {
         let named = match self.at(SENTINEL).is_empty() {
-            false => self.named_by_a_sentinel(turn, deadline).await?,
+            false => self.named_by_a_sentinel(turn, deadline).await?.reach()?,
             true => self.found_by_its_role(turn, deadline).await?,
         };
         let name = || self.server_at(&named).map_or(named.clone(), |node| node.to_string());
@@ -91,7 +111,11 @@ impl Directory {
         }
     }
 
-    async fn named_by_a_sentinel(&self, turn: usize, deadline: Instant) -> Result<String, Failure> {
+    async fn named_by_a_sentinel(
+        &self,
+        turn: usize,
+        deadline: Instant,
+    ) -> Result<Announced, Failure> {
         let asked =
             in_turn(self.at(SENTINEL).into_iter(), turn).map(
                 async |(node, address)| match timeout(share(deadline), self.ask_sentinel(&address))
@@ -132,8 +156,8 @@ impl Directory {
         Err(Failure { why, ..last })
     }
 
-    /// Returns the primary's address according to this Sentinel.
-    pub(super) async fn ask_sentinel(&self, address: &str) -> Result<String, Failure> {
+    /// Returns the primary according to this Sentinel.
+    pub(super) async fn ask_sentinel(&self, address: &str) -> Result<Announced, Failure> {
         let (tls, login) = (self.encryption.as_ref(), &self.options.sentinel);
         let mut connection = Connection::open(address, tls, login, SENTINEL_LOGIN).await?;
         let mut question = cmd("SENTINEL");
@@ -151,12 +175,14 @@ impl Directory {
         Ok(self.named(&host, port).await)
     }
 
-    /// Whether a node stores data. If not, it is only a Sentinel.
+    /// Whether a node stores data. If not, it is only a Sentinel or a proxy.
     pub(super) async fn holds_data(&self, node: &NodeId) -> Result<bool, Failure> {
         let mut why = Failure::from("no endpoint");
         if let Some(address) = self.book.endpoint(node, SERVER) {
-            match async { self.dial(&address).await?.role().await }.await {
-                Ok(role) => return Ok(role != Role::Sentinel),
+            match self.identify(node, &address).await {
+                Ok((role, server)) => {
+                    return Ok(role != Role::Sentinel && server.as_ref() == Some(node));
+                }
                 Err(failure) => why = failure,
             }
         }
@@ -193,20 +219,24 @@ impl Directory {
         let named = self.at(SENTINEL).into_iter().map(|(_, address)| async move {
             timeout_at(deadline, self.ask_sentinel(&address)).await.ok()?.ok()
         });
-        let named: Vec<String> = join_all(named).await.into_iter().flatten().collect();
+        let named: Vec<Announced> = join_all(named).await.into_iter().flatten().collect();
         if !named.is_empty() {
-            return self.server_at(majority(&named)?);
+            let names: Vec<String> = named.iter().map(|named| named.name().into()).collect();
+            let name = majority(&names)?;
+            return named.iter().find(|named| named.name() == name)?.node().cloned();
         }
         if self.cluster.is_known() {
             return self.survey_cluster(patience).await.owner(slot(0))?.node.clone();
         }
         let deadline = Instant::now() + patience;
         let roles = self.at(SERVER).into_iter().map(|(node, address)| async move {
-            let role = async { self.dial(&address).await.ok()?.role().await.ok() };
-            Some((node.clone(), timeout_at(deadline, role).await.ok()??))
+            let identity = timeout_at(deadline, self.identify(node, &address)).await;
+            let (role, server) = identity.ok()?.ok()?;
+            Some((server?, role))
         });
-        let roles: Vec<_> = join_all(roles).await.into_iter().flatten().collect();
-        most_followed(&roles)
+        // A server may have answered through its proxies too.
+        let roles: BTreeMap<_, _> = join_all(roles).await.into_iter().flatten().collect();
+        most_followed(&roles.into_iter().collect::<Vec<_>>())
     }
 }
 

@@ -96,6 +96,12 @@ impl View {
         claims.max_by_key(|claim| claim.epoch).map(|claim| claim.id.as_str())
     }
 
+    /// Whether the member with this ID serves slots.
+    pub(super) fn serves(&self, id: &str) -> bool {
+        let mut claims = self.claims.iter().filter(|claim| claim.id == id);
+        claims.any(|claim| self.owner_id(*claim.slots.start()) == Some(id))
+    }
+
     pub(super) fn unserved(&self) -> usize {
         (0..SLOTS).filter(|slot| self.owner_id(*slot).is_none()).count()
     }
@@ -107,19 +113,15 @@ impl View {
         if 2 * own.failed > self.answers {
             return Err("most members of the cluster consider it failed".into());
         }
-        let serves = |id: &str| {
-            let mut claims = self.claims.iter().filter(|claim| claim.id == id);
-            claims.any(|claim| self.owner_id(*claim.slots.start()) == Some(id))
-        };
         let Some(primary) = &own.primary else {
             let none = || "it serves no slots and has no primary".to_string();
-            return serves(id).then(|| node.clone()).ok_or_else(none);
+            return self.serves(id).then(|| node.clone()).ok_or_else(none);
         };
         let lost = || "its primary does not answer".to_string();
         let followed = self.members.get(primary).and_then(|member| member.node.clone());
         let followed = followed.ok_or_else(lost)?;
         let stale = || format!("its primary {followed} serves no slots");
-        serves(primary).then(|| followed.clone()).ok_or_else(stale)
+        self.serves(primary).then(|| followed.clone()).ok_or_else(stale)
     }
 
     /// Corrects a slot after a redirection.

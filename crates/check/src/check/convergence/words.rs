@@ -30,8 +30,13 @@ pub fn unread(node: &NodeId) -> String {
     format!("the replica of {node} could not be read at the end")
 }
 
-/// Says that all replicas agree.
-pub fn same(objects: usize, nodes: usize) -> String {
+/// Says that all replicas agree. `others`: the nodes that store no data.
+pub fn same(objects: usize, nodes: usize, others: &[&NodeId]) -> String {
     let objects = describe::count(objects, "object");
-    format!("{objects} the same on {}", describe::count(nodes, "node"))
+    let same = format!("{objects} the same on {}", describe::count(nodes, "node"));
+    let others: Vec<&str> = others.iter().map(|node| node.as_str()).collect();
+    match others.is_empty() {
+        true => same,
+        false => format!("{same}; not replicas: {}", others.join(", ")),
+    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Course, Lost, One};
 use crate::check::standings::Standings;
 use crate::check::{Code, describe};
-use crate::history::{NodeEventKind, Record, Standing};
+use crate::history::{Membership, NodeEventKind, Record, Standing};
 use crate::inventory::NodeId;
 use crate::quantity::Span;
 
@@ -102,6 +102,7 @@ pub fn story(record: &Record, standings: &Standings, member: &NodeId) -> Vec<Str
     let until = standings.until;
     for event in record.nodes.iter().filter(|e| e.node == *member && e.at < until) {
         let what = match &event.kind {
+            kind if Membership::of_event(kind).is_some() => continue,
             NodeEventKind::Started => "its process is started".to_string(),
             NodeEventKind::Ready => "its port accepts connections".into(),
             NodeEventKind::Ended(how) => format!("its process is ended by firedrill: {how}"),
