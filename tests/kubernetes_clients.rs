@@ -181,12 +181,12 @@ fn ctrl_c_heals_and_removes_drill_in_cluster() {
     assert_nothing_made(&members);
 }
 
-/// The drill continues without the process that monitors it, heals its fault, and ends.
+/// Without the process that monitors it, the drill heals its fault and ends.
 #[test]
 fn drill_in_cluster_heals_after_its_monitor_dies() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 5s, inject: {partition: {isolate: etcd-1}}}\n");
+    members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
     members.allow_what_it_needs();
     let before = members.networks();
     let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
@@ -194,9 +194,9 @@ fn drill_in_cluster_heals_after_its_monitor_dies() {
     drill.signal(Signal::KILL);
     drill.end();
     let pod = members.kubectl("get pods -l batch.kubernetes.io/job-name -o name");
-    eventually("the drill has ended well", || {
+    eventually("the drill has stopped", || {
         let said = members.kubectl(&format!("logs {pod}"));
-        so(said.contains("fault 1: healed") && said.contains("ended with 0"), || said.clone())
+        so(said.contains("fault 1: healed") && said.contains("ended with 3"), || said.clone())
     });
     members.assert_no_agents();
     assert_eq!(members.networks(), before);

@@ -9,8 +9,11 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use lab::{Members, cluster};
 use runner::Home;
+use serde_json::json;
 
 /// An HTTP proxy that only forwards connections to one server.
 struct Proxy {
@@ -87,6 +90,28 @@ fn api_server_is_reached_through_the_configured_proxy() {
     config["clusters"][0]["cluster"]["proxy-url"] = at.clone().into();
     let file = members.home.write("proxied.json", &config.to_string());
     assert!(plan(&[("KUBECONFIG", file.to_str().unwrap()), ("NO_PROXY", "*")]));
+}
+
+#[test]
+fn login_plugin_runs_once_for_all_connections() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+        println!("skipped: only the lab's administrator is known to have a certificate");
+        return;
+    };
+    let members = cluster.members();
+    members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
+    let mut config = cluster.configuration();
+    let user = &mut config["users"][0]["user"];
+    let [certificate, key] = ["client-certificate-data", "client-key-data"].map(|field| {
+        String::from_utf8(BASE64_STANDARD.decode(user[field].as_str().unwrap()).unwrap()).unwrap()
+    });
+    let status = json!({"status": {"clientCertificateData": certificate, "clientKeyData": key}});
+    members.home.write("credential.json", &status.to_string());
+    *user = json!({"exec": {"command": "sh", "args": ["-c", "echo >>runs; cat credential.json"]}});
+    let mut plan = members.as_admin("plan s.yaml");
+    plan.env("KUBECONFIG", members.home.write("plugin.json", &config.to_string()));
+    members.home.start_command(plan).end().expect(0, &["stop etcd-1"]);
+    assert_eq!(members.home.read("runs"), "\n");
 }
 
 /// Every pod of the namespace must name its resources.

@@ -88,6 +88,39 @@ spec:
       volumes: [{name: beat, emptyDir: {}}]
 "#;
 
+/// Web servers with two sidecars: one is listed first, and one is an init container. Each container writes a
+/// file on its machine on SIGTERM, and the server also in its preStop hook.
+const SIDECARS: &str = r#"
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: web}
+spec:
+  replicas: 1
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec:
+      terminationGracePeriodSeconds: 2
+      initContainers:
+      - name: proxy
+        restartPolicy: Always
+        <<: &common
+          image: lab.local/busybox:1
+          imagePullPolicy: Never
+          command: [/busybox, sh, -c, "trap '/busybox touch /seen/$HOSTNAME' TERM;
+            /busybox mkdir /www; echo >/www/index.html; /busybox $0 & wait"]
+          volumeMounts: [{name: seen, mountPath: /seen}]
+        args: [sleep 9999]
+      containers:
+      - {name: logs, <<: *common, args: [sleep 9999]}
+      - name: web
+        <<: *common
+        args: [httpd -f -p 8000 -h /www]
+        ports: [{containerPort: 8000}]
+        lifecycle: {preStop: {exec: {command: [/busybox, sh, -c, '/busybox touch /seen/$HOSTNAME']}}}
+      volumes: [{name: seen, hostPath: {path: /var/lib/firedrill-seen, type: DirectoryOrCreate}}]
+"#;
+
 fn lab() -> Option<&'static Cluster> {
     let cluster = cluster().filter(|cluster| cluster.is_lab());
     if cluster.is_none() {
@@ -236,4 +269,81 @@ fn unusable_pods_ports_and_names_are_refused() {
     std::thread::sleep(std::time::Duration::from_secs(2));
     change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
     run(&members, "run s.yaml").expect(2, &said);
+}
+
+#[test]
+fn faults_reach_the_application_next_to_sidecars() {
+    let Some(cluster) = lab() else { return };
+    let members = cluster.system(SIDECARS, "deployments/web");
+    let faults = "  - {at: 1s, for: 1s, inject: {pause: {nodes: web-1}}}
+  - {at: 4s, for: 1s, inject: {kill: {nodes: web-1}}}\n";
+    scenario(&members, faults);
+    change(&members, "recover: 9s", "recover: 2s");
+    run(&members, "plan s.yaml").expect(0, &["faults of processes affect container web"]);
+    let first = pod(&members);
+    let said = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
+    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    assert!(!was_asked(&members, &first));
+    members.assert_no_agents();
+
+    // The pod has no readiness probe, so the cluster reports it as ready.
+    change(&members, "ports: {http: 8000}", "ports: {http: 8001}, ready: {timeout: 1s}");
+    let ran = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
+    assert!(!ran.err.contains("is ready") && !ran.err.contains("load begins"), "{}", ran.err);
+}
+
+/// Three web servers that start and end at once.
+fn three_servers(cluster: &'static Cluster) -> Members {
+    let manifest = WEB
+        .replace("replicas: 1", "replicas: 3")
+        .replace("initialDelaySeconds: 4, ", "")
+        .replace("terminationGracePeriodSeconds: 10", "terminationGracePeriodSeconds: 1");
+    cluster.system(&manifest, "deployments/web")
+}
+
+#[test]
+fn scale_that_is_undone_or_refused_does_not_pass() {
+    let Some(cluster) = lab() else { return };
+    let members = three_servers(cluster);
+    // The controller removes the pod with the lowest cost, which is node web-1.
+    let cheap = "controller.kubernetes.io/pod-deletion-cost=-1";
+    members.kubectl(&format!("annotate pod {} {cheap}", pod(&members).0));
+    scenario(&members, "  - {at: 1s, for: 10m, inject: {scale: {to: 2}}}\n");
+    let start = || members.home.start_command(members.as_admin("run s.yaml"));
+    let mut first = start();
+    first.wait_for("scale to 2, without web-1");
+
+    // Only the first drill may change the Deployment. The second one does not change it later either.
+    change(&members, "to: 2", "to: 1");
+    let mut second = start();
+    second.wait_for("has not given it back");
+    members.kubectl("scale deployment web --replicas 3");
+    first.wait_for("the fault ended early");
+    first.enough().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
+    let generation = || members.get("deployments/web")["metadata"]["generation"].clone();
+    let before = generation();
+    second.enough().expect(3, &["fault 1: healed in"]);
+    assert_eq!(generation(), before);
+}
+
+#[test]
+fn forced_heal_stops_a_running_drill() {
+    let Some(cluster) = lab() else { return };
+    let members = three_servers(cluster);
+    scenario(&members, "  - {at: 1s, for: 10m, inject: {pause: {nodes: web-1}}}\nlease: 3s\n");
+    let mut drill = members.home.start_command(members.command("run s.yaml"));
+    drill.wait_for("fault 1: injected");
+    let heal = |option: &str| {
+        let mut heal = members.as_admin(&format!("heal --out none --cluster-of s.yaml {option}"));
+        heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
+        members.home.start_command(heal).end()
+    };
+    // A run that the user names has ended, but this one has not.
+    let name = members.home.the_run().file_name().unwrap().display().to_string();
+    heal(&name).expect(4, &["its drill still runs, and has agents in web-"]);
+    heal(&format!("{name} --force")).expect(0, &["its agents have ended"]);
+    let pods = members.get("pods");
+    assert!(items(&pods).iter().all(|pod| lab::running_agents(pod).is_empty()), "{pods}");
+    assert!(!pods.to_string().contains("firedrill.stop"), "{pods}");
+    drill.end().expect(3, &["stopped by `firedrill heal", "fault 1: healed"]);
 }

@@ -300,7 +300,8 @@ pub struct HealArgs {
     /// Take probes and receivers for SCENARIO from FILE [default: firedrill.yaml, if it exists]
     #[arg(long, value_name = "FILE", requires = "cluster_of")]
     pub config: Option<PathBuf>,
-    /// Heal RUN, or the cluster, even if its drill may still run elsewhere
+    /// Heal RUN, or the cluster, even if its drill may still run elsewhere. With --cluster-of, also stop drills that
+    /// have agents in the scenario's namespace
     #[arg(long)]
     pub force: bool,
     /// Run the programs that the run's files name, even if another user or machine created the files

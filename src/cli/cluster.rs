@@ -23,6 +23,7 @@ use crate::scenario::{self, PodClients, PullPolicy, Scenario, Target};
 use crate::target::kubernetes::{
     self, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Which,
 };
+use crate::target::restore_kubernetes::RunningDrills;
 use crate::target::{self, Refused};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
@@ -157,6 +158,19 @@ pub(super) fn sweep(
     runtime()?.block_on(kubernetes::sweep(&which, lives))
 }
 
+/// Finds the drills that have agents in the scenario's namespace, or `only` that of one run. `stop`: asks them to stop.
+pub(super) fn running_drills(
+    spec: &scenario::Kubernetes,
+    file: &Path,
+    programs: &Programs,
+    only: Option<&str>,
+    lease: Duration,
+    stop: bool,
+) -> Result<RunningDrills, Refused> {
+    let which = may_log_in(spec, file, programs)?;
+    runtime()?.block_on(kubernetes::running_drills(&which, only, lease, stop))
+}
+
 /// The scenario's cluster, if firedrill may log in to it.
 fn may_log_in(
     spec: &scenario::Kubernetes,
@@ -209,9 +223,12 @@ fn pods(spec: &scenario::Kubernetes) -> Pods {
         // Validation ensures that there is a selector in this case.
         _ => Chosen::Selector(spec.selector.as_deref().cloned().unwrap_or_default()),
     };
+    let preferred = ["client", spec.ready.port.as_str()].into_iter();
+    let preferred = preferred.filter_map(|name| spec.ports.get(name));
     Pods {
         chosen,
         container: spec.container.clone(),
+        ports: preferred.chain(spec.ports.values()).copied().collect(),
         zone_label: spec.zone_label.clone(),
         zones: spec.zones.clone(),
     }

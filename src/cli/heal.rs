@@ -15,6 +15,7 @@ use super::exit::Exit;
 use super::{CliError, containers, inputs, places, terminal};
 use crate::drill::journal::{self, Found, REPLAY_LIMIT, Runner};
 use crate::scenario::Target;
+use crate::target::Refused;
 
 /// What the user has confirmed on the command line.
 #[derive(Debug, Clone, Copy, Default)]
@@ -54,6 +55,10 @@ pub(super) fn heal(args: HealArgs) -> Result<Exit, CliError> {
     };
     let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
     for folder in &folders {
+        let lives = || journal::find(folder).is_ok_and(|found| found.runner() == Runner::Lives);
+        if args.force && args.cluster_of.is_some() && lives() {
+            continue; // `cluster` stops this drill, or reports its changes
+        }
         match heal_one(folder, consent)? {
             None => {}
             Some(Exit::Pass) => healed += 1,
@@ -98,36 +103,63 @@ fn cluster(
             "{file}: expected the target kubernetes, found {kind}"
         )));
     };
-    let named = args.run.as_ref().map(|run| run.file_name().unwrap_or_default().to_owned());
+    let named = args.run.as_ref().map(|run| run.file_name().unwrap_or_default().to_string_lossy());
+    let programs = Programs::allowed(args.allow_commands);
+    let failed = |refused: Refused| CliError::Failed(format!("{file}: {}", refused.why));
+    let (only, lease) = (named.as_deref(), read.lease.0);
+    let drills = super::cluster::running_drills(spec, scenario, &programs, only, lease, args.force)
+        .map_err(failed)?;
+    for run in &drills.stopped {
+        terminal::data(&format!("{run}: its agents have ended, and their faults with them\n"))?;
+    }
+    for (run, pods) in &drills.running {
+        let force = if args.force { "" } else { ", or add --force" };
+        terminal::say(&format!(
+            "{run}: not healed: its drill still runs, and has agents in {}. Stop it where it runs \
+             (Ctrl-C, or `kubectl delete job`){force}",
+            pods.join(", ")
+        ));
+    }
     let decided: RefCell<BTreeMap<String, Decision>> = RefCell::default();
     let is_left = |run: &str| {
-        if named.as_ref().is_some_and(|named| *named != *run) {
+        if only.is_some_and(|named| named != run) {
             return true; // the user named another run
+        }
+        if drills.running.contains_key(run) && !args.force {
+            return true;
         }
         let decide = || decide(run, folders, args.force || named.is_some());
         *decided.borrow_mut().entry(run.to_string()).or_insert_with(decide) != Decision::Over
     };
-    let programs = Programs::allowed(args.allow_commands);
-    let swept = super::cluster::sweep(spec, scenario, &programs, &is_left)
-        .map_err(|refused| CliError::Failed(format!("{file}: {}", refused.why)))?;
+    let swept = super::cluster::sweep(spec, scenario, &programs, &is_left).map_err(failed)?;
     for (run, what) in &swept.restored {
         terminal::data(&format!("{run}: {what}\n"))?;
     }
-    for why in &swept.left {
+    for why in swept.left.iter().chain(&drills.errors) {
         terminal::say(&format!("{file}: not restored: {why}"));
     }
     let decided = decided.into_inner();
-    let unknown: Vec<&String> =
-        decided.iter().filter(|(_, d)| **d == Decision::Unknown).map(|(run, _)| run).collect();
-    for run in &unknown {
+    for (run, decision) in &decided {
+        let why = match decision {
+            Decision::Over => continue,
+            Decision::Lives => "still runs on this machine; stop it with Ctrl-C".to_string(),
+            Decision::Unknown => format!(
+                "may still run elsewhere. If it has ended: `firedrill heal {run} --cluster-of \
+                 {file}`; for all such runs, add --force"
+            ),
+        };
         terminal::say(&format!(
-            "{run}: its changes to the cluster were not reverted, because its drill may still run \
-             elsewhere. If it has ended: `firedrill heal {run} --cluster-of {file}`; for all such \
-             runs, add --force"
+            "{run}: its changes to the cluster were not reverted, because its drill {why}"
         ));
     }
-    let all = swept.left.is_empty() && unknown.is_empty();
-    Ok((swept.restored.len(), if all { Exit::Pass } else { Exit::NotRestored }))
+    let all = swept.left.is_empty()
+        && drills.running.is_empty()
+        && drills.errors.is_empty()
+        && decided.values().all(|decision| *decision == Decision::Over);
+    Ok((
+        swept.restored.len() + drills.stopped.len(),
+        if all { Exit::Pass } else { Exit::NotRestored },
+    ))
 }
 
 /// State of a run that still has changes in a cluster.

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::drill::Stop;
 use crate::report::json::Document;
-use crate::runtime::Runtime;
+use crate::runtime::{self, Runtime};
 use crate::scenario::Target;
 use crate::secret::files;
 use crate::target::kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO};
@@ -29,6 +29,8 @@ use crate::target::kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO};
 const BEYOND: Duration = Duration::from_secs(900);
 /// How long to wait for the drill to end after the second request to stop.
 const GIVEN_UP: Duration = Duration::from_secs(20);
+/// The least time for which the drill continues without a heartbeat: enough to replace a lost stream.
+const LEASE_MIN: Duration = Duration::from_secs(10);
 
 /// Runs one scenario in the cluster.
 pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
@@ -82,6 +84,7 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
     let account = account.unwrap_or_else(|| cluster::object_name(&input.scenario.name));
     let load = input.plan.load + input.scenario.steady_state.wait.0;
     let limit = (load + BEYOND).saturating_mul(args.repeat) + KEPT;
+    let lease = input.scenario.lease.0.max(LEASE_MIN);
     let which = cluster::which(spec, file);
     let runtime = Runtime::multi_thread()?;
     runtime.block_on(async {
@@ -89,7 +92,7 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
         let job = tokio::select! {
             biased;
             () = stop.hard.cancelled() => return Ok(Exit::Inconclusive),
-            job = Job::start(&which, &drill, &account, limit) => job,
+            job = Job::start(&which, &drill, &account, limit, lease) => job,
         };
         let job = match job {
             Ok(job) => job,
@@ -102,7 +105,9 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
             }
         };
         let here = Here::of(&input, &args.out).without(&references);
+        let heartbeats = runtime::spawn(job.heartbeats());
         let watched = watch(&job, args, &here, &stop).await;
+        heartbeats.abort();
         // If the records could not be copied, keep the job that holds them.
         if watched.is_err()
             && let Some(left) = job.left().await

@@ -1,9 +1,10 @@
 //! Subcommands that run in the pod of `firedrill run --in-cluster`: one runs the drill as a child process and keeps
-//! its records until they are copied; the others fetch the records, stop the drill, or heal after it.
+//! its records until they are copied; the others fetch the records, pass heartbeats on, stop the drill, or heal after
+//! it.
 
 use std::ffi::OsString;
 use std::fs;
-use std::io::Write;
+use std::io::{Read, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
@@ -12,7 +13,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::exit::Exit;
 use super::inner_args::InPod;
@@ -20,7 +21,7 @@ use super::{CliError, heal, terminal};
 use crate::drill::journal;
 use crate::runtime::Runtime;
 use crate::secret::files;
-use crate::target::kubernetes::KEPT;
+use crate::target::kubernetes::{KEPT, MONITOR_LEASE, is_api_server_up};
 
 /// The folder for the drill's records.
 const WORK: &str = "/record";
@@ -41,17 +42,23 @@ const INHERITS: Duration = Duration::from_secs(45);
 const AGAIN: Duration = Duration::from_secs(1);
 /// PID of the pod's first process.
 const FIRST: i32 = 1;
+/// How long the drill waits for its first heartbeat.
+const FIRST_HEARTBEAT: Duration = Duration::from_secs(60);
+/// How long to wait for a heartbeat before asking whether the API server is up.
+const HEARTBEAT: Duration = Duration::from_secs(2);
 
 pub(super) fn run(command: InPod) -> Result<Exit, CliError> {
     match command {
         InPod::Drill(passed) => in_pod(passed.args),
         InPod::Fetch { done } => fetch(done),
-        InPod::Stop => stop(),
+        InPod::Stop => signal_first(Signal::TERM).map(|()| Exit::Pass),
+        InPod::Heartbeat => forward_heartbeats(),
         InPod::CleanupSidecar => clean_up(),
     }
 }
 
-/// Runs firedrill with these arguments, forwards SIGTERM to it, and waits until its records are copied.
+/// Runs firedrill with these arguments, and waits until its records are copied. Forwards SIGTERM to it, and also
+/// sends one if the heartbeats end.
 fn in_pod(args: Vec<OsString>) -> Result<Exit, CliError> {
     let runtime = Runtime::current_thread()?;
     let code = runtime.block_on(drill(args))?;
@@ -64,6 +71,22 @@ async fn drill(args: Vec<OsString>) -> Result<i32, CliError> {
     let failed = |e: std::io::Error| CliError::Failed(format!("the drill in the pod: {e}"));
     let out = files::create(&work.join(STDOUT)).map_err(failed)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+    let mut heartbeats = signal(SignalKind::user_defined1()).map_err(failed)?;
+    let lease = std::env::var(MONITOR_LEASE).ok().and_then(|seconds| seconds.parse().ok());
+    let lease = lease.map(Duration::from_secs);
+    if lease.is_some() {
+        tokio::select! {
+            _ = heartbeats.recv() => {}
+            _ = terminate.recv() => return Ok(Exit::Inconclusive.code().into()),
+            () = sleep(FIRST_HEARTBEAT) => {
+                let why = "no heartbeat from `run --in-cluster`, so the drill did not begin";
+                return Err(CliError::Failed(why.into()));
+            }
+        }
+    }
+    let heartbeat = async || heartbeats.recv().await.unwrap_or_default();
+    let abandoned = silence(lease.unwrap_or_default(), heartbeat, is_api_server_up);
+    let (mut abandoned, mut is_monitored) = (std::pin::pin!(abandoned), lease.is_some());
     let mut child = Command::new(super::own_binary())
         .args(args)
         .stdin(Stdio::null())
@@ -73,12 +96,15 @@ async fn drill(args: Vec<OsString>) -> Result<i32, CliError> {
     let ended = loop {
         tokio::select! {
             ended = child.wait() => break ended.map_err(failed)?,
-            Some(()) = terminate.recv() => {
-                let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-                // Fails if the child has already exited.
-                let _ = pid.map(|pid| kill_process(pid, Signal::TERM));
+            Some(()) = terminate.recv() => {}
+            () = &mut abandoned, if is_monitored => {
+                terminal::say("lost contact with `run --in-cluster`: stopping the drill");
             }
         }
+        is_monitored = false; // a second signal would interrupt the heal
+        let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+        // Fails if the child has already exited.
+        let _ = pid.map(|pid| kill_process(pid, Signal::TERM));
     };
     let code = ended.code().unwrap_or_else(|| 128 + ended.signal().unwrap_or_default());
     terminal::say(&format!("{LAST_LINE}{code}"));
@@ -94,13 +120,39 @@ async fn drill(args: Vec<OsString>) -> Result<i32, CliError> {
     Ok(code)
 }
 
-/// Asks the drill to end, as Ctrl-C does.
-fn stop() -> Result<Exit, CliError> {
-    let asked = Pid::from_raw(FIRST).map(|first| kill_process(first, Signal::TERM));
-    match asked {
-        Some(Ok(())) => Ok(Exit::Pass),
-        other => Err(CliError::Failed(format!("cannot ask the drill to stop: {other:?}"))),
+/// Returns after `lease` without a heartbeat. The time starts again while the API server is down, because the user's
+/// command cannot send any then.
+async fn silence(
+    lease: Duration,
+    mut heartbeat: impl AsyncFnMut(),
+    mut is_api_server_up: impl AsyncFnMut() -> bool,
+) {
+    let mut last = tokio::time::Instant::now();
+    while last.elapsed() < lease {
+        if timeout(HEARTBEAT, heartbeat()).await.is_ok() || !is_api_server_up().await {
+            last = tokio::time::Instant::now();
+        }
     }
+}
+
+/// Signals the pod's first process. SIGTERM asks the drill to end, as Ctrl-C does; SIGUSR1 is a heartbeat.
+fn signal_first(signal: Signal) -> Result<(), CliError> {
+    match Pid::from_raw(FIRST).map(|first| kill_process(first, signal)) {
+        Some(Ok(())) => Ok(()),
+        other => Err(CliError::Failed(format!("cannot signal the drill: {other:?}"))),
+    }
+}
+
+/// Passes on a heartbeat for each byte of the input, and answers it, until the stream ends.
+fn forward_heartbeats() -> Result<Exit, CliError> {
+    let (mut input, mut output, mut byte) = (std::io::stdin(), std::io::stdout(), [0]);
+    while input.read_exact(&mut byte).is_ok() {
+        signal_first(Signal::USR1)?;
+        if output.write_all(&byte).and_then(|()| output.flush()).is_err() {
+            break;
+        }
+    }
+    Ok(Exit::Pass)
 }
 
 /// Runs in its own container. Waits for SIGTERM, which the cluster sends after the drill's container has ended, and
@@ -151,4 +203,30 @@ fn fetch(done: bool) -> Result<Exit, CliError> {
     let mut out = archive.into_inner().map_err(failed)?;
     out.flush().map_err(failed)?;
     Ok(Exit::Pass)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    /// After how many seconds the drill is stopped, if the heartbeats end after 20 s and the API server is down in this
+    /// period.
+    async fn stopped_after(down: std::ops::Range<u64>) -> u64 {
+        let began = Instant::now();
+        let heartbeat = async || match began.elapsed().as_secs() < 20 {
+            true => sleep(Duration::from_secs(1)).await,
+            false => std::future::pending().await,
+        };
+        let is_up = async || !down.contains(&began.elapsed().as_secs());
+        silence(Duration::from_secs(10), heartbeat, is_up).await;
+        began.elapsed().as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn drill_stops_a_lease_after_the_last_heartbeat_that_could_arrive() {
+        assert_eq!(stopped_after(0..0).await, 30);
+        assert_eq!(stopped_after(20..51).await, 60);
+    }
 }

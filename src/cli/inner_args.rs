@@ -65,6 +65,9 @@ pub enum InPod {
     /// Ask the drill to end
     #[command(name = "in-pod-stop", hide = true)]
     Stop,
+    /// Pass each byte of the input on to the drill as a heartbeat
+    #[command(name = "in-pod-heartbeat", hide = true)]
+    Heartbeat,
     /// Wait for the drill's container to end, then revert what the drill left behind
     #[command(name = "in-pod-cleanup", alias = "in-pod-heir", hide = true)]
     CleanupSidecar,

@@ -5,10 +5,10 @@ use super::consent::Programs;
 use super::exit::Exit;
 use super::inputs::{self, Input};
 use super::{CliError, cluster, programs, terminal};
-use crate::image;
 use crate::scenario::{self, Target};
 use crate::secret::{Reference, remember, variable};
 use crate::target::kubernetes::{self, Key, PodResources, Scheduled, Survey};
+use crate::{image, plan};
 
 pub(super) fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
     let drill = match &args.what {
@@ -96,6 +96,7 @@ pub(super) fn drill_there(
     for (path, value) in set.chain(&references) {
         arguments.extend(["--set".to_string(), format!("{path}={value}")]);
     }
+    let faults = plan::conceivable(&input.scenario, &input.plan.inventory);
     Ok(Scheduled {
         name: cluster::object_name(&input.scenario.name),
         namespace: spec.namespace.clone(),
@@ -109,6 +110,7 @@ pub(super) fn drill_there(
         claim: None,
         resources: PodResources::of_drill(&[], &[]),
         secrets: keys,
+        taints: faults.into_iter().flat_map(|fault| fault.condition.machine.taints).collect(),
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::CliError;
 use super::abilities::Found;
@@ -11,7 +12,7 @@ use super::exit::Exit;
 use super::places::Places;
 use super::prepared::{self, Input};
 use crate::scenario;
-use crate::target::restore_kubernetes::Swept;
+use crate::target::restore_kubernetes::{RunningDrills, Swept};
 use crate::target::{Refused, Target, WITHOUT_KUBERNETES};
 
 fn absent<T>() -> Result<T, CliError> {
@@ -63,6 +64,17 @@ pub(super) fn sweep(
     _: &Programs,
     _: &dyn Fn(&str) -> bool,
 ) -> Result<Swept, Refused> {
+    refused()
+}
+
+pub(super) fn running_drills(
+    _: &scenario::Kubernetes,
+    _: &Path,
+    _: &Programs,
+    _: Option<&str>,
+    _: Duration,
+    _: bool,
+) -> Result<RunningDrills, Refused> {
     refused()
 }
 

@@ -256,6 +256,10 @@ impl Drill {
         if self.safety.watchdog.as_ref().is_some_and(Watchdog::lost) {
             return Some("the watchdog died, and may already have reverted the faults".into());
         }
+        if let Some(why) = self.target.stop_request() {
+            self.stop.soft.cancel(); // also skips the remaining drills, as Ctrl-C does
+            return Some(why);
+        }
         self.writer.failure().map(|e| format!("cannot write the history: {e}"))
     }
 }

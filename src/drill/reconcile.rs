@@ -4,6 +4,8 @@
 //! complete new condition to every affected node, and then measures. Only one change at a time is applied to a node,
 //! always with the latest condition. Changes may therefore overlap in any order; a change that had to wait may find
 //! its work already done.
+//!
+//! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -32,6 +34,8 @@ const PROOF_LIMIT: Duration = Duration::from_secs(60);
 const LISTENS_AGAIN: Duration = Duration::from_secs(10);
 /// Pause between two measurements during this time.
 const PROVE_AGAIN: Duration = Duration::from_millis(100);
+/// How long a custom fault's heal waits for the `prove` command to report whether the fault is still active.
+const LAST_PROOF: Duration = Duration::from_secs(5);
 
 /// The nodes on which custom faults are active or being healed, by the faults' IDs. Their commands may stop the
 /// nodes. An empty list stands for all nodes.
@@ -59,12 +63,18 @@ struct Applied {
     condition: Condition,
     /// Whether a later change failed. It may have changed a part of the node.
     failed: bool,
+    /// The IDs of the faults whose injection failed on this node.
+    refused: BTreeSet<u32>,
     /// The active custom faults, with their journal IDs.
     commands: BTreeMap<UserCommand, Option<u32>>,
     /// What the target has to restore, with journal IDs.
     restores: BTreeMap<Restore, Option<u32>>,
     /// Custom faults that were healed, but whose heal is not proven yet.
     healed: Vec<UserCommand>,
+    /// The active custom faults that were proven.
+    proven: BTreeSet<UserCommand>,
+    /// Messages about custom faults that ended before their heal, for the next proof.
+    lapses: Vec<String>,
 }
 
 impl Reconciler {
@@ -104,10 +114,11 @@ impl Reconciler {
         self.active.lock().unwrap_or_else(|p| p.into_inner())
     }
 
-    /// The combined condition of all active faults on a node.
-    fn condition(&self, node: &NodeId) -> Condition {
+    /// The combined condition of all active faults on a node, except for those that it `refused`.
+    fn condition(&self, node: &NodeId, refused: &BTreeSet<u32>) -> Condition {
         let active = self.active();
-        let mine = active.values().filter_map(|e| e.conditions.get(node)).cloned();
+        let accepted = active.iter().filter(|(id, _)| !refused.contains(id));
+        let mine = accepted.filter_map(|(_, e)| e.conditions.get(node)).cloned();
         mine.fold(Condition::default(), Condition::join)
     }
 
@@ -118,14 +129,28 @@ impl Reconciler {
             self.commanded().insert(id, effect.victims.clone());
         }
         self.active().insert(id, effect);
-        self.change(&nodes).await
+        self.change(&nodes, Some(id)).await
+    }
+
+    /// Names the nodes that an injected `scale` has removed, because only the controller decides on them. Returns
+    /// other effects unchanged.
+    pub fn observed(&self, mut effect: Effect) -> Effect {
+        let scales = effect.conditions.values().any(|c| c.controller.replicas.is_some());
+        if scales && !effect.victims.is_empty() {
+            effect.victims = self.target.absent_nodes();
+            let names: Vec<&str> = effect.victims.iter().map(NodeId::as_str).collect();
+            if !names.is_empty() {
+                effect.what = format!("{}, without {}", effect.what, names.join(", "));
+            }
+        }
+        effect
     }
 
     /// Heals a fault, and measures that only the other active faults remain.
     pub async fn heal(&self, id: u32) -> Change {
         let effect = self.active().remove(&id);
         let nodes: Vec<NodeId> = effect.iter().flat_map(|e| e.conditions.keys().cloned()).collect();
-        let change = self.change(&nodes).await;
+        let change = self.change(&nodes, None).await;
         self.commanded().remove(&id);
         change
     }
@@ -135,10 +160,11 @@ impl Reconciler {
         self.active().keys().copied().collect()
     }
 
-    async fn change(&self, nodes: &[NodeId]) -> Change {
+    /// `injected`: the ID of the fault that this change injects, if it does.
+    async fn change(&self, nodes: &[NodeId], injected: Option<u32>) -> Change {
         let issued = self.clock.now();
         self.generation.fetch_add(1, Ordering::SeqCst);
-        let applied = join_all(nodes.iter().map(|node| self.apply(node))).await;
+        let applied = join_all(nodes.iter().map(|node| self.apply(node, injected))).await;
         let effective = self.clock.now();
         self.generation.fetch_add(1, Ordering::SeqCst);
         let failed: Vec<String> = applied.into_iter().filter_map(Result::err).collect();
@@ -158,20 +184,21 @@ impl Reconciler {
         Change { issued, effective, measured: self.clock.now(), evidence, unproven }
     }
 
-    async fn apply(&self, node: &NodeId) -> Result<(), String> {
+    async fn apply(&self, node: &NodeId, injected: Option<u32>) -> Result<(), String> {
         let Some(state) = self.nodes.get(node) else {
             return Err(format!("unknown node {node}"));
         };
         let mut applied = state.lock().await;
-        let wanted = self.condition(node);
+        let wanted = self.condition(node, &applied.refused);
         if applied.condition == wanted && !applied.failed {
             return Ok(());
         }
         let commands = self.apply_commands(&mut applied, &wanted).await;
         let target = self.apply_target(node, &mut applied, &wanted).await;
         applied.failed = target.is_err() || commands.is_err();
-        if !applied.failed {
-            applied.condition = wanted;
+        match applied.failed {
+            true => applied.refused.extend(injected),
+            false => applied.condition = wanted,
         }
         target.and(commands)
     }
@@ -210,6 +237,12 @@ impl Reconciler {
         let gone: Vec<UserCommand> =
             at.commands.keys().filter(|c| !wanted.commands.contains(*c)).cloned().collect();
         for gone in gone {
+            if at.proven.remove(&gone) {
+                let last = command::run(gone.prove.clone(), LAST_PROOF, self.unmarked.clone());
+                if let Err(e @ CommandError::Failed { .. }) = last.await {
+                    at.lapses.push(format!("the fault ended early: before its heal, {e}"));
+                }
+            }
             match self.unmarked(&gone.heal).await {
                 Ok(()) => {
                     if let Some(id) = at.commands.remove(&gone).flatten() {
@@ -273,10 +306,11 @@ impl Reconciler {
     async fn prove_one(&self, node: &NodeId) -> Proof {
         let mut proof = self.prove_target(node).await;
         let Some(state) = self.nodes.get(node) else { return proof };
-        let (condition, in_effect, healed) = {
+        let (condition, in_effect, healed, ended_early) = {
             let mut state = state.lock().await;
             let in_effect: Vec<UserCommand> = state.commands.keys().cloned().collect();
-            (state.condition.clone(), in_effect, std::mem::take(&mut state.healed))
+            let healed = std::mem::take(&mut state.healed);
+            (state.condition.clone(), in_effect, healed, std::mem::take(&mut state.lapses))
         };
         // A service that the command had stopped may need time to accept connections again.
         let until = Instant::now() + LISTENS_AGAIN;
@@ -284,7 +318,8 @@ impl Reconciler {
             sleep(PROVE_AGAIN).await;
             proof = self.prove_target(node).await;
         }
-        let Proof { mut measured, unproven: mut why, lapses } = proof;
+        let Proof { mut measured, unproven: mut why, mut lapses } = proof;
+        lapses.extend(ended_early);
         for own in healed {
             let shown = command::shown(&own.prove);
             match self.unmarked(&own.prove).await {
@@ -302,10 +337,11 @@ impl Reconciler {
         }
         for own in in_effect {
             match self.unmarked(&own.prove).await {
-                Ok(()) => measured.insert(
-                    0,
-                    format!("`{}` reports that the fault is active", command::shown(&own.prove)),
-                ),
+                Ok(()) => {
+                    let shown = command::shown(&own.prove);
+                    measured.insert(0, format!("`{shown}` reports that the fault is active"));
+                    state.lock().await.proven.insert(own);
+                }
                 Err(e) => why = why.or(Some(e.to_string())),
             }
         }
@@ -314,62 +350,4 @@ impl Reconciler {
 }
 
 #[cfg(test)]
-mod tests {
-    use futures::future::{BoxFuture, FutureExt};
-    use tokio::sync::mpsc;
-
-    use super::*;
-    use crate::inventory::Node;
-    use crate::target::{Notice, TargetError};
-
-    /// A target that injects only a part of each fault, and reports an error.
-    #[derive(Default)]
-    struct Partial {
-        is_healthy: Mutex<bool>,
-    }
-
-    fn inventory() -> Inventory {
-        Inventory::new(vec![Node { id: "a".into(), zone: "z".into(), endpoints: BTreeMap::new() }])
-    }
-
-    impl Target for Partial {
-        fn inventory(&self) -> Inventory {
-            inventory()
-        }
-        fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
-            async { Ok(inventory()) }.boxed()
-        }
-        fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
-            mpsc::unbounded_channel().1
-        }
-        fn apply<'a>(
-            &'a self,
-            _: &'a NodeId,
-            condition: &'a Condition,
-        ) -> BoxFuture<'a, Result<(), TargetError>> {
-            *self.is_healthy.lock().unwrap() = condition.is_healthy();
-            let failed = || Err(TargetError::Other("the second half failed".into()));
-            let done = if condition.is_healthy() { Ok(()) } else { failed() };
-            async move { done }.boxed()
-        }
-        fn prove<'a>(&'a self, _: &'a NodeId) -> BoxFuture<'a, Proof> {
-            async { Proof { measured: vec![], unproven: None, lapses: vec![] } }.boxed()
-        }
-        fn stop(&self) -> BoxFuture<'_, Vec<String>> {
-            async { vec![] }.boxed()
-        }
-    }
-
-    #[tokio::test]
-    async fn partly_injected_fault_is_healed() {
-        let (target, clock) = (Arc::new(Partial::default()), Clock::start());
-        let own = Reconciler::new(target.clone(), &inventory(), clock, None, "r".into(), None);
-        let condition = Condition { life: crate::condition::Life::Paused, ..Condition::default() };
-        let conditions = BTreeMap::from([("a".into(), condition)]);
-        let effect = Effect { what: "pause a".into(), victims: vec!["a".into()], conditions };
-        assert_eq!(own.inject(0, effect).await.unproven.unwrap(), "the second half failed");
-        assert!(!*target.is_healthy.lock().unwrap());
-        assert_eq!(own.heal(0).await.unproven, None);
-        assert!(*target.is_healthy.lock().unwrap());
-    }
-}
+mod tests;

@@ -284,7 +284,7 @@ impl Drill {
         };
         self.tell(Event::Injecting { id, what: effect.what.clone() });
         let change = reconciler.inject(id, effect.clone()).await;
-        Done { id, kind: Kind::Injection(effect), change }
+        Done { id, kind: Kind::Injection(reconciler.observed(effect)), change }
     }
 
     async fn who_leads(&self, driver: &dyn Driver) -> Option<NodeId> {

@@ -113,17 +113,14 @@ impl Scale {
 
     pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
         let mut nodes: Vec<NodeId> = scene.inventory.ids().cloned().collect();
-        // A controller removes the nodes with the highest numbers first.
+        // A StatefulSet removes the nodes with the highest numbers, but a Deployment may remove any. So these nodes
+        // only count for the blast radius. The drill names the nodes after the injection.
         nodes.sort_by_key(|node| number(node.as_str()));
         let keeps = usize::try_from(self.to).unwrap_or(usize::MAX);
         let lost: Vec<NodeId> = nodes.iter().skip(keeps).cloned().collect();
-        let what = match lost.is_empty() {
-            true => self.words(),
-            false => format!("{}, without {}", self.words(), names(scene.inventory, &lost)),
-        };
         let controller = Controller { replicas: Some(self.to), ..Controller::default() };
         let condition = Condition { controller, ..Condition::default() };
-        Ok(Effect { victims: lost, ..on(what, nodes, &condition, false) })
+        Ok(Effect { victims: lost, ..on(self.words(), nodes, &condition, false) })
     }
 }
 

@@ -480,7 +480,7 @@ fn scaling_down_removes_highest_numbers() {
         spec(serde_json::json!({"scale": {"to": to}})).effect(&mut scene).unwrap()
     };
     assert_eq!(names_of(&scaled(9)), ["etcd-9", "etcd-10"]);
-    assert_eq!(scaled(9).what, "scale to 9, without etcd-9, etcd-10");
+    assert_eq!(scaled(9).what, "scale to 9");
     assert_eq!(names_of(&scaled(12)), Vec::<&str>::new());
     assert!(scaled(12).conditions.values().all(|c| c.controller.replicas == Some(12)));
 }

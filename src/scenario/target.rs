@@ -307,7 +307,8 @@ pub struct Kubernetes {
     pub kubeconfig: Option<String>,
     /// The context in the kubeconfig file. Default: the current context.
     pub context: Option<String>,
-    /// The container that runs the node's process. Default: the pod's default container, or else its first one.
+    /// The container that runs the node's process. Default: the pod's annotated default container, else the one that
+    /// declares a port of `ports`, else the first.
     pub container: Option<String>,
     /// The label that contains the zone, on the pod or else on its machine. Default: topology.kubernetes.io/zone.
     #[serde(default = "zone_label_default")]

@@ -169,6 +169,14 @@ pub trait Target: Send + Sync {
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new()
     }
+    /// The nodes that their controller has removed and not replaced.
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        vec![]
+    }
+    /// The reason to end the drill, if a user has requested that through the platform.
+    fn stop_request(&self) -> Option<String> {
+        None
+    }
     /// Informs users who watch the nodes on their own platform that a fault of the drill has begun or healed. Never
     /// waits, and the drill does not depend on it.
     fn announce(&self, _news: &News) {}

@@ -1,6 +1,7 @@
 //! Journal entries for changes in a Kubernetes cluster. They contain enough to revert the changes by hand, even if
 //! firedrill was built without Kubernetes.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -83,6 +84,17 @@ pub struct Swept {
     pub restored: Vec<(String, String)>,
     /// Changes that could not be inspected or reverted, with the reason.
     pub left: Vec<String>,
+}
+
+/// The result of a search for drills that have agents in a namespace.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RunningDrills {
+    /// The IDs of the runs that were asked to stop, and have no agents any more.
+    pub stopped: Vec<String>,
+    /// The names of the pods in which agents still run, by the run's ID.
+    pub running: BTreeMap<String, Vec<String>>,
+    /// Requests to the cluster that failed.
+    pub errors: Vec<String>,
 }
 
 impl Restore {

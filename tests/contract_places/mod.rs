@@ -197,6 +197,7 @@ pub fn pod() -> Option<Place> {
         pods: Pods {
             chosen: Chosen::StatefulSet("etcd".into()),
             container: None,
+            ports: vec![],
             zone_label: "topology.kubernetes.io/zone".into(),
             zones: Default::default(),
         },

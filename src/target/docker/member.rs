@@ -211,6 +211,13 @@ impl Member {
         if before == life {
             return Ok(());
         }
+        if before == Life::Paused || before >= Life::Evicted {
+            // If this fails, the change itself reports the error.
+            let seen = self.look(with, known).await.is_ok();
+            if seen && known.now.running && !known.now.paused {
+                known.lapses.push("the fault ended early: its container was running again".into());
+            }
+        }
         if life > Life::Paused || life == Life::Crashed {
             self.stays(with, known).await?;
         }

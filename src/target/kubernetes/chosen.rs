@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::objects::Pod;
+use super::pod::{self, State};
 use crate::target::restore_kubernetes::Kind;
 
 /// Selects the pods that are the nodes.
@@ -33,8 +35,10 @@ impl Chosen {
 pub struct Pods {
     /// Selects the pods.
     pub chosen: Chosen,
-    /// The container that runs the node's process, if it is not the pod's default container.
+    /// The container that runs the node's process, if the scenario names it.
     pub container: Option<String>,
+    /// The nodes' ports, starting with that of the clients. By default, they decide on the container.
+    pub ports: Vec<u16>,
     /// The label with the zone's name, on the pod or on its machine.
     pub zone_label: String,
     /// Zones by node name. These override the labels.
@@ -42,6 +46,16 @@ pub struct Pods {
 }
 
 impl Pods {
+    /// The container that runs the node's process. `None` if the pod has none of the name in the scenario.
+    pub(super) fn container_of(&self, pod: &Pod) -> Option<String> {
+        pod::main_container(pod, self.container.as_deref(), &self.ports)
+    }
+
+    /// Reads the state of a pod.
+    pub(super) fn state(&self, pod: &Pod) -> State {
+        pod::state(pod, self.container_of(pod).as_deref().or(self.container.as_deref()))
+    }
+
     /// Whether the scenario lists the pods by name.
     pub fn is_by_name(&self) -> bool {
         matches!(self.chosen, Chosen::Names(_))

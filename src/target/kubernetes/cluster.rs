@@ -13,6 +13,7 @@ use kube::runtime::watcher;
 use kube::{Api, Client, Config};
 
 use super::calls::{self, ANSWER, is_late};
+use super::login;
 use super::objects::{
     Deployment, EndpointSlice, Event, Node, Pod, SelfSubjectAccessReview, ServiceAccount,
     StatefulSet,
@@ -142,7 +143,8 @@ pub(super) async fn connect(which: &Which) -> Result<Cluster, TargetError> {
     }
     let mut once = config.clone();
     once.default_retry = false;
-    let of = |config| calls::client(config, ANSWER).map_err(|e| no_cluster(&words(&e)));
+    let connect = |config| calls::client(config, ANSWER);
+    let of = |config| login::client(config, connect).map_err(|e| no_cluster(&words(&e)));
     let (client, once) = (of(config)?, of(once)?);
     let namespace = which.namespace.clone();
     match client.apiserver_version().await {

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::cluster::{Cluster, is_absent, is_missing, words};
 use super::objects::{Deployment, StatefulSet};
 use super::ownership;
+use super::setting::{Lapses, Setting};
 use crate::condition::Controller;
 pub use crate::target::restore_kubernetes::Kind;
 
@@ -46,8 +47,9 @@ impl Standing {
 }
 
 /// The changes of a controller.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Steered {
+    replicas: Setting<Option<u32>>,
     /// Its number of replicas may be changed.
     scaled: bool,
     /// Its pods were restarted.
@@ -63,17 +65,37 @@ impl Steered {
         name: &str,
         run: &str,
         asked: &Controller,
+        lapses: &Lapses,
     ) -> Result<(), String> {
-        if asked.replicas.is_some() || self.scaled {
+        if (asked.replicas.is_some() || self.scaled) && !self.replicas.is(&asked.replicas) {
             self.scaled = true; // a failed request may have had an effect
-            scale(cluster, kind, name, run, asked.replicas).await?;
+            let observe = |now: &Standing| self.observe(Instant::now(), name, now);
+            let scaled = scale(cluster, kind, name, run, asked.replicas, observe).await;
+            self.replicas.end(lapses);
+            scaled?;
             self.scaled = asked.replicas.is_some();
+            self.replicas.set(asked.replicas);
         }
         if asked.rollout && !self.rolled_out {
             roll_out(cluster, kind, name).await?;
         }
         self.rolled_out = asked.rollout;
         Ok(())
+    }
+
+    /// Whether the controller has a number of replicas that firedrill set, as far as is known.
+    pub fn is_scaled(&self) -> bool {
+        self.replicas.is_active()
+    }
+
+    /// Records whether the controller still had that number at `read_at`.
+    pub fn observe(&mut self, read_at: Instant, name: &str, now: &Standing) {
+        self.replicas.observe(read_at, |to| {
+            let (to, now) = ((*to)?, now.replicas);
+            (i64::from(now) != i64::from(to)).then(|| {
+                format!("an autoscaler or a user had scaled {name} from {to} to {now} replicas")
+            })
+        });
     }
 }
 
@@ -131,13 +153,14 @@ async fn patch(cluster: &Cluster, kind: Kind, name: &str, patch: Value) -> Resul
 }
 
 /// Sets the number of pods; `None` restores the original one. Returns whether a change was necessary. Ignores a
-/// controller that does not exist when restoring.
+/// controller that does not exist when restoring. `observe` gets its state before the change.
 pub(super) async fn scale(
     cluster: &Cluster,
     kind: Kind,
     name: &str,
     run: &str,
     to: Option<u32>,
+    mut observe: impl FnMut(&Standing),
 ) -> Result<bool, String> {
     let to = to.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
     for _ in 0..TRIES {
@@ -146,6 +169,7 @@ pub(super) async fn scale(
             Err(e) if is_missing(&e) && to.is_none() => return Ok(false),
             Err(e) => return Err(format!("{name}: {}", words(&e))),
         };
+        observe(&now);
         let change = ownership::of_controller(&now.metadata, now.replicas, run, to);
         let Some(change) = change.map_err(|why| format!("{name}: {why}"))? else {
             return Ok(false);

@@ -10,7 +10,7 @@ use kube::core::Selector;
 use super::chosen::{Chosen, Pods};
 use super::cluster::{Cluster, is_forbidden, words};
 use super::objects::{Node, Pod};
-use super::pod::{State, is_over, main_container, state, stuck};
+use super::pod::{State, is_over, stuck};
 use super::rights;
 use super::zones::{self, Labels, Machines};
 use crate::inventory::NodeId;
@@ -115,11 +115,11 @@ fn places(
         return Err(Refused::because(format!("`zones`: {unknown} is none of the nodes: {nodes}")));
     }
     let found = named.into_iter().map(|(name, pod)| {
-        if main_container(pod, which.container.as_deref()).is_none() {
+        if which.container_of(pod).is_none() {
             let wanted = which.container.as_deref().unwrap_or_default();
             return Err(Refused::because(format!("pod {name} has no container `{wanted}`")));
         }
-        let state = state(pod, which.container.as_deref());
+        let state = which.state(pod);
         let of_machine = || labels.get(&state.machine).cloned().flatten();
         let zone = which.zones.get(&name).cloned();
         let zone = zone.or_else(|| label(pod, &which.zone_label)).or_else(of_machine);
@@ -169,7 +169,7 @@ async fn selector(
     Ok((selector.to_string(), unmoved))
 }
 
-async fn listed(
+pub(super) async fn listed(
     cluster: &Cluster,
     selector: &str,
     wanted: impl Fn(&Pod) -> bool,
@@ -187,7 +187,7 @@ async fn listed(
 }
 
 /// The name of the pod that firedrill runs in, if that is in this namespace.
-fn own_pod(namespace: &str) -> Option<String> {
+pub(super) fn own_pod(namespace: &str) -> Option<String> {
     let own = std::fs::read_to_string(OWN_NAMESPACE).ok()?;
     if own.trim() != namespace {
         return None;
@@ -400,6 +400,7 @@ mod tests {
         let which = Pods {
             chosen: Chosen::Selector("a=b".into()),
             container: None,
+            ports: vec![],
             zone_label: "zone".into(),
             zones: [("a".into(), "of-map".into())].into(),
         };

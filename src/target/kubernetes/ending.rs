@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 
+use futures::future::join_all;
 use kube::api::{DeleteParams, EvictParams, Preconditions};
 use tokio::net::TcpStream;
 use tokio::time::{Duration, Instant, sleep, timeout};
@@ -105,6 +106,15 @@ impl Member {
             known.takes = takes;
         }
         known.armed = Some(armed);
+        self.arm_sidecars(with, known).await;
+    }
+
+    async fn arm_sidecars(&self, with: &Context, known: &mut NodeState) {
+        if known.armed == Some(Ok(()))
+            && let Err(e) = self.join_sidecars(with, known).await
+        {
+            tracing::info!("{e}"); // the next kill tries again, and reports the failure
+        }
     }
 
     /// Prepares the replacement pod as well, because an agent takes a second to start.
@@ -115,10 +125,11 @@ impl Member {
         {
             tracing::info!("{e}"); // the next kill tries again, and reports the failure
         }
+        self.arm_sidecars(with, &mut known).await;
     }
 
-    /// Kills the node's process by SIGKILL, and deletes its pod. The kubelet alone would send SIGTERM first and wait
-    /// 2 s, even with a grace period of 0.
+    /// Kills all containers of the node's pod by SIGKILL, and deletes the pod. The kubelet alone would run their
+    /// preStop hooks, send SIGTERM and wait 2 s, even with a grace period of 0.
     pub async fn kill(&self, with: &Context, known: &mut NodeState) -> Result<(), TargetError> {
         self.look(known);
         self.causes().means(&known.now.uid);
@@ -128,23 +139,31 @@ impl Member {
         Ok(())
     }
 
-    /// Kills the node's process. Returns `None` without a running process or if its machine is lost, and an error if
-    /// no agent could do it.
+    /// Kills all containers at once. Returns `None` without a running container or if the machine is lost, and an
+    /// error if one of them had no agent that could do it.
     async fn strike(&self, with: &Context, known: &mut NodeState) -> Option<Result<(), String>> {
         let lost = with.options.commands.pair(known.machine.power).is_some();
-        if !known.now.container.running || known.now.leaving || lost {
+        let runs = known.now.container.running;
+        if !runs && known.now.sidecars.is_empty() || known.now.leaving || lost {
             return None;
         }
         if let Some(Err(why)) = &known.armed {
             return Some(Err(why.clone()));
         }
-        let insider = match self.insider(with, known).await {
-            Ok(insider) => insider,
-            Err(e) => return Some(Err(reason(e))),
-        };
+        let mut agents = vec![];
+        if runs {
+            match self.insider(with, known).await {
+                Ok(insider) => agents.push(insider),
+                Err(e) => return Some(Err(reason(e))),
+            }
+        }
+        let joined = self.join_sidecars(with, known).await.map_err(reason);
+        agents.extend(std::mem::take(&mut known.sidecar_agents).into_values());
         known.insider = None;
         known.within.forget();
-        Some(kill_first(&insider).await)
+        known.killed_containers = known.now.running_containers();
+        let killed = join_all(agents.iter().map(|agent| kill_first(agent))).await;
+        Some(killed.into_iter().chain([joined]).collect())
     }
 
     /// Deletes the current pod. Its controller creates another one.

@@ -111,6 +111,7 @@ pub(super) fn up(server: &Arc<Server>, nodes: &[(&str, State)]) -> Arc<RunningTa
         pods: Pods {
             chosen: Chosen::Names(vec![]),
             container: None,
+            ports: vec![],
             zone_label: "zone".into(),
             zones: Default::default(),
         },
@@ -145,6 +146,8 @@ pub(super) fn up(server: &Arc<Server>, nodes: &[(&str, State)]) -> Arc<RunningTa
         ending,
         watching: CancellationToken::new(),
         blind: Default::default(),
+        runner: Default::default(),
+        stop_requested: AtomicBool::new(false),
         prober: Prober::bind().unwrap(),
         with: Context {
             pods: cluster.pods(),

@@ -1,9 +1,9 @@
 //! A drill that runs as a Job in the cluster and is monitored from here. The Job uses the template of
 //! [`super::manifest`]. This module starts it, streams its output and runs commands in its pod.
 //!
-//! Invariant: [`Job::remove`] removes all objects of the Job. If firedrill dies, the cluster removes them some time
-//! after the drill, which has a time limit. If the API server does not answer, firedrill retries until that limit,
-//! because the drill may still be running.
+//! Invariant: [`Job::remove`] removes all objects of the Job. If firedrill dies, the drill misses its heartbeats and
+//! stops, and the cluster removes the objects later. If the API server does not answer, firedrill retries until the
+//! drill's time limit, because the drill may still be running.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +15,7 @@ use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{self, Cluster, Which, is_absent, is_missing, words};
+use super::heartbeat::{self, MONITOR_LEASE};
 use super::manifest::{Key, Scheduled, cron_job};
 use super::objects::{ContainerState, Pod};
 use super::pod::{HOPELESS, JOB_LABEL};
@@ -89,12 +90,14 @@ fn needs(secrets: bool) -> Vec<Need> {
 
 impl Job {
     /// Starts a drill, after checking all permissions that this needs. The cluster ends the drill after `limit`.
+    /// The drill begins with the first of its [`Job::heartbeats`], and stops after `lease` without one.
     /// After an error, no objects are left.
     pub async fn start(
         which: &Which,
         drill: &Scheduled,
         account: &str,
         limit: Duration,
+        lease: Duration,
     ) -> Result<Job, Refused> {
         let cluster = cluster::connect(which).await?;
         let needs = needs(!drill.secrets.is_empty());
@@ -125,7 +128,7 @@ impl Job {
             _ => {}
         }
         let name = format!("{}-{:04x}", drill.name, rand::random::<u16>());
-        let (job, scenario) = objects(drill, &name, account, limit)
+        let (job, scenario) = objects(drill, &name, account, limit, lease)
             .map_err(|why| Refused::because(format!("no manifest of it: {why}")))?;
         let made = cluster.jobs().create(&PostParams::default(), &job).await;
         let made = made.map_err(|e| Refused::because(format!("job {name}: {}", words(&e))))?;
@@ -207,6 +210,11 @@ impl Job {
             }
             sleep(LOOK).await;
         }
+    }
+
+    /// A task that keeps the drill running, and never ends.
+    pub fn heartbeats(&self) -> impl Future<Output = ()> + Send + use<> {
+        heartbeat::send(self.cluster.pods(), self.pod.clone())
     }
 
     /// The output of the drill, from its start.
@@ -420,6 +428,7 @@ fn objects(
     name: &str,
     account: &str,
     limit: Duration,
+    lease: Duration,
 ) -> Result<(DynamicObject, DynamicObject), String> {
     let named = Scheduled { name: name.to_string(), ..drill.clone() };
     let text = cron_job(&named);
@@ -429,6 +438,9 @@ fn objects(
     spec["ttlSecondsAfterFinished"] = json!(KEPT.as_secs());
     spec["activeDeadlineSeconds"] = json!(limit.as_secs());
     spec["template"]["spec"]["serviceAccountName"] = json!(account);
+    let env = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
+    let lease = json!({"name": MONITOR_LEASE, "value": lease.as_secs().to_string()});
+    env.ok_or("no environment")?.push(lease);
     let job = json!({
         "apiVersion": "batch/v1", "kind": "Job", "metadata": cron["metadata"], "spec": spec,
     });

@@ -37,10 +37,22 @@ pub(super) struct Context {
     pub guests: Guests,
 }
 
+/// The error for a pod that the cluster reports as ready, although its ready port is closed.
+pub(super) fn closed_port(pod: &str, port: u16, waited: Duration) -> String {
+    format!(
+        "pod {pod}: port {port} accepts no connection after {waited:?}, although the cluster \
+         reports the pod as ready; check the target's `ports` and `ready`"
+    )
+}
+
 impl Member {
     pub fn notice(&self, with: &Context, kind: NodeEventKind) {
+        self.notice_at(with, Instant::now(), kind);
+    }
+
+    pub fn notice_at(&self, with: &Context, at: Instant, kind: NodeEventKind) {
         // The receiver may be gone at the end of the drill.
-        let _ = with.notices.send(Notice { at: Instant::now(), node: self.id.clone(), kind });
+        let _ = with.notices.send(Notice { at, node: self.id.clone(), kind });
     }
 
     /// Changes the state of the node's process. Idempotent.
@@ -126,10 +138,10 @@ impl Member {
             return Ok(()); // the proof measures whether it is ready
         }
         let State { pod, container, .. } = &known.now;
-        let why = match (&container.why, says_so) {
+        let why = match with.options.ready_port {
             _ if known.now.uid.is_empty() => "it has no pod: nothing took its place".to_string(),
-            (_, true) => format!("pod {pod}: its ready port accepts no connection"),
-            (why, false) if !container.running => format!("pod {pod}: its container {why}"),
+            Some(port) if says_so => return Err(self.failed(closed_port(pod, port, patience))),
+            _ if !container.running => format!("pod {pod}: its container {}", container.why),
             _ => format!("pod {pod} is not ready: see `kubectl describe pod {pod}`"),
         };
         Err(self.failed(format!("{why} after {patience:?}")))

@@ -11,12 +11,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use kube::Api;
 use kube::api::{Patch, PatchParams};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{is_absent, is_missing, words};
 use super::controller::TRIES;
 use super::objects::Node;
 use super::ownership::{self, Asked};
+use super::setting::{Lapses, Setting};
 use super::shared_change::{Joint, Turn};
 use crate::command::{self, CommandEnv};
 use crate::condition::{self, Closed, Power};
@@ -26,6 +27,8 @@ use crate::inventory::NodeId;
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
 /// How long the cluster may take to report a machine as lost. It waits 50 s for a heartbeat.
 const NOTICED: Duration = Duration::from_secs(56);
+/// How long a heal command waits for the last check of its machine. The API server may depend on that machine.
+const LAST_CHECK: Duration = Duration::from_secs(2);
 /// Pause between checks of a machine.
 const LOOK: Duration = Duration::from_millis(500);
 
@@ -75,10 +78,33 @@ pub(super) struct Held {
     guard: Option<PathBuf>,
     /// How long a machine may take to become ready again.
     patience: Duration,
+    /// Faults of machines and of the controller that ended before their heal.
+    pub lapses: Lapses,
 }
 
-/// One machine, and the effect of the user's commands on it.
-type Machine = Joint<Part, Option<Away>>;
+type Machine = Joint<Part, Changes>;
+
+/// The changes of one machine.
+#[derive(Debug, Default)]
+struct Changes {
+    /// Its cordon and taints.
+    settings: Setting<Asked>,
+    /// The effect of the user's commands.
+    away: Option<Away>,
+    /// Whether the cluster has reported it as lost since the command.
+    lost: Setting<bool>,
+}
+
+impl Changes {
+    /// Records whether the machine still had its faults at `read_at`.
+    fn observe(&mut self, read_at: Instant, name: &str, node: &Node) {
+        self.settings.observe(read_at, |asked| {
+            Some(format!("machine {name} {} any more", ownership::differs(node, asked)?))
+        });
+        let is_ready = status(node) == "True";
+        self.lost.observe(read_at, |_| is_ready.then(|| format!("machine {name} is ready again")));
+    }
+}
 
 /// A fault that a command injected and that is not healed yet.
 #[derive(Debug, Clone)]
@@ -146,8 +172,8 @@ impl Held {
             match machine.turn(*change).await {
                 Turn::Over(outcome) => outcome,
                 Turn::Own(mut making) => {
-                    let (parts, away) = making.open();
-                    let outcome = self.make(api, run, name, parts, away).await;
+                    let (parts, changes) = making.open();
+                    let outcome = self.make(api, run, name, &parts, changes).await;
                     making.end(outcome)
                 }
             }
@@ -163,25 +189,43 @@ impl Held {
         run: &str,
         machine: &str,
         parts: &[Part],
-        away: &mut Option<Away>,
+        changes: &mut Changes,
     ) -> Result<(), String> {
         let command = parts.iter().find_map(|part| part.command.clone());
         let mut failures = vec![];
         // Heal commands run first, because other changes need a working machine. The machine is cordoned before a
         // command takes it away.
-        if let Some(held) = away.as_mut().filter(|held| Some(&held.by) != command.as_ref()) {
-            match self.fetch(api, machine, held).await {
-                Ok(()) => *away = None,
+        let is_healed =
+            changes.away.as_ref().is_some_and(|away| Some(&away.by) != command.as_ref());
+        if is_healed
+            && changes.lost.is_active()
+            && let Ok(Ok(node)) = timeout(LAST_CHECK, api.get(machine)).await
+        {
+            changes.observe(Instant::now(), machine, &node);
+        }
+        if let Some(away) = changes.away.as_mut().filter(|_| is_healed) {
+            changes.lost.end(&self.lapses);
+            match self.fetch(api, machine, away).await {
+                Ok(()) => changes.away = None,
                 Err(why) => failures.push(why),
             }
         }
-        failures.extend(set(api, machine, run, &Part::joined(parts)).await.err());
+        let asked = Part::joined(parts);
+        if !changes.settings.is(&asked) {
+            let observe = |node: &Node| changes.observe(Instant::now(), machine, node);
+            let changed = set(api, machine, run, &asked, observe).await;
+            changes.settings.end(&self.lapses);
+            match changed {
+                Ok(_) => changes.settings.set(asked),
+                Err(why) => failures.push(why),
+            }
+        }
         if let Some(by) = command
-            && away.is_none()
+            && changes.away.is_none()
             && failures.is_empty()
         {
             // A failed command may have had an effect, so it needs a heal as well.
-            *away = Some(Away { by: by.clone(), late: None });
+            changes.away = Some(Away { by: by.clone(), late: None });
             failures.extend(self.run(&by.inject).await.err());
         }
         all_of(failures)
@@ -207,10 +251,41 @@ impl Held {
         let all: Vec<Arc<Machine>> = self.all().values().cloned().collect();
         let mut late = vec![];
         for machine in all {
-            let Some(Away { by, late: Some(why) }) = machine.made().await else { continue };
+            let Some(Away { by, late: Some(why) }) = machine.made().await.away.clone() else {
+                continue;
+            };
             late.push(format!("{why}, though `{}` ran", command::shown(&by.heal)));
         }
         late
+    }
+
+    /// Records which machines have lost their faults.
+    pub async fn check(&self, api: &Api<Node>) {
+        let all = self.all().clone();
+        for (name, machine) in all {
+            let is_active = {
+                let changes = machine.made().await;
+                changes.settings.is_active() || changes.lost.is_active()
+            };
+            // No lock during the request, so that it never delays a heal.
+            let read_at = Instant::now();
+            if is_active && let Ok(node) = api.get(&name).await {
+                machine.made().await.observe(read_at, &name, &node);
+            }
+        }
+    }
+
+    /// Waits until the cluster reports a machine as not ready. It then has to stay so until its heal.
+    pub async fn await_loss(&self, api: &Api<Node>, name: &str) -> Result<Duration, String> {
+        let after = becomes(api, name, false, NOTICED).await?;
+        let machine = self.all().get(name).cloned();
+        if let Some(machine) = machine {
+            let mut changes = machine.made().await;
+            if changes.away.is_some() && !changes.lost.is(&true) {
+                changes.lost.set(true);
+            }
+        }
+        Ok(after)
     }
 
     /// Whether any node requests a change of this machine.
@@ -231,12 +306,13 @@ fn all_of(failures: Vec<String>) -> Result<(), String> {
 }
 
 /// Changes a machine through the API. Returns whether a change was necessary. Ignores a machine that does not exist
-/// if nothing is requested.
+/// if nothing is requested. `observe` gets the machine before the change.
 pub(super) async fn set(
     api: &Api<Node>,
     name: &str,
     run: &str,
     asked: &Asked,
+    mut observe: impl FnMut(&Node),
 ) -> Result<bool, String> {
     let nothing = *asked == Asked::default();
     for _ in 0..TRIES {
@@ -245,6 +321,7 @@ pub(super) async fn set(
             Err(e) if is_missing(&e) && nothing => return Ok(false),
             Err(e) => return Err(format!("machine {name}: {}", words(&e))),
         };
+        observe(&node);
         let patch = match ownership::of_machine(&node, run, asked) {
             Ok(Some(patch)) => patch,
             Ok(None) => return Ok(false),
@@ -285,11 +362,6 @@ pub(super) async fn becomes(
     }
 }
 
-/// Waits until the cluster reports a machine as not ready.
-pub(super) async fn is_lost(api: &Api<Node>, name: &str) -> Result<Duration, String> {
-    becomes(api, name, false, NOTICED).await
-}
-
 pub(super) fn status(node: &Node) -> String {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let ready = conditions.into_iter().find(|condition| condition.type_ == "Ready");
@@ -299,6 +371,8 @@ pub(super) fn status(node: &Node) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering;
+
+    use serde_json::json;
 
     use super::super::fake::Server;
     use super::*;
@@ -342,5 +416,55 @@ mod tests {
         server.is_ready(true);
         held.ask(&api, "r", &node, BTreeMap::new()).await.unwrap();
         assert!(held.late().await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn heal_does_not_apply_a_refused_cordon() {
+        let server = Server::new();
+        let (api, nodes) = (server.cluster().machines(), ["a", "b"].map(NodeId::from));
+        let held = Held::none(None, Duration::ZERO);
+        server.refuses.store(true, Ordering::Relaxed);
+        for node in &nodes {
+            held.ask(&api, "r", node, part(true, None)).await.unwrap_err();
+        }
+        server.refuses.store(false, Ordering::Relaxed);
+        for node in &nodes {
+            held.ask(&api, "r", node, BTreeMap::new()).await.unwrap();
+            assert!(!is_closed(&server));
+        }
+    }
+
+    #[tokio::test]
+    async fn uncordon_by_a_user_is_reported_and_stays() {
+        let server = Server::new();
+        let (api, nodes) = (server.cluster().machines(), ["a", "b"].map(NodeId::from));
+        let held = Held::none(None, Duration::ZERO);
+        for node in &nodes {
+            held.ask(&api, "r", node, part(true, None)).await.unwrap();
+        }
+        server.change(json!({"spec": {"unschedulable": null}}));
+        for node in &nodes {
+            held.ask(&api, "r", node, BTreeMap::new()).await.unwrap();
+            assert!(!is_closed(&server));
+        }
+        let lapses = held.lapses.take();
+        assert!(lapses.len() == 1 && lapses[0].ends_with("n1 is not cordoned any more"));
+        assert!(!ownership::is_marked(&server.machine()));
+    }
+
+    #[tokio::test]
+    async fn machine_that_returns_before_its_heal_is_reported() {
+        let server = Server::new();
+        let (api, node) = (server.cluster().machines(), NodeId::from("a"));
+        let held = Held::none(None, Duration::ZERO);
+        let off = Pair { inject: vec!["true".into()], heal: vec!["true".into()] };
+        held.ask(&api, "r", &node, part(false, Some(&off))).await.unwrap();
+        held.check(&api).await; // the cluster has not noticed the loss yet
+        server.is_ready(false);
+        held.await_loss(&api, "n1").await.unwrap();
+        server.is_ready(true);
+        held.ask(&api, "r", &node, BTreeMap::new()).await.unwrap();
+        let lapses = held.lapses.take();
+        assert!(lapses.len() == 1 && lapses[0].ends_with("n1 is ready again"), "{lapses:?}");
     }
 }

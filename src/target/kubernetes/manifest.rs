@@ -1,8 +1,11 @@
 //! Manifests for a cluster that runs a drill on a schedule: a service account, its roles and a CronJob, as YAML for
 //! `kubectl apply`. Pure.
 
+use std::collections::BTreeSet;
+
 use super::pod_resources::PodResources;
 use super::rights::{Need, cluster_role, quoted, roles, scalar};
+use crate::condition::{Taint, TaintEffect};
 use crate::control::RUN_LABEL;
 use crate::secret::Secret;
 
@@ -42,6 +45,8 @@ pub struct Scheduled {
     pub resources: PodResources,
     /// The keys that the drill reads from its Secret. The Secret has the name of the drill.
     pub secrets: Vec<Key>,
+    /// The taints that the drill adds to machines. Its pod tolerates those that evict.
+    pub taints: BTreeSet<Taint>,
 }
 
 /// A key of a drill's Secret. The drill gets its value as an environment variable.
@@ -104,6 +109,10 @@ pub fn cron_job(drill: &Scheduled) -> String {
         let key = quoted(&key.name);
         format!("{{name: {key}, valueFrom: {{secretKeyRef: {{name: {name}, key: {key}}}}}}}")
     }));
+    let evicting = drill.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);
+    let tolerations = evicting.map(|Taint { key, value, .. }| {
+        format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
+    });
     format!(
         r#"{needed}apiVersion: v1
 kind: ConfigMap
@@ -126,6 +135,7 @@ spec:
           serviceAccountName: {name}
           restartPolicy: Never
           terminationGracePeriodSeconds: 60
+          tolerations: [{tolerations}]
           securityContext:
             runAsNonRoot: true
             runAsUser: 65532
@@ -165,6 +175,7 @@ spec:
         image = quoted(image),
         command = command.join(", "),
         env = env.join(", "),
+        tolerations = tolerations.collect::<Vec<_>>().join(", "),
         needed = needed(drill),
         small = drill.resources.small().yaml(),
         resources = drill.resources.yaml(),
@@ -220,6 +231,7 @@ mod tests {
             claim: None,
             resources: PodResources::of_drill(&[], &[]),
             secrets: vec![],
+            taints: BTreeSet::new(),
         }
     }
 
@@ -322,5 +334,15 @@ mod tests {
         assert_eq!(kinds(false), ["ServiceAccount", "Role", "RoleBinding"]);
         let all = ["ServiceAccount", "Role", "ClusterRole", "RoleBinding", "ClusterRoleBinding"];
         assert_eq!(kinds(true), all);
+    }
+
+    #[test]
+    fn pod_tolerates_the_evicting_taints_of_its_drill() {
+        let taint = |effect| Taint { key: "broken".into(), value: "1".into(), effect };
+        let taints = [TaintEffect::NoSchedule, TaintEffect::NoExecute].map(taint).into();
+        let objects = objects(&cron_job(&Scheduled { taints, ..drill("name: x\n") }));
+        let pod = &objects[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"];
+        let expected = serde_json::json!([{"key": "broken", "value": "1", "effect": "NoExecute"}]);
+        assert_eq!(pod["tolerations"], expected);
     }
 }

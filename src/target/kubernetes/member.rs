@@ -4,7 +4,7 @@
 //! apply to the replacement pod. If an agent is gone, a new one injects the same faults. The next proof reports the
 //! gap as a lapse.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -55,7 +55,9 @@ pub(super) struct NodeState {
     pub node_network: NodeNetwork,
     /// The agent among the node's processes.
     pub insider: Option<Arc<Insider>>,
-    /// The capabilities that this agent needs in this drill.
+    /// The agents that can kill the pod's other containers, by container id.
+    pub sidecar_agents: BTreeMap<String, Arc<Insider>>,
+    /// The capabilities that `insider` needs in this drill.
     pub takes: &'static [&'static str],
     /// The requested faults of its resources and clocks, and those that this agent injects.
     pub asked: ProcessFaults,
@@ -76,6 +78,8 @@ pub(super) struct NodeState {
     pub expect_refusal: bool,
     /// Whether SIGKILL ended its process before its pod was deleted, or why not. `None`: there was no process.
     pub killed: Option<Result<(), String>>,
+    /// The names of the containers that `killed` is about.
+    pub killed_containers: Vec<String>,
     /// Whether an agent can kill its process, or why not. `None`: no fault kills it.
     pub armed: Option<Result<(), String>>,
     /// When the cluster was asked to end the pod.
@@ -213,6 +217,7 @@ impl Member {
             known.insider = None; // the agent exited with the processes that it joined
             known.within.forget();
         }
+        known.sidecar_agents.retain(|id, _| now.sidecars.iter().any(|sidecar| sidecar.id == *id));
         known.ready &= !anew && now.container.running;
         known.now = now;
         anew

@@ -22,9 +22,11 @@ mod fake;
 mod forward;
 mod guest_faults;
 mod guests;
+mod heartbeat;
 mod job;
 mod kubeconfig;
 mod life;
+mod login;
 mod logs;
 mod machines;
 mod manifest;
@@ -41,7 +43,11 @@ mod prove;
 mod reach;
 mod restore;
 mod rights;
+mod runner_pod;
+mod running_drills;
+mod setting;
 mod shared_change;
+mod spare;
 mod standing;
 mod survey;
 mod sweep;
@@ -67,12 +73,14 @@ pub use chosen::{Chosen, Pods};
 pub use cluster::Which;
 pub use controller::Kind;
 pub use forward::Clients;
+pub use heartbeat::{MONITOR_LEASE, is_api_server_up};
 pub use job::{Job, KEPT};
 pub use machines::{Commands, Pair};
 pub use manifest::{CONFIG, Key, SCENARIO, Scheduled, cron_job, rbac};
 pub use pod_resources::PodResources;
 pub use restore::{Restore, What};
 pub use rights::Need;
+pub use running_drills::running_drills;
 pub use survey::{Survey, survey};
 pub use sweep::{Swept, sweep};
 
@@ -202,6 +210,7 @@ impl Kubernetes {
         let discover::Discovered { nodes: found, machines, selector, .. } =
             found.await.map_err(Refused::into_error)?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
+        let runner = runner_pod::RunnerPod::find(&cluster).await?;
         let prober = Prober::bind()
             .map_err(|e| TargetError::Other(format!("no socket to measure links with: {e}")))?;
         let addresses = NodeAddresses::default();
@@ -245,10 +254,13 @@ impl Kubernetes {
             ending: CancellationToken::new(),
             watching: CancellationToken::new(),
             blind: Default::default(),
+            runner,
+            stop_requested: AtomicBool::new(false),
         });
         self.handle.begin(up.clone());
         watching::watch(up.clone(), new_agents);
         watching::beside(&up, noticing::endpoints(up.clone(), up.cluster.endpoint_slices()));
+        watching::beside(&up, up.clone().check_settings());
         if !up.machines.is_empty() {
             watching::beside(&up, noticing::machines(up.clone(), up.cluster.machines()));
         }
@@ -313,6 +325,7 @@ impl Kubernetes {
             let lives = member.live(&up.with, &mut known, Life::Running).await;
             known.node_network.leave();
             known.insider = None;
+            known.sidecar_agents.clear();
             if let Err(e) = lives {
                 tracing::warn!("{e}"); // the agent has exited, and its faults ended with it
             }
@@ -417,6 +430,17 @@ impl Target for Kubernetes {
     fn zones(&self) -> BTreeMap<NodeId, String> {
         let Ok(up) = self.handle.up() else { return BTreeMap::new() };
         up.members.values().map(|member| (member.id.clone(), member.settle())).collect()
+    }
+
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        let Ok(up) = self.handle.up() else { return vec![] };
+        let absent = up.members.values().filter(|member| member.now.borrow().uid.is_empty());
+        absent.map(|member| member.id.clone()).collect()
+    }
+
+    fn stop_request(&self) -> Option<String> {
+        let requested = self.handle.up().is_ok_and(|up| up.stop_requested.load(Ordering::Acquire));
+        requested.then(|| "stopped by `firedrill heal --cluster-of --force`".into())
     }
 
     fn announce(&self, news: &News) {

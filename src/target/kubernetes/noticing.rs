@@ -31,7 +31,10 @@ pub(super) fn between(before: &State, now: &State) -> Vec<Noticed> {
         (false, true) => Some(Noticed::Ready),
         (true, true) | (false, false) => None,
     };
-    readiness.into_iter().chain(placed).collect()
+    match readiness {
+        Some(Noticed::Ready) => placed.into_iter().chain(readiness).collect(),
+        _ => readiness.into_iter().chain(placed).collect(),
+    }
 }
 
 fn tell(up: &RunningTarget, member: &Member, noticed: Noticed) {

@@ -91,10 +91,22 @@ objects! {
         runtime_class_name: Option<String>,
         share_process_namespace: Option<bool>,
         termination_grace_period_seconds: Option<u64>,
+        tolerations: Option<Vec<Toleration>>,
+    }
+    Toleration {
+        key: String,
+        operator: String,
+        value: String,
+        effect: String,
+        toleration_seconds: Option<i64>,
     }
     Container {
         name: String,
         liveness_probe: Option<Probe>,
+        ports: Option<Vec<ContainerPort>>,
+    }
+    ContainerPort {
+        container_port: u16,
     }
     Probe {}
     Ephemeral {

@@ -139,8 +139,10 @@ pub(super) fn of_machine(node: &Node, run: &str, asked: &Asked) -> Result<Option
     let was_closed = spec.unschedulable.unwrap_or_default();
     let mut mark = before.clone();
     let closed = match (asked.closed, before.closed) {
-        (true, _) => {
-            mark.closed |= !was_closed;
+        // If a user has uncordoned the machine since then, it stays open.
+        (true, true) => was_closed,
+        (true, false) => {
+            mark.closed = !was_closed;
             true
         }
         (false, true) => {
@@ -155,6 +157,7 @@ pub(super) fn of_machine(node: &Node, run: &str, asked: &Asked) -> Result<Option
     mark.taints.retain(|taint| asked.taints.contains(taint));
     for taint in &asked.taints {
         match taints.iter().find(|own| is_of_kind(own, taint)) {
+            None if before.taints.contains(taint) => {} // a user has removed it
             None => {
                 taints.push(own(taint));
                 mark.taints.insert(taint.clone());
@@ -233,6 +236,10 @@ pub(super) fn of_controller(
     run: &str,
     asked: Option<i32>,
 ) -> Result<Option<Value>, String> {
+    let owner = metadata.annotations.as_ref().map(Mark::whose).transpose()?.flatten();
+    if asked.is_none() && owner.is_some_and(|owner| owner != run) {
+        return Ok(None); // the change belongs to another run, which has to revert it
+    }
     let before = Mark::of(metadata.annotations.as_ref(), run)?;
     let (mark, wanted) = match (asked, before.replicas) {
         // Someone else has scaled the controller since then. Keep that number.
@@ -377,6 +384,9 @@ mod tests {
             assert_eq!(patch["metadata"]["annotations"][HELD], Value::Null);
         }
         assert_eq!(of_controller(&metadata, 3, RUN, None).unwrap(), None);
+        // Another run is refused, and has nothing to restore.
+        assert!(of_controller(&set.metadata, 1, "other", Some(2)).is_err());
+        assert_eq!(of_controller(&set.metadata, 1, "other", None), Ok(None));
         assert!(of_controller(&metadata, 3, RUN, Some(3)).unwrap_err().contains("already has 3"));
     }
 

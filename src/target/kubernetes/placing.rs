@@ -4,12 +4,13 @@
 //! the pod moves.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::join_all;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::controller;
-use super::machines::{self, Part};
+use super::machines::Part;
 use super::member::{Member, NodeState, SETTLED};
 use super::ownership;
 use super::pod::GRACE;
@@ -24,6 +25,8 @@ use crate::target::{self, TargetError};
 const DRIVEN_OUT: Duration = Duration::from_secs(10);
 /// Pause between checks for deleted pods.
 const LOOK: Duration = Duration::from_millis(50);
+/// Pause between checks whether the machines and the controller still have their faults.
+const CHECK_PERIOD: Duration = Duration::from_secs(1);
 
 impl RunningTarget {
     /// The changes of machines and controllers that a crashed runner would leave, for the journal.
@@ -69,6 +72,9 @@ impl RunningTarget {
         };
         let command = self.with.options.commands.pair(wanted.power);
         let command = command.map(|pair| pair.of(&stood, &member.zone()));
+        if let Some(why) = self.runner.refuses(&stood, wanted, command.is_some()) {
+            return Err(member.failed(why));
+        }
         let of_zone = self.machines.iter().filter(|(_, zone)| **zone == member.zone());
         let others = of_zone.map(|(machine, _)| machine.clone()).filter(|name| *name != stood);
         let mut parts: BTreeMap<String, Part> = match wanted.closed {
@@ -104,7 +110,22 @@ impl RunningTarget {
             std::mem::replace(&mut known.controller, wanted.controller.clone())
         };
         let steered = self.steer(member, &had, &wanted.controller).await;
+        member.state.lock().await.lapses.extend(self.held.lapses.take());
         member.together([asked, steered].map(|tried| tried.map_err(|why| member.failed(why))))
+    }
+
+    /// Looks for faults of machines and of the controller that end early. Never returns.
+    pub(super) async fn check_settings(self: Arc<Self>) {
+        loop {
+            sleep(CHECK_PERIOD).await;
+            self.held.check(&self.cluster.machines()).await;
+            let is_scaled = self.steered.made().await.is_scaled();
+            let Some((kind, name)) = self.controller().filter(|_| is_scaled) else { continue };
+            let read_at = Instant::now();
+            if let Ok(now) = controller::standing(&self.cluster, kind, &name).await {
+                self.steered.made().await.observe(read_at, &name, &now);
+            }
+        }
     }
 
     /// Scales or restarts the controller.
@@ -122,13 +143,14 @@ impl RunningTarget {
             Turn::Over(outcome) => outcome?,
             Turn::Own(mut making) => {
                 let (parts, steered) = making.open();
-                let all = parts.iter().cloned().fold(Controller::default(), Controller::join);
+                let all = parts.into_iter().fold(Controller::default(), Controller::join);
                 let (cluster, run) = (&self.cluster, &self.with.options.run);
-                let outcome = steered.make(cluster, kind, &name, run, &all).await;
+                let outcome =
+                    steered.make(cluster, kind, &name, run, &all, &self.held.lapses).await;
                 making.end(outcome)?;
             }
         }
-        if let Some(to) = wanted.replicas {
+        if let Some(to) = wanted.replicas.filter(|_| had.replicas != wanted.replicas) {
             self.until_so_few(&name, to).await?;
         }
         if had.rollout && !wanted.rollout {
@@ -195,7 +217,7 @@ impl RunningTarget {
                 }
             });
             if part.command.is_some() {
-                found.push(match machines::is_lost(&api, &name).await {
+                found.push(match self.held.await_loss(&api, &name).await {
                     Ok(after) => {
                         right(format!("machine {name} is not ready, seen after {after:.1?}"))
                     }

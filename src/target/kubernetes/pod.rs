@@ -38,6 +38,8 @@ pub(super) struct State {
     pub ready: bool,
     /// The container that runs the node's process.
     pub container: Container,
+    /// The other containers that run, including init containers.
+    pub sidecars: Vec<Container>,
     /// The agents in the pod, by container name.
     pub helpers: Vec<(String, Helper)>,
 }
@@ -70,6 +72,12 @@ pub(super) struct Container {
 }
 
 impl State {
+    /// The names of the containers that run, without the agents.
+    pub fn running_containers(&self) -> Vec<String> {
+        let all = std::iter::once(&self.container).chain(&self.sidecars);
+        all.filter(|container| container.running).map(|container| container.name.clone()).collect()
+    }
+
     /// Whether the process of this earlier state has ended. `now` is the current state of the same node.
     pub fn has_ended(&self, now: &State) -> bool {
         let (was, is) = (&self.container, &now.container);
@@ -148,14 +156,19 @@ pub(super) fn is_the_machines(state: &State) -> Option<String> {
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 /// The container that runs the node's process: the one that the scenario names, else the pod's default container,
-/// else the first.
-pub(super) fn main_container(pod: &Pod, named: Option<&str>) -> Option<String> {
+/// else the one that declares the earliest of `ports`, else the first.
+pub(super) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let annotated = || pod.metadata.annotations.as_ref()?.get(DEFAULT_CONTAINER).cloned();
     let there = |name: &String| spec.containers.iter().any(|c| c.name == *name);
+    let declaring = ports.iter().find_map(|port| {
+        let mut containers = spec.containers.iter();
+        containers.find(|c| c.ports.iter().flatten().any(|own| own.container_port == *port))
+    });
+    let otherwise = || Some(declaring.or(spec.containers.first())?.name.clone());
     match named {
         Some(name) => Some(name.to_string()).filter(there),
-        None => annotated().filter(there).or_else(|| Some(spec.containers.first()?.name.clone())),
+        None => annotated().filter(there).or_else(otherwise),
     }
 }
 
@@ -208,9 +221,13 @@ pub(super) fn stuck(pod: &Pod) -> Option<String> {
 pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
     let (spec, status) =
         (pod.spec.clone().unwrap_or_default(), pod.status.clone().unwrap_or_default());
-    let name = main_container(pod, container).unwrap_or_default();
+    let name = main_container(pod, container, &[]).unwrap_or_default();
     let statuses = status.container_statuses.unwrap_or_default();
     let own = statuses.iter().find(|status| status.name == name);
+    let others = statuses.iter().chain(status.init_container_statuses.iter().flatten());
+    let others = others.filter(|other| other.name != name);
+    let others = others.map(|other| of_container(&other.name, other));
+    let sidecars = others.filter(|other| other.running).collect();
     let ips = status.pod_ips.unwrap_or_default().into_iter().map(|ip| ip.ip);
     let conditions = status.conditions.unwrap_or_default();
     let helpers = status.ephemeral_container_statuses.unwrap_or_default();
@@ -242,6 +259,7 @@ pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
                 ..Container::default()
             })
         },
+        sidecars,
         helpers: helpers.iter().map(|own| (own.name.clone(), of_helper(own, &agents))).collect(),
     }
 }
@@ -386,12 +404,12 @@ mod tests {
     #[test]
     fn named_container_wins_over_the_default() {
         let mut pod = pod(json!({}));
-        assert_eq!(main_container(&pod, None).as_deref(), Some("proxy"));
-        assert_eq!(main_container(&pod, Some("etcd")).as_deref(), Some("etcd"));
-        assert_eq!(main_container(&pod, Some("nobody")), None);
+        assert_eq!(main_container(&pod, None, &[]).as_deref(), Some("proxy"));
+        assert_eq!(main_container(&pod, Some("etcd"), &[]).as_deref(), Some("etcd"));
+        assert_eq!(main_container(&pod, Some("nobody"), &[]), None);
         let named = [(DEFAULT_CONTAINER.to_string(), "etcd".to_string())];
         pod.metadata.annotations = Some(named.into());
-        assert_eq!(main_container(&pod, None).as_deref(), Some("etcd"));
+        assert_eq!(main_container(&pod, None, &[]).as_deref(), Some("etcd"));
     }
 
     #[test]
@@ -404,5 +422,23 @@ mod tests {
         let state = state(&pod, None);
         assert_eq!(other_drill(&state, "second"), Some("first"));
         assert_eq!(other_drill(&state, "first"), None);
+    }
+
+    #[test]
+    fn default_container_declares_the_port() {
+        let declares = |name, port| json!({"name": name, "ports": [{"containerPort": port}]});
+        let runs = |name| json!({"name": name, "state": {"running": {}}});
+        let pod: Pod = serde_json::from_value(json!({
+            "spec": {"containers": [declares("metrics", 9100), declares("web", 80)]},
+            "status": {
+                "containerStatuses": [runs("metrics"), runs("web")],
+                "initContainerStatuses": [{"name": "migration"}, runs("proxy")],
+            },
+        }))
+        .unwrap();
+        assert_eq!(main_container(&pod, None, &[80, 9100]).as_deref(), Some("web"));
+        assert_eq!(main_container(&pod, None, &[81]).as_deref(), Some("metrics"));
+        let sidecars = state(&pod, Some("web")).sidecars;
+        assert_eq!(sidecars.iter().map(|c| &c.name).collect::<Vec<_>>(), ["metrics", "proxy"]);
     }
 }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::agent::{self, OF_NETWORK, Place};
@@ -13,6 +14,7 @@ use super::life::Context;
 use super::member::{Member, NodeState};
 use super::pod::{State, is_the_machines, mixes_processes};
 use super::up::RunningTarget;
+use super::within::OF_PROCESSES;
 use crate::agent::node_process::protocol::Order;
 use crate::condition::Life;
 use crate::control::{Agent, Insider};
@@ -59,6 +61,37 @@ impl Member {
         known.within.forget(); // the new agent has not injected anything else yet
         known.insider = Some(insider.clone());
         Ok(insider)
+    }
+
+    /// Starts an agent in each of the pod's other containers that has none, because each has its own processes.
+    pub async fn join_sidecars(
+        &self,
+        with: &Context,
+        known: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        self.accepts_agents(known)?;
+        known.sidecar_agents.retain(|_, agent| !agent.gone.is_cancelled());
+        let sidecars = known.now.sidecars.iter();
+        let bare = sidecars.filter(|sidecar| !known.sidecar_agents.contains_key(&sidecar.id));
+        let started = bare.cloned().map(|sidecar| {
+            let joins = Some(sidecar.name.clone());
+            let place = self.agent_place(with, known, "agent-within", OF_PROCESSES, joins);
+            async move {
+                let now = self.now.subscribe();
+                (sidecar, agent::start(&with.pods, &with.events, now, &place).await)
+            }
+        });
+        let started: Vec<_> = started.collect();
+        let mut failures = vec![];
+        for (sidecar, agent) in join_all(started).await {
+            match agent {
+                Ok(agent) => drop(known.sidecar_agents.insert(sidecar.id, Arc::new(agent))),
+                Err(why) => {
+                    failures.push(Err(self.failed(format!("container {}: {why}", sidecar.name))));
+                }
+            }
+        }
+        self.together(failures)
     }
 
     /// Fails if the pod has ended. The agent could not start, but would stay in the pod's specification.

@@ -68,6 +68,11 @@ impl RunningTarget {
             known.clone()
         };
         let mut findings = self.prove_life(member, &known).await;
+        let is_within = known.life == Life::Paused || !known.asked.is_healthy();
+        if is_within && !known.now.sidecars.is_empty() {
+            let name = &known.now.container.name;
+            findings.insert(0, right(format!("the fault is in container {name}")));
+        }
         findings.extend(self.prove_place(member, &known).await);
         findings.extend(member.prove_within(&known).await);
         let (network, proven) = known.node_network.prove(self, &member.id, &known.place()).await;
@@ -143,7 +148,13 @@ impl RunningTarget {
             Life::Stopped => self.prove_gone(known).await,
             Life::Killed => {
                 let how = known.killed.as_ref().map(|killed| match killed {
-                    Ok(()) => right("its process was killed by SIGKILL".into()),
+                    Ok(()) if known.killed_containers == [known.gone.container.name.as_str()] => {
+                        right("its process was killed by SIGKILL".into())
+                    }
+                    Ok(()) => {
+                        let names = known.killed_containers.join(", ");
+                        right(format!("its containers were killed by SIGKILL: {names}"))
+                    }
                     Err(why) => right(format!("its process was {ASKED_FIRST}: {why}")),
                 });
                 how.into_iter().chain(self.prove_gone(known).await).collect()

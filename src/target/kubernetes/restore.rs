@@ -39,11 +39,12 @@ impl Restore {
             let (changed, told) = match &self.what {
                 What::Machine(name) => {
                     let (api, nothing) = (cluster.machines(), Asked::default());
-                    let changed = machines::set(&api, name, &self.run, &nothing).await?;
+                    let changed = machines::set(&api, name, &self.run, &nothing, |_| ()).await?;
                     (changed, format!("gave machine {name} back"))
                 }
                 What::Replicas { kind, name } => {
-                    let changed = controller::scale(cluster, *kind, name, &self.run, None).await?;
+                    let changed =
+                        controller::scale(cluster, *kind, name, &self.run, None, |_| ()).await?;
                     (changed, format!("scaled {name} back"))
                 }
             };

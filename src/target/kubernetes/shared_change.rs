@@ -3,12 +3,12 @@
 //! included.
 //!
 //! Invariant: an empty request is removed only after the resource was changed without it. If that fails, the next
-//! change of any node tries again.
+//! change of any node tries again. Any other request that failed is not applied until its node repeats it.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use tokio::sync::MutexGuard;
+use tokio::sync::{MappedMutexGuard, MutexGuard};
 
 use crate::inventory::NodeId;
 
@@ -17,23 +17,27 @@ use crate::inventory::NodeId;
 #[derive(Debug, Default)]
 pub(super) struct Joint<Part, Made> {
     asked: Mutex<Asked<Part>>,
-    last: tokio::sync::Mutex<Last<Made>>,
+    last: tokio::sync::Mutex<Last<Part, Made>>,
 }
 
 #[derive(Debug, Default)]
 struct Asked<Part> {
     of: BTreeMap<NodeId, Part>,
+    /// The number of each node's latest request.
+    numbers: BTreeMap<NodeId, u64>,
     /// The number of requests so far.
     changes: u64,
 }
 
 /// The result of the last change.
 #[derive(Debug, Default)]
-struct Last<Made> {
+struct Last<Part, Made> {
     made: Made,
     /// The number of requests that the change included.
     change: u64,
     failed: Option<String>,
+    /// The requests that the last successful change included.
+    applied: BTreeMap<NodeId, Part>,
 }
 
 /// The next step for a task that made a request.
@@ -47,10 +51,10 @@ pub(super) enum Turn<'a, Part, Made> {
 /// The exclusive right to change the resource.
 pub(super) struct Making<'a, Part, Made> {
     joint: &'a Joint<Part, Made>,
-    last: MutexGuard<'a, Last<Made>>,
+    last: MutexGuard<'a, Last<Part, Made>>,
     change: u64,
-    /// The requests of all nodes.
-    parts: Vec<Part>,
+    /// The requests to apply.
+    parts: BTreeMap<NodeId, Part>,
 }
 
 impl<Part: Clone + Default + PartialEq, Made> Joint<Part, Made> {
@@ -62,8 +66,10 @@ impl<Part: Clone + Default + PartialEq, Made> Joint<Part, Made> {
     pub fn ask(&self, node: &NodeId, part: Part) -> u64 {
         let mut asked = self.asked();
         asked.changes += 1;
+        let number = asked.changes;
         asked.of.insert(node.clone(), part);
-        asked.changes
+        asked.numbers.insert(node.clone(), number);
+        number
     }
 
     /// The request of a node. It is the default if the node's old request is not reverted yet, and `None` if there is
@@ -85,30 +91,43 @@ impl<Part: Clone + Default + PartialEq, Made> Joint<Part, Made> {
         }
         let (change, parts) = {
             let asked = self.asked();
-            (asked.changes, asked.of.values().cloned().collect())
+            // An earlier change has decided on all older requests. If it failed, the node's previous request applies.
+            let part = |(node, part): (&NodeId, &Part)| {
+                let is_new = asked.numbers.get(node).is_some_and(|number| *number > last.change);
+                let part = match is_new || *part == Part::default() {
+                    true => part,
+                    false => last.applied.get(node)?,
+                };
+                Some((node.clone(), part.clone()))
+            };
+            (asked.changes, asked.of.iter().filter_map(part).collect())
         };
         Turn::Own(Making { joint: self, last, change, parts })
     }
 
-    /// The record of the changes, after waiting for a change in progress.
-    pub async fn made(&self) -> Made
-    where
-        Made: Clone,
-    {
-        self.last.lock().await.made.clone()
+    /// The record of the changes, after waiting for a change in progress. No change starts while it is borrowed.
+    pub async fn made(&self) -> MappedMutexGuard<'_, Made> {
+        MutexGuard::map(self.last.lock().await, |last| &mut last.made)
     }
 }
 
 impl<Part: Clone + Default + PartialEq, Made> Making<'_, Part, Made> {
     /// The requests of all nodes, and the record of the changes.
-    pub fn open(&mut self) -> (&[Part], &mut Made) {
-        (&self.parts, &mut self.last.made)
+    pub fn open(&mut self) -> (Vec<Part>, &mut Made) {
+        (self.parts.values().cloned().collect(), &mut self.last.made)
     }
 
     /// Records the result.
     pub fn end(mut self, outcome: Result<(), String>) -> Result<(), String> {
         self.last.change = self.change;
         self.last.failed = outcome.clone().err();
+        if outcome.is_ok() {
+            self.last.applied = std::mem::take(&mut self.parts);
+        } else {
+            // A failed change does not bring a withdrawn request back.
+            let parts = &self.parts;
+            self.last.applied.retain(|node, _| parts.get(node) != Some(&Part::default()));
+        }
         let mut asked = self.joint.asked();
         // Requests that arrived in the meantime need another change.
         if outcome.is_ok() && asked.changes == self.change {
@@ -145,7 +164,7 @@ mod tests {
         // The next change, of another node, reverts it.
         make(&thing, thing.ask(&b, true), Ok(())).await.unwrap();
         assert_eq!((thing.of(&a), thing.of(&b)), (None, Some(true)));
-        assert_eq!(thing.made().await, [1, 0, 1]);
+        assert_eq!(*thing.made().await, [1, 0, 1]);
     }
 
     #[tokio::test]
@@ -156,6 +175,16 @@ mod tests {
         assert_eq!(make(&thing, first, refused.clone()).await, refused);
         assert_eq!(make(&thing, second, Ok(())).await, refused, "nobody was asked again");
         assert_eq!(make(&thing, thing.ask(&b, true), Ok(())).await, Ok(()));
-        assert_eq!(thing.made().await, [2, 2]);
+        assert_eq!(*thing.made().await, [2, 1]);
+    }
+
+    #[tokio::test]
+    async fn withdrawal_does_not_apply_refused_requests_of_other_nodes() {
+        let (thing, [a, b]) = (Thing::default(), ["a", "b"].map(NodeId::from));
+        thing.ask(&a, true);
+        make(&thing, thing.ask(&b, true), Err("refused".into())).await.unwrap_err();
+        make(&thing, thing.ask(&a, false), Ok(())).await.unwrap();
+        make(&thing, thing.ask(&b, false), Ok(())).await.unwrap();
+        assert_eq!(*thing.made().await, [2, 0, 0]);
     }
 }

@@ -183,6 +183,9 @@ impl Survey {
             let why = self.unarmed(&cluster, image).await;
             told.extend(why.map(|why| format!("kill: processes will be {ASKED_FIRST}: {why}")));
         }
+        if faults.iter().any(|(_, condition)| joins_processes(condition)) {
+            told.extend(containers(&self.found));
+        }
         let clients = if self.forwarded { forward::WARNING } else { forward::DIRECT };
         told.push(clients.to_string());
         told.extend(left_out(&self.over));
@@ -255,6 +258,19 @@ fn old_machines(machines: Vec<Node>) -> BTreeSet<String> {
         info.is_some_and(|info| is_old_kernel(&info.kernel_version))
     };
     machines.into_iter().filter(is_old).filter_map(|machine| machine.metadata.name).collect()
+}
+
+/// A plan's message about the container that faults affect, if pods have several.
+fn containers(found: &[Found]) -> Option<String> {
+    let several = found.iter().filter(|found| !found.state.sidecars.is_empty());
+    let names: BTreeSet<&str> = several.map(|found| found.state.container.name.as_str()).collect();
+    let names = names.into_iter().collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "pods have several containers: faults of processes affect container {names}, and \
+             `kill` affects all; `container` selects another one"
+        )
+    })
 }
 
 /// A plan's message about matching pods that are not nodes.

@@ -39,11 +39,12 @@ pub async fn sweep(which: &Which, lives: &dyn Fn(&str) -> bool) -> Result<Swept,
             let (given, told) = match what {
                 Object::Machine => {
                     let nothing = Asked::default();
-                    let given = machines::set(&cluster.machines(), &name, &run, &nothing).await;
+                    let given =
+                        machines::set(&cluster.machines(), &name, &run, &nothing, |_| ()).await;
                     (given, format!("gave machine {name} back"))
                 }
                 Object::Controller(kind) => {
-                    let given = controller::scale(&cluster, kind, &name, &run, None).await;
+                    let given = controller::scale(&cluster, kind, &name, &run, None, |_| ()).await;
                     (given, format!("scaled {name} back"))
                 }
             };

@@ -2,26 +2,27 @@
 //!
 //! Invariant: no task holds the lock of one member's state while it waits for the lock of another.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::{Cluster, Which};
 use super::controller::Steered;
 use super::discover::label;
 use super::forward::Forwards;
-use super::life::Context;
+use super::life::{Context, TRY, closed_port};
 use super::machines::Held;
 use super::member::{Member, NodeState};
 use super::news::Board;
 use super::objects::Pod;
 use super::pod::State;
 use super::reach::{Reach, Way};
+use super::runner_pod::RunnerPod;
 use super::shared_change::Joint;
 use super::zones::Machines;
 use crate::agent::network::probe::Prober;
@@ -65,6 +66,10 @@ pub(super) struct RunningTarget {
     pub watching: CancellationToken,
     /// Whether the watch of the pods is interrupted, so that their known state may be outdated.
     pub blind: watch::Sender<bool>,
+    /// The pod that firedrill runs in.
+    pub runner: RunnerPod,
+    /// Whether `firedrill heal` has asked this drill to stop.
+    pub stop_requested: AtomicBool,
     /// Measures the links of the clients, from the runner's network.
     pub prober: Prober,
 }
@@ -83,7 +88,40 @@ impl RunningTarget {
             member.look(&mut known);
             member.await_ready(&self.with, &mut known, true, Instant::now()).await
         });
-        try_join_all(ready).await.map(drop)
+        try_join_all(ready).await?;
+        self.await_ports().await
+    }
+
+    /// Waits until the ready port accepts connections, because a pod without a readiness probe is ready before that.
+    /// A selector may also match pods of another workload, which do not have the port. They have another container.
+    async fn await_ports(&self) -> Result<(), TargetError> {
+        let Some(port) = self.with.options.ready_port else { return Ok(()) };
+        let timeout = self.with.options.ready_timeout;
+        let deadline = Instant::now() + timeout;
+        let (mut closed, mut serving) = (Vec::from_iter(self.members.values()), BTreeSet::new());
+        let container = |member: &Member| member.now.borrow().container.name.clone();
+        loop {
+            let tried = closed.drain(..).map(|member| async move {
+                let now = member.now.borrow().clone();
+                (member, member.accepts(&self.with, &now).await)
+            });
+            for (member, accepts) in join_all(tried.collect::<Vec<_>>()).await {
+                match accepts {
+                    true => drop(serving.insert(container(member))),
+                    false => closed.push(member),
+                }
+            }
+            let is_awaited = |m: &&Member| serving.is_empty() || serving.contains(&container(m));
+            let Some(awaited) = closed.iter().copied().find(is_awaited) else { break };
+            if Instant::now() >= deadline {
+                return Err(awaited.failed(closed_port(&awaited.now.borrow().pod, port, timeout)));
+            }
+            sleep(TRY).await;
+        }
+        for member in closed {
+            tracing::warn!("{}: port {port} accepts no connection", member.id);
+        }
+        Ok(())
     }
 
     pub(super) async fn inventory(&self) -> Result<Inventory, TargetError> {
@@ -132,6 +170,8 @@ impl RunningTarget {
         known.node_network.ask(condition);
         known.asked = ProcessFaults::of(condition);
         member.look(&mut known);
+        // Only the injection retries an eviction, not the heal of another fault.
+        let was_refused = known.refused.is_some() && !known.expect_refusal;
         known.expect_refusal = condition.expect_refusal;
         known.commanded = !condition.commands.is_empty();
         let before = known.life;
@@ -139,7 +179,7 @@ impl RunningTarget {
             true => Ok(()), // its next pod could start on a machine that the fault excludes
             false => member.live(&self.with, &mut known, condition.life).await,
         };
-        if known.refused.is_some() && !condition.expect_refusal {
+        if known.refused.is_some() && !condition.expect_refusal && !was_refused {
             drop(known); // other nodes may need its address in the meantime
             lives = self.evict_again(member).await;
             known = member.state.lock().await;
@@ -265,5 +305,27 @@ mod tests {
         let why = up.apply(&member.id, &Condition::default()).await.unwrap_err().to_string();
         assert!(why.contains("machine n1: not now"), "{why}");
         assert!(member.state.lock().await.node_network.is_healthy());
+    }
+
+    #[tokio::test]
+    async fn ready_pod_with_a_closed_port_is_not_ready() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let pod = |container: &str, host: u8| {
+            let addresses = [[127, 0, 0, host].into()].into();
+            let mut pod = State { pod: "p".into(), ready: true, addresses, ..State::default() };
+            (pod.container.name, pod.container.running) = (container.into(), true);
+            pod
+        };
+        let begin = async |nodes: &[(&str, State)]| {
+            let mut up = fake::up(&fake::Server::new(), nodes);
+            Arc::get_mut(&mut up).unwrap().with.options.ready_port = Some(port);
+            up.begin().await.map_err(|e| e.to_string())
+        };
+        let closed = format!("node b: pod p: port {port} accepts no connection");
+        assert!(begin(&[("b", pod("web", 2))]).await.unwrap_err().starts_with(&closed));
+        let one = begin(&[("a", pod("web", 1)), ("b", pod("web", 2))]).await;
+        assert!(one.unwrap_err().starts_with(&closed));
+        assert_eq!(begin(&[("a", pod("web", 1)), ("b", pod("db", 2))]).await, Ok(()));
     }
 }

@@ -15,7 +15,9 @@ use super::discover::deployment;
 use super::member::Member;
 use super::noticing;
 use super::objects::Pod;
-use super::pod::{State, state};
+use super::pod::State;
+use super::running_drills::asks_to_stop;
+use super::spare::{Arrival, Spare};
 use super::up::RunningTarget;
 use crate::history::NodeEventKind;
 use crate::inventory::NodeId;
@@ -91,7 +93,7 @@ struct Seen {
     listed: BTreeSet<String>,
     /// Pods that could still become a node: during a rollout, a Deployment creates a new pod before it deletes the
     /// old one.
-    spare: BTreeMap<String, Pod>,
+    spare: BTreeMap<String, Spare>,
     /// Whether a node has lost its pod since the spare pods were last checked. There may be thousands of them, so
     /// they are checked only then.
     vacant: bool,
@@ -133,29 +135,51 @@ impl Seen {
             }
         }
         if std::mem::take(&mut self.vacant) {
-            let spare = std::mem::take(&mut self.spare);
-            spare.into_values().for_each(|pod| self.is(pod));
+            let spare: Vec<Pod> = self.spare.values().map(|spare| spare.pod.clone()).collect();
+            spare.into_iter().for_each(|pod| self.is(pod));
         }
     }
 
     fn is_now(&mut self, member: &Member, now: State) {
         self.vacant |= now.uid.is_empty() || now.leaving;
-        is_now(&self.up, member, now);
+        let arrival = self.spare.remove(&now.uid).map(|spare| spare.arrival);
+        // Without a fault of the controller, the pod may have started long before, for another reason.
+        let arrival = arrival.filter(|_| member.loose.load(Ordering::Acquire));
+        is_now(&self.up, member, now, arrival.unwrap_or_default());
+    }
+
+    /// Replaces a node's pod that begins to end by a ready one of the same Deployment, as in a rollout. The node is
+    /// never without a ready pod then. Returns whether there was such a pod.
+    fn hand_over(&mut self, member: &Member, old: &Pod) -> bool {
+        let is_next = |spare: &&Spare| {
+            spare.arrival.ready.is_some() && deployment(&spare.pod) == deployment(old)
+        };
+        let is_expected =
+            member.loose.load(Ordering::Acquire) && !self.up.with.options.pods.is_by_name();
+        let Some(next) = self.spare.values().find(is_next).filter(|_| is_expected) else {
+            return false;
+        };
+        member.now.send_modify(|now| now.leaving = true);
+        self.is(next.pod.clone());
+        Some(&member.now.borrow().uid) != old.metadata.uid.as_ref()
     }
 
     /// Handles the new state of a pod: that of a node, of a node's replacement, or another one.
     fn is(&mut self, pod: Pod) {
         let up = self.up.clone();
-        let now = state(&pod, up.with.options.pods.container.as_deref());
+        let now = up.with.options.pods.state(&pod);
+        if asks_to_stop(&pod, &up.with.options.run) {
+            up.stop_requested.store(true, Ordering::Release);
+        }
         let of = |member: &&Member| member.now.borrow().uid == now.uid;
         let member = up.members.values().find(of).or_else(|| takes_the_place_of(&up, &pod, &now));
         if member.is_none() {
             up.note_guest(&pod, now.clone());
         }
         match member {
+            Some(member) if now.leaving && self.hand_over(member, &pod) => {}
             Some(member) => {
                 up.with.guests.see(&now);
-                self.spare.remove(&now.uid);
                 // A zone from the scenario's `zones` map does not depend on where the pod runs.
                 if !up.with.options.pods.zones.contains_key(member.id.as_str())
                     && let Some(zone) = up.zone_of(&pod, &now.machine)
@@ -168,7 +192,9 @@ impl Seen {
                 self.spare.remove(&now.uid);
             }
             None => {
-                self.spare.insert(now.uid, pod);
+                let before = self.spare.get(&now.uid).map(|spare| spare.arrival);
+                let arrival = before.unwrap_or_default().updated(&now);
+                self.spare.insert(now.uid, Spare { pod, arrival });
             }
         }
     }
@@ -199,12 +225,11 @@ fn takes_the_place_of<'a>(up: &'a RunningTarget, pod: &Pod, now: &State) -> Opti
 }
 
 /// Updates a node's pod. Never waits for the node's lock, which is held during a change of the node.
-fn is_now(up: &Arc<RunningTarget>, member: &Member, now: State) {
+fn is_now(up: &Arc<RunningTarget>, member: &Member, now: State, arrival: Arrival) {
     let before = member.now.send_replace(now.clone());
     up.publish(member);
-    for noticed in noticing::between(&before, &now) {
-        member.notice(&up.with, NodeEventKind::Noticed(noticed));
-    }
+    let noticed = noticing::between(&before, &now).into_iter();
+    let mut events: Vec<NodeEventKind> = noticed.map(NodeEventKind::Noticed).collect();
     let (was, is, same_pod) = (&before.container, &now.container, before.uid == now.uid);
     let another = !same_pod || is.id != was.id;
     if was.running && (another || !is.running) {
@@ -214,15 +239,21 @@ fn is_now(up: &Arc<RunningTarget>, member: &Member, now: State) {
             }
             kind => kind,
         };
-        member.notice(&up.with, kind);
+        events.push(kind);
     }
     let placed = !now.machine.is_empty() && (!same_pod || before.machine != now.machine);
-    if another && !is.id.is_empty() {
-        member.notice(&up.with, NodeEventKind::Started);
+    let started = another && !is.id.is_empty();
+    if started {
+        events.push(NodeEventKind::Started);
         if !is.running {
             // The process ended before the cluster reported it as running.
-            member.notice(&up.with, NodeEventKind::Died(is.how()));
+            events.push(NodeEventKind::Died(is.how()));
         }
+    }
+    for (at, kind) in arrival.timed(events) {
+        member.notice_at(&up.with, at, kind);
+    }
+    if started {
         visit_soon(up, member, "it was started");
     } else if placed {
         visit_soon(up, member, "it is another pod");
@@ -358,8 +389,11 @@ impl RunningTarget {
 mod tests {
     use serde_json::json;
 
+    use super::super::chosen::Chosen;
     use super::super::fake;
+    use super::super::pod::state;
     use super::*;
+    use crate::history::Noticed;
 
     fn pod(number: usize) -> Pod {
         serde_json::from_value(json!({
@@ -410,5 +444,41 @@ mod tests {
         let now = up.member(&"web-1".into()).unwrap().now.borrow().uid.clone();
         assert!(now.starts_with('u') && now != "u0", "{now}");
         assert_eq!(seen.spare.len(), 19_998);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn events_of_a_rollout_have_their_own_times() {
+        let at_step = |number: usize, step: usize| -> Pod {
+            let mut pod = serde_json::to_value(pod(number)).unwrap();
+            let runs =
+                json!({"name": "web", "containerID": number.to_string(), "state": {"running": {}}});
+            let steps = [
+                json!({"status": {"containerStatuses": [runs]}}),
+                json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}),
+                json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+            ];
+            steps.iter().take(step).for_each(|patch| fake::merge(&mut pod, patch));
+            serde_json::from_value(pod).unwrap()
+        };
+        let mut up = fake::up(&fake::Server::new(), &[("web-1", state(&at_step(0, 2), None))]);
+        let (notices, mut received) = mpsc::unbounded_channel();
+        let with = &mut Arc::get_mut(&mut up).unwrap().with;
+        (with.notices, with.options.pods.chosen) = (notices, Chosen::Deployment("web".into()));
+        up.member(&"web-1".into()).unwrap().loose.store(true, Ordering::Release);
+        let (listed, spare) = Default::default();
+        let (mut seen, began) = (Seen { up, listed, spare, vacant: false }, Instant::now());
+        for pod in [at_step(1, 0), at_step(1, 1), at_step(1, 2), at_step(0, 3)] {
+            sleep(Duration::from_secs(1)).await;
+            seen.happens(watcher::Event::Apply(pod));
+        }
+        let events = std::iter::from_fn(|| received.try_recv().ok());
+        let events: Vec<_> = events.map(|e| ((e.at - began).as_secs(), e.kind)).collect();
+        let expected = [
+            (1, NodeEventKind::Noticed(Noticed::Placed("n1".into()))),
+            (2, NodeEventKind::Started),
+            (3, NodeEventKind::Noticed(Noticed::Ready)),
+            (4, NodeEventKind::Ended("pod web-7d9f-0 is gone".into())),
+        ];
+        assert_eq!(events, expected);
     }
 }
