@@ -1,15 +1,14 @@
 //! Writes each operation to the history, and keeps the statistics for the live view, the steady state and the guards.
 //! Memory use depends on the length of the time windows, not on the length of the drill.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::event::Progress;
 use super::live_checker::Sender;
 use crate::history::file::{Invocation, Writer};
-use crate::history::{Outcome, Stage, Steady, Time};
+use crate::history::{Outcome, Sample, SampleValue, Stage, Steady, Time};
 use crate::quantity::Ratio;
 use crate::workload::{Clock, Sink};
 
@@ -20,16 +19,16 @@ pub const WINDOW_MAX: Duration = Duration::from_secs(600);
 /// How long latencies are kept.
 const LATENCY_WINDOW: Duration = Duration::from_secs(1);
 
+/// Failures of one kind of operation are an outage if none succeeds for this time.
+const KIND_OUTAGE: Duration = Duration::from_millis(500);
+
 /// Records operations and keeps statistics of the load.
 #[derive(Debug)]
 pub struct Monitor {
     writer: std::sync::Arc<Writer>,
     clock: Clock,
     looking: Option<Sender>,
-    in_flight: AtomicU64,
     figures: Mutex<Figures>,
-    /// IDs of the final reads in flight, which do not count as load.
-    reads: Mutex<HashSet<u64>>,
 }
 
 #[derive(Debug, Default)]
@@ -37,6 +36,31 @@ struct Figures {
     total: Counts,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
+    /// The kind of each operation of the load that is in flight, by ID.
+    in_flight: HashMap<u64, u32>,
+    kinds: BTreeMap<u32, KindStatus>,
+}
+
+/// The latest outcomes of one kind of operation, by the times at which the operations were due.
+#[derive(Debug, Default)]
+struct KindStatus {
+    success: Time,
+    failure: Time,
+    /// The latest success that ended an outage of this kind.
+    back: Time,
+}
+
+impl KindStatus {
+    fn note(&mut self, due: Time, is_ok: bool) {
+        if !is_ok {
+            self.failure = self.failure.max(due);
+        } else if due > self.success {
+            if self.failure > self.success && due.since(self.success) > KIND_OUTAGE {
+                self.back = due;
+            }
+            self.success = due;
+        }
+    }
 }
 
 /// Operations by outcome.
@@ -76,14 +100,7 @@ impl Monitor {
         clock: Clock,
         looking: Option<Sender>,
     ) -> Monitor {
-        Monitor {
-            writer,
-            clock,
-            looking,
-            in_flight: AtomicU64::new(0),
-            figures: Mutex::default(),
-            reads: Mutex::default(),
-        }
+        Monitor { writer, clock, looking, figures: Mutex::default() }
     }
 
     fn figures(&self) -> std::sync::MutexGuard<'_, Figures> {
@@ -113,6 +130,15 @@ impl Monitor {
         Steady { from: now - window, to: now, success: ratio, rate: returned, held }
     }
 
+    /// Whether each kind of operation has succeeded after `origin` and after its last failure, and has had no outage
+    /// after `stable`.
+    pub fn is_each_kind_back(&self, origin: Time, stable: Time) -> bool {
+        let is_back =
+            |kind: &KindStatus| kind.success >= origin.max(kind.failure) && kind.back <= stable;
+        let kinds = &self.figures().kinds;
+        kinds.len() < 2 || kinds.values().all(is_back)
+    }
+
     /// The current statistics.
     pub fn progress(&self, elapsed: Duration) -> Progress {
         let now = self.clock.now();
@@ -132,7 +158,7 @@ impl Monitor {
             failed: total.failed,
             unknown: total.unknown,
             dropped: total.dropped,
-            in_flight: self.in_flight.load(Ordering::Relaxed),
+            in_flight: figures.in_flight.len() as u64,
             rate: (last.all() - last.dropped) as f64,
             success: last.success(),
             p50: quantile(0.50),
@@ -179,13 +205,13 @@ impl Sink for Monitor {
             let Invocation { process, invoked, call, .. } = &start;
             (sender, *process, *invoked, call.clone())
         });
+        let kind = start.call.kind();
         let id = self.writer.invoked(start);
         if let Some((sender, process, at, call)) = shown {
             sender.invoked(id, process, at, call);
         }
-        match load {
-            true => drop(self.in_flight.fetch_add(1, Ordering::Relaxed)),
-            false => drop(self.reads.lock().unwrap_or_else(|p| p.into_inner()).insert(id)),
+        if load {
+            self.figures().in_flight.insert(id, kind);
         }
         id
     }
@@ -196,28 +222,34 @@ impl Sink for Monitor {
             Outcome::Fail(_) => Counts { failed: 1, ..Counts::default() },
             Outcome::Unknown(_) => Counts { unknown: 1, ..Counts::default() },
         };
-        let latency = outcome.is_ok().then(|| at.since(intended));
+        let is_ok = outcome.is_ok();
+        let latency = is_ok.then(|| at.since(intended));
         let shown = self.looking.as_ref().map(|sender| (sender, outcome.clone()));
         self.writer.returned(id, at, outcome);
         if let Some((sender, outcome)) = shown {
             sender.returned(id, at, outcome);
         }
-        if !self.reads.lock().unwrap_or_else(|p| p.into_inner()).remove(&id) {
-            self.in_flight.fetch_sub(1, Ordering::Relaxed);
-            self.count(at, counts, latency);
-        }
+        let mut figures = self.figures();
+        // Final reads do not count as load.
+        let Some(kind) = figures.in_flight.remove(&id) else { return };
+        figures.kinds.entry(kind).or_default().note(intended, is_ok);
+        drop(figures);
+        self.count(at, counts, latency);
     }
 
     fn dropped(&self, intended: Time) {
         self.writer.dropped(intended);
         self.count(self.clock.now(), Counts { dropped: 1, ..Counts::default() }, None);
     }
+
+    fn saturated(&self, at: Time, returned: Time, delay: Duration) {
+        let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(delay.as_secs_f64()));
+        self.writer.sample(&Sample { probe, at, returned, value });
+    }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
     use crate::history::{Call, Header, Reply, WorkloadFacts};
     use crate::inventory::Inventory;
@@ -291,6 +323,25 @@ pub(super) mod tests {
         let counts = monitor.over_last(second(1), Duration::from_secs(1));
         assert_eq!(counts, Counts { ok: 1, dropped: 1, ..Counts::default() });
         assert_eq!(counts.success(), Some(Ratio::new(0.5)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_kind_must_succeed_again() {
+        let (_folder, monitor) = monitor();
+        let send = |request, at, outcome| {
+            let (due, call) = (second(at), Call::Read { key: 1 }.for_request(request));
+            let (process, node, stage) = (0, None, Stage::Load);
+            let start = Invocation { process, node, intended: due, invoked: due, stage, call };
+            monitor.returned(monitor.invoked(start), due, due, outcome);
+        };
+        let is_back = |stable| monitor.is_each_kind_back(second(2), second(stable));
+        send(1, 1, Outcome::Ok(Reply::Done));
+        send(0, 3, Outcome::Ok(Reply::Done));
+        assert!(!is_back(3), "request 1 was not sent after the origin");
+        send(1, 4, Outcome::Fail("refused".into()));
+        assert!(!is_back(4));
+        send(1, 6, Outcome::Ok(Reply::Done));
+        assert_eq!([is_back(5), is_back(6)], [false, true]);
     }
 
     #[tokio::test(start_paused = true)]

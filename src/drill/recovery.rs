@@ -25,8 +25,11 @@ pub(super) fn remaining(
     now: Time,
 ) -> Option<Duration> {
     let open = checks.iter().filter_map(|check| {
-        let left = deadline(check.from, check.within, spans)?.since(now);
-        (!left.is_zero() && !is_back(check, monitor, steady, rate, now)).then_some(left)
+        let deadline = deadline(check.from, check.within, spans)?;
+        let (origin, left) = (deadline - check.within.0 - MARGIN, deadline.since(now));
+        let is_back = is_back(check, monitor, steady, rate, now)
+            && monitor.is_each_kind_back(origin, now - check.window.0);
+        (!left.is_zero() && !is_back).then_some(left)
     });
     open.max()
 }

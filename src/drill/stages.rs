@@ -211,15 +211,21 @@ impl Drill {
         let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
         reconciler.commanded = self.commanded.clone();
         let end_of_load = CancellationToken::new();
+        let start = |options| engine::Workers::start(options, driver.clone());
+        let workers = tokio::select! {
+            biased;
+            () = self.stop.soft.cancelled() => return Err(INTERRUPTED.into()),
+            workers = OptionFuture::from(self.options.workload.as_ref().map(start)) => workers,
+        };
         self.prepare_probes(&end_of_load).await?;
         let mut began = clock.now();
         self.writer.load(LoadSpan { began, ended: None });
         self.tell(Event::LoadBegan);
         self.start_probes(&end_of_load);
-        let work = self.options.workload.clone().map(|options| {
+        let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
             let options = engine::Options { from: began, until: FAR, ..options };
             let sink = self.monitor.clone() as Arc<dyn Sink>;
-            runtime::spawn(engine::run(options, driver.clone(), sink, clock, end_of_load.clone()))
+            runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
         });
         let scheduled = self.schedule(&reconciler, driver.as_ref(), inventory, &mut began).await;
         end_of_load.cancel();

@@ -77,7 +77,7 @@ fn of(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunRepo
             keys: workload.keys,
             timeout_ms: workload.timeout.0.as_secs_f64() * 1e3,
         }),
-        operations: load_began.and(workload).map(|_| operations(record)),
+        operations: workload.and(load_began).map(|began| operations(record, began)),
         load_began_s: load_began.map(Time::as_secs_f64),
         faults: record
             .faults
@@ -105,17 +105,23 @@ fn last_instant(record: &Record) -> Time {
     operations.chain(nodes).chain(faults.map(|c| c.measured)).chain(end).max().unwrap_or_default()
 }
 
-fn operations(record: &Record) -> Operations {
-    let load = || record.operations.iter().filter(|o| o.stage == Stage::Load);
+/// Counts the operations after the warm-up, as the checks do.
+fn operations(record: &Record, began: Time) -> Operations {
+    let all = || record.operations.iter().filter(|o| o.stage == Stage::Load);
+    let load = || all().filter(|o| o.invoked >= began);
+    let dropped = record.dropped.iter().filter(|due| **due >= began).count();
+    // If the warm-up never ended, its errors show why.
+    let is_steady = record.steady.is_none_or(|steady| steady.held);
     let count = |is: fn(&Outcome) -> bool| load().filter(|o| is(&o.outcome)).count() as u64;
     Operations {
         invoked: load().count() as u64,
         ok: count(|o| matches!(o, Outcome::Ok(_))),
         failed: count(|o| matches!(o, Outcome::Fail(_))),
         unknown: count(|o| matches!(o, Outcome::Unknown(_))),
-        dropped: record.dropped.len() as u64,
+        dropped: dropped as u64,
+        warm_up: (all().count() - load().count() + record.dropped.len() - dropped) as u64,
         latency_ms: latency(load()),
-        reasons: reasons(record, load()),
+        reasons: reasons(record, all().filter(|o| o.invoked >= began || !is_steady)),
     }
 }
 

@@ -17,6 +17,10 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
         operations.availability().map(|a| format!("; {}% successful", number(a * 100.0)));
     let text = format!("{}{}", parts.join(", "), available.unwrap_or_default());
     let mut lines = hang("operations  ", &text);
+    if operations.warm_up > 0 {
+        let text = format!("{} earlier operations are not counted", count(operations.warm_up));
+        lines.extend(hang("warm-up     ", &text));
+    }
     if let Some(l) = operations.latency_ms {
         let [p50, p99, max] = [l.p50, l.p99, l.max].map(millis);
         lines.push(format!("latency     p50 {p50}, p99 {p99}, max {max} (successful operations)"));
@@ -37,7 +41,7 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::check::Judgement;
-    use crate::history::{Operation, Outcome};
+    use crate::history::{Operation, Outcome, Time};
     use crate::report::{RunReport, specimen};
 
     #[test]
@@ -58,6 +62,18 @@ mod tests {
         let long = format!("            2: {}...", "x".repeat(62));
         let errors = ["errors      2,000: status 502", "            40: time-out after 1s", &long];
         assert_eq!(shown[shown.len() - 3..], errors);
+    }
+
+    #[test]
+    fn warm_up_is_not_counted() {
+        let mut record = specimen::record();
+        let before = RunReport::judged(&record, &Judgement::of(vec![]), None).operations.unwrap();
+        let early = Operation { invoked: Time::ZERO, ..record.operations[2].clone() };
+        record.operations.extend([early.clone(), early]);
+        record.dropped.push(Time::ZERO);
+        let after = RunReport::judged(&record, &Judgement::of(vec![]), None).operations.unwrap();
+        assert_eq!(after, Operations { warm_up: 3, ..before });
+        assert_eq!(lines(&after)[1], "warm-up     3 earlier operations are not counted");
     }
 
     #[test]

@@ -155,7 +155,7 @@ pub struct WorkloadReport {
     pub timeout_ms: f64,
 }
 
-/// Statistics of the operations during the load, without the final reads.
+/// Statistics of the operations during the load, without the warm-up and the final reads.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Operations {
     /// Operations that started.
@@ -168,6 +168,9 @@ pub struct Operations {
     pub unknown: u64,
     /// Operations that were due but not started, because no worker was free.
     pub dropped: u64,
+    /// Operations that were due while the drill waited for the steady state. No other figure includes them.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub warm_up: u64,
     /// Latency of the `ok` operations, from the intended start to the response. `None`: there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<LatencyMs>,
@@ -175,6 +178,10 @@ pub struct Operations {
     /// text reports.
     #[serde(skip)]
     pub reasons: Vec<(String, u64)>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Operations {

@@ -172,6 +172,7 @@ impl Reader {
     }
 
     async fn attempt(&self, session: &mut Session, call: &Call) -> Outcome {
+        session.started().await;
         let now = self.clock.now();
         let node = session.node(call);
         let id = self.sink.invoked(invocation(session.process(), node, now, Stage::Final, call));

@@ -27,4 +27,7 @@ pub trait Sink: Send + Sync {
     fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome);
     /// Records an operation that was due when no worker was free to start it.
     fn dropped(&self, intended: Time);
+    /// Records an interval in which the runner itself kept the workers busy, and the delay that it may have added to
+    /// each operation.
+    fn saturated(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
 }

@@ -4,9 +4,10 @@
 //! unknown outcome, the process number is retired. That operation may still take effect, so no other operation may
 //! use the same number.
 
+use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -19,6 +20,12 @@ use crate::quantity::Span;
 /// How much longer than its time-out a client may take before it counts as hung.
 pub(super) const PATIENCE: Duration = Duration::from_millis(250);
 
+/// How long a client may take to start. A busy machine may be starting many of them.
+const START_LIMIT: Duration = Duration::from_secs(60);
+
+/// A client, or why it could not be created.
+type Made = Result<Box<dyn Client>, Arc<str>>;
+
 /// The state that all sessions share: the driver, the process numbers, and the error counts.
 pub(super) struct Sessions {
     driver: Arc<dyn Driver>,
@@ -26,6 +33,8 @@ pub(super) struct Sessions {
     next: AtomicU32,
     panics: AtomicU64,
     not_made: AtomicU64,
+    /// Clients that were started in advance, oldest first. They replace those that are retired.
+    spares: Mutex<VecDeque<(Process, Made)>>,
 }
 
 impl Sessions {
@@ -37,6 +46,7 @@ impl Sessions {
             next: AtomicU32::new(first),
             panics: AtomicU64::new(0),
             not_made: AtomicU64::new(0),
+            spares: Mutex::default(),
         }
     }
     /// The first unused process number.
@@ -78,7 +88,16 @@ impl Sessions {
         }
     }
 
-    fn make(&self, process: Process) -> Result<Box<dyn Client>, Arc<str>> {
+    /// Keeps the client of this session as a spare.
+    pub(super) fn keep_spare(&self, session: Session) {
+        self.spares().push_back((session.process, session.client));
+    }
+
+    fn spares(&self) -> MutexGuard<'_, VecDeque<(Process, Made)>> {
+        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn make(&self, process: Process) -> Made {
         let made = std::panic::catch_unwind(AssertUnwindSafe(|| self.driver.client(process)));
         let why = match made {
             Ok(Ok(client)) => return Ok(client),
@@ -103,13 +122,19 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
 pub(super) struct Session {
     all: Arc<Sessions>,
     process: Process,
-    client: Result<Box<dyn Client>, Arc<str>>,
+    client: Made,
 }
 
 impl Session {
+    /// Creates a client with a new process number. If there are spares, it becomes one, and the oldest is used instead.
     pub(super) fn open(all: &Arc<Sessions>) -> Session {
         let process = all.next.fetch_add(1, Ordering::Relaxed);
-        let client = all.make(process);
+        let mut next = (process, all.make(process));
+        let mut spares = all.spares();
+        if let Some(oldest) = spares.pop_front() {
+            spares.push_back(std::mem::replace(&mut next, oldest));
+        }
+        let (process, client) = next;
         Session { all: Arc::clone(all), process, client }
     }
     pub(super) fn process(&self) -> Process {
@@ -120,11 +145,20 @@ impl Session {
         std::panic::catch_unwind(AssertUnwindSafe(|| client.node(call))).ok().flatten()
     }
 
+    /// Returns the call to record, which says which request of a mix the client will send for `call`.
+    pub(super) fn choose_request(&mut self, call: &Call) -> Call {
+        call.for_request(self.client.as_mut().map_or(0, |client| client.choose_request()))
+    }
+
+    /// Whether the client needs time to start, and has not been used yet.
+    pub(super) fn is_starting(&self) -> bool {
+        self.client.as_ref().is_ok_and(|client| !client.starting().is_zero())
+    }
+
     /// Returns when the client has started.
     pub(super) async fn started(&mut self) {
         if let Ok(client) = &mut self.client {
-            let more = client.starting();
-            self.all.patiently(async { client.started().await }, more, |_| ()).await;
+            self.all.patiently(async { client.started().await }, START_LIMIT, |_| ()).await;
         }
     }
 

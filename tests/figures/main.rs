@@ -3,6 +3,9 @@
 //! within its stated resolution.
 
 mod probes;
+mod real;
+#[path = "../runner/mod.rs"]
+mod runner;
 mod scripted;
 
 use std::collections::BTreeMap;

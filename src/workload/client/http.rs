@@ -147,6 +147,7 @@ impl Http {
         let session = idle.unwrap_or_else(|| Arc::new(Session::at(home)));
         Ok(Visitor {
             connection: Connection::new(service, session)?,
+            chosen: None,
             service: Arc::clone(service),
             health: Arc::clone(health),
             idle: Arc::clone(&self.idle),
@@ -232,6 +233,8 @@ fn error(why: String) -> ClientError {
 /// The client of one process.
 struct Visitor {
     connection: Connection,
+    /// The index of the request for the next call.
+    chosen: Option<usize>,
     service: Arc<Service>,
     health: Arc<Health>,
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
@@ -283,13 +286,18 @@ impl Client for Visitor {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let service = Arc::clone(&self.service);
-            match (call, service.requests.next()) {
+            let index = self.chosen.take().unwrap_or_else(|| service.requests.next());
+            match (call, service.requests.all().get(index)) {
                 (Call::Read { key }, Some(request)) => self.ask(request, *key).await,
                 (other, _) => {
                     Outcome::Fail(format!("not supported for a web page: {other:?}").into())
                 }
             }
         })
+    }
+    fn choose_request(&mut self) -> u32 {
+        let index = *self.chosen.insert(self.service.requests.next());
+        u32::try_from(index).unwrap_or(u32::MAX)
     }
     fn node(&self, _: &Call) -> Option<NodeId> {
         let at = self.service.is_at_nodes().then(|| self.at())?;

@@ -49,6 +49,10 @@ pub trait Client: Send {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome>;
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
+    /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
+    fn choose_request(&mut self) -> u32 {
+        0
+    }
     /// How much longer than the timeout the next call may take, because the client itself is still starting. A slow
     /// start of the client must not count as a slow system.
     fn starting(&self) -> std::time::Duration {

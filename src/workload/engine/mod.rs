@@ -9,20 +9,25 @@
 //! Each worker claims the next unclaimed start, sleeps until its time, and makes it. Timers have a resolution of 1
 //! ms, so at high rates starts come in small batches, each with its exact intended time.
 //!
+//! Clients start before the load. If that takes time, spares replace the clients that are retired.
+//!
 //! Invariant: no client can stop the drill, even if it hangs, panics or cannot be created.
 //!
 //! The engine does not decide when the load ends (the drill sets a time or stops it), writes no files, and does not
 //! judge results.
 
+mod saturation;
 mod schedule;
 #[cfg(test)]
 mod tests;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Driver;
@@ -85,8 +90,47 @@ pub struct Summary {
     pub final_calls: Vec<Call>,
 }
 
-/// Generates the load. Returns after the end of the load or the cancellation of `stop`, when all operations in flight
-/// have an outcome. That takes at most the timeout and 250 ms. If the future is dropped, it leaves no tasks behind.
+/// The workers of a load, whose clients have started.
+pub struct Workers {
+    sessions: Arc<Sessions>,
+    ready: Vec<Session>,
+}
+
+impl std::fmt::Debug for Workers {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.debug_struct("Workers").field("ready", &self.ready.len()).finish_non_exhaustive()
+    }
+}
+
+impl Workers {
+    /// Creates the clients and their spares, and returns when they have started.
+    pub async fn start(options: &Options, driver: Arc<dyn Driver>) -> Workers {
+        let sessions = Arc::new(Sessions::new(driver, options.timeout, 0));
+        let workers = options.workers.max(1) as usize;
+        // The first client starts alone, as a replacement does, to measure how long that takes.
+        let began = Instant::now();
+        let mut ready = vec![Session::open(&sessions)];
+        let mut spares = 0;
+        if ready[0].is_starting() {
+            ready[0].started().await;
+            // In an outage, each operation may retire a client.
+            let retired = options.rate.per_second() * began.elapsed().as_secs_f64();
+            spares = ((retired * SPARE_MARGIN).ceil() as usize).min(workers * SPARES_PER_WORKER);
+        }
+        ready.resize_with(workers + spares, || Session::open(&sessions));
+        join_all(ready.iter_mut().filter(|own| own.is_starting()).map(Session::started)).await;
+        ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
+        Workers { sessions, ready }
+    }
+}
+
+/// How much longer than the first client a replacement may take to start, without a lack of spares.
+const SPARE_MARGIN: f64 = 1.25;
+
+/// Limits the number of spares, because each is a process.
+const SPARES_PER_WORKER: usize = 2;
+
+/// Starts the workers and generates the load, see [`run_with`].
 pub async fn run(
     options: Options,
     driver: Arc<dyn Driver>,
@@ -94,12 +138,24 @@ pub async fn run(
     clock: Clock,
     stop: CancellationToken,
 ) -> Summary {
-    let workers = options.workers.max(1);
-    let shared = Arc::new(Shared::new(&options, driver, sink, clock));
-    let mut tasks = JoinSet::new();
-    for _ in 0..workers {
-        tasks.spawn(work(Arc::clone(&shared)));
+    run_with(Workers::start(&options, driver).await, options, sink, clock, stop).await
+}
+
+/// Generates the load. Returns after the end of the load or the cancellation of `stop`, when all operations in flight
+/// have an outcome. That takes at most the timeout and 250 ms. If the future is dropped, it leaves no tasks behind.
+pub async fn run_with(
+    workers: Workers,
+    options: Options,
+    sink: Arc<dyn Sink>,
+    clock: Clock,
+    stop: CancellationToken,
+) -> Summary {
+    let shared = Arc::new(Shared::new(&options, workers.sessions, sink, clock));
+    let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
+    for session in workers.ready {
+        tasks.spawn(work(Arc::clone(&shared), session));
     }
+    watch.spawn(saturation::watch(Arc::clone(&shared), options.workers.max(1)));
     let mut stopped = false;
     loop {
         let expiry = shared.drop_expired();
@@ -120,6 +176,8 @@ pub async fn run(
             },
         }
     }
+    shared.closed.cancel();
+    watch.join_next().await;
     shared.summary()
 }
 
@@ -137,6 +195,9 @@ struct Shared {
 
 #[derive(Default)]
 struct Counts {
+    started: AtomicU64,
+    /// The workers that are waiting for their client to start.
+    starting: AtomicU32,
     ok: AtomicU64,
     failed: AtomicU64,
     unknown: AtomicU64,
@@ -145,10 +206,10 @@ struct Counts {
 }
 
 impl Shared {
-    fn new(options: &Options, driver: Arc<dyn Driver>, sink: Arc<dyn Sink>, clock: Clock) -> Self {
-        let Options { model, mix, keys, seed, rate, workers, timeout, from, until } = *options;
+    fn new(options: &Options, sessions: Arc<Sessions>, sink: Arc<dyn Sink>, clock: Clock) -> Self {
+        let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
         Shared {
-            sessions: Arc::new(Sessions::new(driver, timeout, 0)),
+            sessions,
             sink,
             clock,
             schedule: Mutex::new(Schedule::new(from, until, rate, workers.max(1))),
@@ -183,26 +244,33 @@ impl Shared {
         self.counts.latest_wake.fetch_max(late, Ordering::Relaxed);
     }
 
+    /// Claims the next start. Returns it with the time of the claim.
+    fn claim(&self, was_busy: bool) -> (Claim, Time) {
+        let (now, mut dropped) = (self.clock.now(), vec![]);
+        let mut schedule = self.schedule();
+        if was_busy {
+            schedule.done(now);
+        }
+        let claim = schedule.claim(now, &mut dropped);
+        if matches!(claim, Claim::Start(intended) if intended <= now) {
+            schedule.begin(now);
+        }
+        drop(schedule);
+        self.report_dropped(&dropped);
+        (claim, now)
+    }
+
     /// Waits for the next start, and returns its intended time. The schedule then counts the worker as busy. `None`:
     /// the load is over.
-    async fn next_start(&self, was_busy: bool) -> Option<Time> {
-        let (now, mut dropped) = (self.clock.now(), vec![]);
-        let claim = {
-            let mut schedule = self.schedule();
-            if was_busy {
-                schedule.done(now);
+    async fn next_start(&self, mut was_busy: bool) -> Option<Time> {
+        let intended = loop {
+            match self.claim(std::mem::take(&mut was_busy)) {
+                (Claim::Start(intended), now) if intended <= now => return Some(intended),
+                (Claim::Start(intended), _) => break intended,
+                (Claim::Behind, _) => tokio::task::yield_now().await,
+                (Claim::Over, _) => return None,
             }
-            let claim = schedule.claim(now, &mut dropped);
-            if matches!(claim, Claim::Start(intended) if intended <= now) {
-                schedule.begin(now);
-            }
-            claim
         };
-        self.report_dropped(&dropped);
-        let Claim::Start(intended) = claim else { return None };
-        if now >= intended {
-            return Some(intended);
-        }
         tokio::select! {
             biased;
             () = self.clock.sleep_until(intended) => self.woke(intended),
@@ -215,9 +283,19 @@ impl Shared {
         })
     }
 
+    /// Waits until a new client has started. Other workers make the starts in the meantime.
+    async fn await_client(&self, session: &mut Session) {
+        self.counts.starting.fetch_add(1, Ordering::Relaxed);
+        tokio::select! {
+            biased;
+            () = session.started() => {}
+            () = self.closed.cancelled() => {}
+        }
+        self.counts.starting.fetch_sub(1, Ordering::Relaxed);
+    }
+
     async fn operate(&self, session: &mut Session, intended: Time) {
-        // The time that a client takes to start must not count as time in which the system did not answer.
-        session.started().await;
+        self.counts.started.fetch_add(1, Ordering::Relaxed);
         let process = session.process();
         let call = self.generator().next(process);
         let id = self.sink.invoked(Invocation {
@@ -226,7 +304,7 @@ impl Shared {
             intended,
             invoked: self.clock.now().max(intended),
             stage: Stage::Load,
-            call: call.clone(),
+            call: session.choose_request(&call),
         });
         let outcome = session.invoke(&call).await;
         self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
@@ -237,7 +315,9 @@ impl Shared {
             Outcome::Unknown(_) => &self.counts.unknown,
         };
         count.fetch_add(1, Ordering::Relaxed);
-        session.renew(&outcome);
+        if session.renew(&outcome) && session.is_starting() {
+            self.await_client(session).await;
+        }
     }
 
     fn summary(&self) -> Summary {
@@ -260,8 +340,7 @@ impl Shared {
     }
 }
 
-async fn work(shared: Arc<Shared>) {
-    let mut session = Session::open(&shared.sessions);
+async fn work(shared: Arc<Shared>, mut session: Session) {
     let mut was_busy = false;
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;

@@ -20,6 +20,10 @@ pub(super) const GRACE: Duration = Duration::from_millis(10);
 /// How long a start is kept if a free worker did not take it because the runner was stalled.
 pub(super) const STALL: Duration = Duration::from_millis(250);
 
+/// The maximum number of starts that one call drops. If recording them takes longer than the rate allows, an unlimited
+/// backlog would keep the runtime from ending the load and from healing faults.
+const BATCH: usize = 64;
+
 /// The intended starts that no worker has taken yet.
 #[derive(Debug)]
 pub(super) struct Schedule {
@@ -41,6 +45,8 @@ pub(super) struct Schedule {
 pub(super) enum Claim {
     /// Start an operation at this time, or at once if the time has passed.
     Start(Time),
+    /// Ask again, because more starts have expired.
+    Behind,
     /// Stop, because the load is over.
     Over,
 }
@@ -103,7 +109,9 @@ impl Schedule {
 
     /// Returns the next start that has not expired, for the caller to make. Appends expired starts to `dropped`.
     pub(super) fn claim(&mut self, now: Time, dropped: &mut Vec<Time>) -> Claim {
-        self.expire(now, dropped);
+        if self.expire(now, dropped).is_some_and(|expiry| expiry <= now) {
+            return Claim::Behind;
+        }
         let intended = self.intended(self.next);
         if intended >= self.end {
             return Claim::Over;
@@ -112,20 +120,26 @@ impl Schedule {
         Claim::Start(intended)
     }
 
-    /// Drops the starts that no worker took in time. Returns when the next one would expire.
+    /// Drops up to [`BATCH`] starts that no worker took in time. Returns when the next one expires.
     pub(super) fn expire(&mut self, now: Time, dropped: &mut Vec<Time>) -> Option<Time> {
+        let full = dropped.len() + BATCH;
         loop {
             let intended = self.intended(self.next);
             if intended >= self.end {
                 return None;
             }
             let expiry = self.expiry(intended, now);
-            if now < expiry {
+            if now < expiry || dropped.len() == full {
                 return Some(expiry);
             }
             dropped.push(intended);
             self.next += 1;
         }
+    }
+
+    /// Returns the oldest start that is neither taken nor dropped.
+    pub(super) fn oldest(&self) -> Option<Time> {
+        Some(self.intended(self.next)).filter(|intended| *intended < self.end)
     }
 
     /// Ends the load now, unless it has already ended. A start that was intended before `now` still counts.
@@ -214,6 +228,15 @@ mod tests {
         assert_eq!(schedule.claim(at(400), &mut dropped), Claim::Start(at(400)));
         let busy: Vec<_> = (30..40).map(|i| at(10 * i)).collect();
         assert!(dropped.ends_with(&busy), "what found every worker busy: {dropped:?}");
+    }
+
+    #[test]
+    fn backlog_is_dropped_in_batches() {
+        let (mut schedule, mut dropped) = (schedule("100/s", 1), vec![]);
+        assert_eq!(schedule.claim(Time(5 * SECOND), &mut dropped), Claim::Behind);
+        assert_eq!(dropped.len(), BATCH);
+        assert_eq!(schedule.claim(Time(5 * SECOND), &mut dropped), Claim::Over);
+        assert_eq!(dropped.len(), 100);
     }
 
     #[test]

@@ -15,6 +15,7 @@ struct Notes {
     started: Vec<Invocation>,
     returned: Vec<(u64, Time, Time, Outcome)>,
     dropped: Vec<Time>,
+    saturated: Vec<(Time, Time)>,
 }
 
 #[derive(Default)]
@@ -31,6 +32,9 @@ impl Sink for Notebook {
     }
     fn dropped(&self, intended: Time) {
         self.0.lock().unwrap().dropped.push(intended);
+    }
+    fn saturated(&self, from: Time, to: Time, _: Duration) {
+        self.0.lock().unwrap().saturated.push((from, to));
     }
 }
 
@@ -56,8 +60,8 @@ enum Act {
     Panic,
 }
 
-/// The script, the number of calls so far, and how long the client takes to start.
-struct ScriptedClient(fn(u64) -> Act, Arc<AtomicU64>, Duration);
+/// The script, the number of calls so far, and when the client has started, if that takes time.
+struct ScriptedClient(fn(u64) -> Act, Arc<AtomicU64>, Option<Instant>);
 
 impl Client for ScriptedClient {
     fn invoke<'a>(&'a mut self, _: &'a Call) -> BoxFuture<'a, Outcome> {
@@ -75,16 +79,19 @@ impl Client for ScriptedClient {
     fn node(&self, _call: &Call) -> Option<NodeId> {
         None
     }
+    fn starting(&self) -> Duration {
+        self.2.map_or(Duration::ZERO, |_| Duration::from_secs(5))
+    }
     fn started(&mut self) -> BoxFuture<'_, ()> {
-        let start = std::mem::take(&mut self.2);
-        Box::pin(tokio::time::sleep(start))
+        Box::pin(tokio::time::sleep_until(self.2.unwrap_or_else(Instant::now)))
     }
 }
 
 impl Driver for Scripted {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
+        let ready = (!self.start.is_zero()).then(|| Instant::now() + self.start);
         match self.makes.load(Ordering::Relaxed) {
-            true => Ok(Box::new(ScriptedClient(self.script, Arc::clone(&self.calls), self.start))),
+            true => Ok(Box::new(ScriptedClient(self.script, Arc::clone(&self.calls), ready))),
             false => Err(ClientError { client: "scripted", why: "out of clients".into() }),
         }
     }
@@ -137,11 +144,12 @@ async fn drill_with(
     makes: bool,
 ) -> (Summary, Notes) {
     let driver = Scripted { makes: AtomicBool::new(makes), ..Scripted::new(script) };
-    run_with(options, driver, stop_at).await
+    drill_of(options, driver, stop_at).await
 }
 
-async fn run_with(options: Options, driver: Scripted, stop_at: Option<Time>) -> (Summary, Notes) {
+async fn drill_of(options: Options, driver: Scripted, stop_at: Option<Time>) -> (Summary, Notes) {
     let book = Arc::new(Notebook::default());
+    let workers = Workers::start(&options, Arc::new(driver)).await;
     let (clock, stop) = (Clock::start(), CancellationToken::new());
     if let Some(at) = stop_at {
         let stop = stop.clone();
@@ -150,7 +158,7 @@ async fn run_with(options: Options, driver: Scripted, stop_at: Option<Time>) -> 
             stop.cancel();
         });
     }
-    let summary = run(options, Arc::new(driver), book.clone(), clock, stop).await;
+    let summary = run_with(workers, options, book.clone(), clock, stop).await;
     let notes = std::mem::take(&mut *book.0.lock().unwrap());
     (summary, notes)
 }
@@ -197,6 +205,7 @@ async fn starts_are_dropped_while_all_workers_are_busy() {
     let dropped: Vec<_> = (2..99).map(|i| ms(10 * i)).collect();
     assert_eq!(notes.dropped, dropped);
     assert_eq!((summary.started, summary.dropped), (103, 97));
+    assert_eq!(notes.saturated, [], "the system was slow");
     assert_eq!(notes.started[2].intended, ms(990), "5 ms late is within the grace");
 }
 
@@ -321,10 +330,29 @@ async fn same_seed_generates_the_same_calls() {
     assert_ne!(one, three);
 }
 
+/// Runs 20 operations per second with 25 workers, whose clients take 2 s to start.
+async fn drill_of_slow_clients(script: fn(u64) -> Act) -> Notes {
+    let driver = Scripted { start: Duration::from_secs(2), ..Scripted::new(script) };
+    drill_of(options("20/s", 25, ms(10_000)), driver, None).await.1
+}
+
 #[tokio::test(start_paused = true)]
-async fn operation_begins_after_its_client_has_started() {
-    let driver = Scripted { start: Duration::from_millis(700), ..Scripted::new(|_| after(1)) };
-    let (_, notes) = run_with(options("2/s", 1, ms(1_500)), driver, None).await;
-    let times: Vec<_> = notes.started.iter().map(|s| (s.intended, s.invoked)).collect();
-    assert_eq!(times, [(ms(0), ms(700)), (ms(1_000), ms(1_000))]);
+async fn start_of_clients_delays_no_operation_even_in_an_outage() {
+    let lost = |_| Act::Answer(Duration::from_secs(1), Outcome::Unknown("time-out".into()));
+    let notes = drill_of_slow_clients(lost).await;
+    assert_eq!((notes.started.len(), notes.dropped.len(), notes.saturated.len()), (200, 0, 0));
+    assert!(notes.started.iter().all(|start| start.invoked == start.intended));
+    let processes: std::collections::BTreeSet<_> =
+        notes.started.iter().map(|s| s.process).collect();
+    assert_eq!(processes.len(), 200, "each unknown outcome retires a client");
+}
+
+#[tokio::test(start_paused = true)]
+async fn drops_for_lack_of_started_clients_are_marked_as_the_runners() {
+    let script = |_| Act::Answer(Duration::ZERO, Outcome::Unknown("reset".into()));
+    let driver = Scripted { start: Duration::from_secs(2), ..Scripted::new(script) };
+    let (_, notes) = drill_of(options("20/s", 2, ms(10_000)), driver, None).await;
+    assert!(notes.dropped.len() > 100, "{}", notes.dropped.len());
+    let is_marked = |due: &Time| notes.saturated.iter().any(|(from, to)| (from..to).contains(&due));
+    assert!(notes.dropped.iter().all(is_marked), "{:?}", notes.saturated);
 }

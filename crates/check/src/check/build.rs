@@ -1,5 +1,6 @@
 //! Creates the checks that a scenario requests.
 
+use super::evidence;
 use super::sessions::Sessions;
 use super::{Budget, Check, Spec};
 use super::{alert, availability, bank, convergence, counter, exec, latency, linearizable};
@@ -13,7 +14,7 @@ impl Spec {
 
     /// Creates the check with limits for searches.
     pub fn build_within(&self, budget: Budget) -> Box<dyn Check> {
-        match self.clone() {
+        let check: Box<dyn Check> = match self.clone() {
             Spec::Linearizable => Box::new(linearizable::Linearizable::within(budget)),
             Spec::Counter => Box::new(counter::Counter),
             Spec::Set => Box::new(set::Set),
@@ -32,6 +33,7 @@ impl Spec {
             Spec::Alert(spec) => Box::new(alert::Alert(spec)),
             Spec::Exec(spec) => Box::new(exec::Exec(spec)),
             Spec::NodeDeaths(spec) => Box::new(node_deaths::NodeDeaths(spec)),
-        }
+        };
+        evidence::require(self, check)
     }
 }

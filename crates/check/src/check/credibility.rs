@@ -7,6 +7,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use super::load::{Load, Point, issued};
+use super::saturation::Saturation;
 use super::{Code, Finding, describe};
 use crate::history::{FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 
@@ -85,13 +86,25 @@ const STORE_SUCCESS: f64 = 0.99;
 pub enum Overload {
     /// Of all operations (the second number), this number started late.
     Runner([usize; 2]),
+    /// Of all operations, this number was dropped while the runner was saturated.
+    Saturated([usize; 2]),
     /// The demo store answered only this number of all operations, although there was no fault.
     Store([usize; 2]),
 }
 
 /// Returns evidence of an overloaded machine, if there is any.
 pub fn overload(load: &Load) -> Option<Overload> {
-    late(load).map(Overload::Runner).or_else(|| unanswered(load).map(Overload::Store))
+    let runner =
+        dropped(load).map(Overload::Saturated).or_else(|| late(load).map(Overload::Runner));
+    runner.or_else(|| unanswered(load).map(Overload::Store))
+}
+
+/// Returns the number of operations that a saturated runner dropped, and of all, if it dropped more than a fifth.
+fn dropped(load: &Load) -> Option<[usize; 2]> {
+    let saturation = Saturation::of(load.record);
+    let dropped = load.points.iter().filter(|p| p.dropped() && saturation.at(p.at()).is_some());
+    let (dropped, all) = (dropped.count(), load.points.len());
+    (dropped * 5 > all && dropped >= ENOUGH).then_some([dropped, all])
 }
 
 /// Returns the numbers of successful and of all operations, if the demo store failed in a drill without faults.

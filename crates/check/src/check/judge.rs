@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use super::credibility::overload;
 use super::load::Load;
+use super::saturation::Saturation;
 use super::spec::{self, Spec};
 use super::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, credibility, guards,
@@ -71,23 +72,29 @@ pub fn judge_allowed(
             }
             None => {
                 let case = run(spec.build_within(budget).as_ref(), name, *line, record, spec);
-                if spec.judges_service() { unless_misleading(case, record) } else { case }
+                if spec.judges_service() { unless_misleading(case, record, spec) } else { case }
             }
         });
     }
     Judgement::of(cases)
 }
 
-/// Bad service says nothing about how the system handles faults if none was injected, or if the machine was overloaded.
-fn unless_misleading(mut case: Case, record: &Record) -> Case {
+/// Bad service says nothing about how the system handles faults if none was injected, if the machine was overloaded,
+/// or if the check might not have failed with a faster runner.
+fn unless_misleading(mut case: Case, record: &Record, spec: &Spec) -> Case {
     if case.finding.verdict != Verdict::Fail {
         return case;
     }
     let none = !record.faults.is_empty() && record.faults.iter().all(|f| f.injected.is_none());
     let is_overloaded = || Load::of(record).is_some_and(|load| overload(&load).is_some());
+    let is_saturated = || {
+        let best = Saturation::of(record).best_case(record);
+        best.is_some_and(|best| spec.build().check(&best).verdict != Verdict::Fail)
+    };
     let (code, why) = match none {
         true => (Code::FaultNotInjected, words::NONE_INJECTED),
         false if is_overloaded() => (Code::RunnerBusy, words::OVERLOADED),
+        false if is_saturated() => (Code::RunnerBusy, words::SATURATED),
         false => return case,
     };
     case.finding.verdict = Verdict::Inconclusive;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use super::invented::{add, done, kill, ms, record, unknown, value, whole};
 use super::spec::{self, Availability, LostWrites, Recovery, When};
 use super::{CaseKind, Code, Judgement, Spec, Verdict, judge};
-use crate::history::{Call, NodeEvent, NodeEventKind, Outcome, Record, Time};
+use crate::history::{Call, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time};
 use crate::quantity::{Ratio, Span};
 
 pub(super) fn drilled() -> Record {
@@ -81,6 +81,42 @@ fn overloaded_demo_store_is_reported() {
     let mut record = drilled();
     record.faults.clear();
     assert_overloaded(&mut record);
+}
+
+/// Drops the operations from 6 s to `until` (in ms), and returns the codes of `availability`, `recovery` and `enough
+/// work`. `saturated`: the end of the runner's saturation, which starts at the same time.
+fn codes_with_drops(until: f64, saturated: f64) -> [Code; 3] {
+    let mut record = drilled();
+    let is_dropped = |at: &Time| (ms(6000.0)..ms(until)).contains(at);
+    record.dropped = record.operations.iter().map(|o| o.invoked).filter(is_dropped).collect();
+    record.operations.retain(|o| !is_dropped(&o.invoked));
+    let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(0.02));
+    record.samples.push(Sample { probe, at: ms(6000.0), returned: ms(saturated), value });
+    let availability = Availability { at_least: Ratio::new(0.99), when: When::All };
+    let recovery = Recovery::within(Span::secs(1));
+    let checks = [Spec::Availability(availability), Spec::Recovery(recovery)];
+    let cases = judge(&record, &checks.map(|spec| (spec, None))).cases;
+    let code = |name| cases.iter().find(|case| case.name == name).unwrap().finding.code;
+    ["availability", "recovery", "enough work"].map(code)
+}
+
+#[test]
+fn only_drops_of_a_saturated_runner_are_excused() {
+    let failed = [Code::AvailabilityTooLow, Code::RecoveryTooSlow, Code::Ok];
+    assert_eq!(codes_with_drops(8500.0, 6000.0), failed);
+    assert_eq!(codes_with_drops(8500.0, 6500.0), failed, "the system caused most of them");
+    assert_eq!(codes_with_drops(7000.0, 7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
+    assert_eq!(codes_with_drops(8500.0, 8500.0), [Code::RunnerBusy; 3]);
+}
+
+#[test]
+fn latency_excludes_the_warm_up() {
+    let mut record = drilled();
+    record.operations[0].returned = Some(ms(900.0));
+    let spec: Spec = serde_json::from_str(r#"{"latency": {"max": "100ms"}}"#).unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::LatencyTooHigh);
+    record.load.as_mut().unwrap().began = ms(1000.0);
+    assert_eq!(spec.build().check(&record).code, Code::Ok);
 }
 
 /// Asserts that neither missing answers nor few of them are blamed on the system.

@@ -42,7 +42,8 @@ impl Check for Latency {
         let of_phase = record
             .operations
             .iter()
-            .filter(|o| o.stage == Stage::Load && timeline.belongs(o.invoked, self.0.when));
+            .filter(|o| o.stage == Stage::Load && o.invoked >= load.began)
+            .filter(|o| timeline.belongs(o.invoked, self.0.when));
         for o in of_phase {
             match (o.outcome.is_ok(), o.returned) {
                 (true, Some(at)) => {

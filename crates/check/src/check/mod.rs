@@ -81,6 +81,7 @@ mod convergence;
 mod counter;
 mod credibility;
 mod describe;
+mod evidence;
 mod exec;
 pub mod explanation;
 mod fifo;
@@ -114,6 +115,7 @@ mod recovery;
 mod redundancy;
 #[cfg(test)]
 mod redundancy_tests;
+mod saturation;
 #[cfg(test)]
 mod scripted;
 mod service;

@@ -9,7 +9,12 @@
 //! service, plus the duration of the injection (`issued` to `effective`). If the limit lies within the resolution,
 //! there is no verdict. If the next fault strikes before service is back, the recovery time is an upper bound that
 //! includes that fault: the check can then pass but not fail.
+//!
+//! Service is back only when each kind of operation is, see `kinds`. Outages always count from the injection.
 
+mod kinds;
+#[cfg(test)]
+mod tests;
 mod words;
 
 use std::time::Duration;
@@ -19,6 +24,7 @@ use super::service::{self, Outage, Return, Rule};
 use super::spec::{self, Since};
 use super::{Check, Code, Finding, Verdict};
 use crate::history::{Change, FaultSpan, Record, Time};
+use kinds::{Kinds, Status};
 
 /// Compares recovery times with the limit.
 #[derive(Debug)]
@@ -29,6 +35,8 @@ struct One<'a> {
     fault: &'a FaultSpan,
     code: Code,
     course: Course<'a>,
+    /// The kind of operation that was the last to come back, if it came later than the load as a whole.
+    lagging: Option<String>,
     after_heal: Option<AfterHeal>,
     /// The total duration, the longest outage, and the resolution.
     outage: Option<(Duration, Duration, Duration)>,
@@ -58,6 +66,10 @@ enum Doubt {
     Rate,
     /// The injection took this long.
     Injection(Duration),
+    /// There were few operations of this kind.
+    Rare(String),
+    /// No operation of this kind succeeded.
+    NoSuccess(String),
 }
 
 /// How service developed after the heal, if it was back before.
@@ -66,6 +78,29 @@ enum AfterHeal {
     Back(Duration),
     /// It was not back within this time.
     NotBack(Duration),
+    /// This kind of operation failed, and was too rare to show whether it was back in time.
+    Uncertain(String),
+}
+
+/// The service that the clients observed.
+struct Service<'a> {
+    load: &'a Load<'a>,
+    outages: Vec<Outage>,
+    kinds: Kinds<'a>,
+    rule: Rule,
+    within: Duration,
+}
+
+impl Service<'_> {
+    /// Returns when all kinds of operations were back after `origin`, and stayed back until `bound`.
+    fn back(&self, origin: Time, bound: Time) -> Status {
+        let found = service::back(self.load, &self.outages, origin, bound, &self.rule);
+        self.kinds.refine(found, bound, origin + self.within)
+    }
+
+    fn name(&self, kind: u32) -> String {
+        words::kind(&self.load.record.header.workload.model, kind)
+    }
 }
 
 impl One<'_> {
@@ -100,9 +135,11 @@ impl Check for Recovery {
             let number = f.number().to_string();
             self.0.fault.as_ref().is_none_or(|w| w.eq_ignore_ascii_case(&f.fault) || *w == number)
         };
-        let outages = service::outages(&load, Rule::of(&self.0).window);
+        let rule = Rule::of(&self.0);
+        let (outages, kinds) = (service::outages(&load, rule.window), Kinds::of(&load, rule));
+        let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
         let all: Vec<_> =
-            record.faults.iter().filter(wanted).map(|f| self.one(&load, &outages, f)).collect();
+            record.faults.iter().filter(wanted).map(|f| self.one(&service, f)).collect();
         if all.is_empty() {
             return Finding::new(Code::NoFault, words::no_fault(self.0.fault.as_deref()));
         }
@@ -111,8 +148,15 @@ impl Check for Recovery {
 }
 
 impl Recovery {
-    fn one<'a>(&self, load: &Load, outages: &[Outage], fault: &'a FaultSpan) -> One<'a> {
-        let none = |code, course| One { fault, code, course, after_heal: None, outage: None };
+    fn one<'a>(&self, service: &Service, fault: &'a FaultSpan) -> One<'a> {
+        let none = |code, course| One {
+            fault,
+            code,
+            course,
+            lagging: None,
+            after_heal: None,
+            outage: None,
+        };
         let (change, missing, what) = match self.0.from {
             Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
             Since::Heal => (&fault.healed, Code::FaultNotHealed, "heal"),
@@ -121,9 +165,9 @@ impl Recovery {
         if let Some(why) = &change.unproven {
             return none(Code::FaultNotProven, Course::Unproven(what, why));
         }
-        let (origin, width) = self.origin(change);
-        let outage = outage(load, outages, origin, width);
-        One { outage, ..self.measure(load, outages, fault, change) }
+        let next = service.load.next_fault(self.origin(change).0);
+        let outage = fault.injected.as_ref().map(|injected| outage(service, injected, next));
+        One { outage, ..self.measure(service, fault, change) }
     }
 
     /// Returns the time from which recovery counts, and its uncertainty.
@@ -134,86 +178,102 @@ impl Recovery {
         }
     }
 
-    fn measure<'a>(
-        &self,
-        load: &Load,
-        outages: &[Outage],
-        fault: &'a FaultSpan,
-        change: &Change,
-    ) -> One<'a> {
-        let rule = Rule::of(&self.0);
+    fn measure<'a>(&self, service: &Service, fault: &'a FaultSpan, change: &Change) -> One<'a> {
         let (origin, width) = self.origin(change);
-        let next = load.next_fault(origin);
+        let next = service.load.next_fault(origin);
         let heal = fault.healed.as_ref().filter(|h| h.issued > origin && h.issued < next);
-        let mut after_heal = None;
-        let mut found = None;
-        if let Some(heal) = heal {
-            found = Some(service::back(load, outages, origin, heal.issued, &rule))
-                .filter(|r| matches!(r, Return::Back { .. }));
-            if found.is_some() {
-                let back = service::back(load, outages, heal.effective, next, &rule);
-                after_heal = Some((heal.effective, back));
-            }
-        }
-        let found = found.unwrap_or_else(|| service::back(load, outages, origin, next, &rule));
-        let (code, course) = self.judge(load, outages, origin, next, found, width);
-        let mut one = One { fault, code, course, after_heal: None, outage: None };
-        if let Some((healed, Return::Back { at, .. })) = after_heal {
-            let took = at.since(healed);
-            one.after_heal = Some(AfterHeal::Back(took));
-            if took > self.0.within.0 {
-                one.code = Code::RecoveryTooSlow;
-            }
-        } else if let Some((healed, Return::NotBack { .. })) = after_heal {
-            let waited = next.since(healed);
-            one.after_heal = Some(AfterHeal::NotBack(waited));
-            let after = self.not_back(waited);
-            if after.verdict() > one.code.verdict() {
-                one.code = after;
+        let before_heal = heal.map(|heal| (heal.effective, service.back(origin, heal.issued)));
+        let before_heal = before_heal.filter(|(_, own)| matches!(own.found, Return::Back { .. }));
+        let status = before_heal.map_or_else(|| service.back(origin, next), |(_, own)| own);
+        let (code, course) = self.judge(service, origin, next, status, width);
+        let lagging = status.lagging.map(|kind| service.name(kind));
+        let mut one = One { fault, code, course, lagging, after_heal: None, outage: None };
+        let after = before_heal.and_then(|(healed, _)| self.after_heal(service, healed, next));
+        if let Some((code, after_heal)) = after {
+            one.after_heal = Some(after_heal);
+            if code.verdict() > one.code.verdict() {
+                one.code = code;
             }
         }
         one
     }
 
-    fn not_back(&self, waited: Duration) -> Code {
-        if waited > self.0.within.0 { Code::NotRecovered } else { Code::TooShort }
+    /// Judges the disturbance that a heal caused. `None`: there is no figure.
+    fn after_heal(&self, service: &Service, healed: Time, next: Time) -> Option<(Code, AfterHeal)> {
+        let status = service.back(healed, next);
+        let deadline = healed + self.0.within.0;
+        let uncertain = |kind| Some((Code::TooUncertain, AfterHeal::Uncertain(service.name(kind))));
+        match status.found {
+            Return::Back { at, resolution } => {
+                let back = AfterHeal::Back(at.since(healed));
+                let is_late = status.latest().is_none_or(|latest| latest > deadline);
+                match (status.lagging, status.unseen) {
+                    (Some(kind), _) if at > deadline && at - resolution <= deadline => {
+                        uncertain(kind)
+                    }
+                    _ if at > deadline => Some((Code::RecoveryTooSlow, back)),
+                    (_, Some(unseen)) if unseen.has_failed && is_late => uncertain(unseen.kind),
+                    _ => Some((Code::Ok, back)),
+                }
+            }
+            Return::NotBack { .. } => {
+                Some((self.not_back(status, healed, next), AfterHeal::NotBack(next.since(healed))))
+            }
+            Return::TooShort | Return::NoOperations => None,
+        }
+    }
+
+    fn not_back(&self, status: Status, origin: Time, next: Time) -> Code {
+        let deadline = origin + self.0.within.0;
+        match (status.found, status.lagging) {
+            _ if next <= deadline => Code::TooShort,
+            (Return::NotBack { last_bad }, Some(_)) if last_bad <= deadline => Code::TooUncertain,
+            _ => Code::NotRecovered,
+        }
     }
 
     fn judge(
         &self,
-        load: &Load,
-        outages: &[Outage],
+        service: &Service,
         origin: Time,
         next: Time,
-        found: Return,
+        status: Status,
         width: Duration,
     ) -> (Code, Course<'static>) {
         let within = self.0.within.0;
         let at_most = |least| {
-            let most = self.bounded(load, outages, origin, next).filter(|most| *most <= within)?;
+            let most = self.bounded(service, origin, next).filter(|most| *most <= within)?;
             let resolution = most.saturating_sub(least);
             Some((Code::Ok, Course::AtMost { took: most, resolution }))
         };
-        match found {
+        match status.found {
             Return::Back { at, resolution } => {
-                let doubt = match width > resolution {
-                    true => Doubt::Injection(width),
-                    false => Doubt::Rate,
+                let took = at.since(origin);
+                // Missing evidence cannot excuse a recovery that failures show to be too slow.
+                if took.saturating_sub(resolution + width) > within {
+                    let course = Course::Back { took, resolution: resolution + width, doubt: None };
+                    return (Code::RecoveryTooSlow, course);
+                }
+                let unseen =
+                    status.unseen.filter(|own| !own.has_succeeded || own.length > resolution);
+                let resolution = unseen.map_or(resolution, |own| own.length.max(resolution));
+                let doubt = match (unseen, unseen.map(|own| own.kind).or(status.lagging)) {
+                    (Some(own), _) if !own.has_succeeded => {
+                        Some(Doubt::NoSuccess(service.name(own.kind)))
+                    }
+                    _ if took + resolution + width <= within => None,
+                    _ if width > resolution => Some(Doubt::Injection(width)),
+                    (_, Some(kind)) => Some(Doubt::Rare(service.name(kind))),
+                    (_, None) => Some(Doubt::Rate),
                 };
-                let (took, resolution) = (at.since(origin), resolution + width);
-                let (least, most) = (took.saturating_sub(resolution), took + resolution);
-                let code = match (least <= within, most <= within) {
-                    (true, true) => Code::Ok,
-                    (true, false) => Code::TooUncertain,
-                    (false, _) => Code::RecoveryTooSlow,
-                };
-                let doubt = (code == Code::TooUncertain).then_some(doubt);
-                (code, Course::Back { took, resolution, doubt })
+                let code = if doubt.is_some() { Code::TooUncertain } else { Code::Ok };
+                (code, Course::Back { took, resolution: resolution + width, doubt })
             }
             Return::NoOperations => (Code::NoOperations, Course::Idle),
             Return::NotBack { last_bad } => at_most(last_bad.since(origin)).unwrap_or_else(|| {
-                let (waited, before_fault) = (next.since(origin), next < load.ended);
-                (self.not_back(waited), Course::NotBack { waited, before_fault, last_bad })
+                let (waited, before_fault) = (next.since(origin), next < service.load.ended);
+                let code = self.not_back(status, origin, next);
+                (code, Course::NotBack { waited, before_fault, last_bad })
             }),
             Return::TooShort => at_most(Duration::ZERO)
                 .unwrap_or_else(|| (Code::TooShort, Course::TooShort(next.since(origin)))),
@@ -221,13 +281,12 @@ impl Recovery {
     }
 
     /// Returns an upper bound: the time until service was back after later faults, too.
-    fn bounded(&self, load: &Load, outages: &[Outage], from: Time, next: Time) -> Option<Duration> {
-        let rule = Rule::of(&self.0);
+    fn bounded(&self, service: &Service, from: Time, next: Time) -> Option<Duration> {
         let mut bound = next;
-        while bound < load.ended && bound.since(from) <= self.0.within.0 {
-            bound = load.next_fault(bound);
-            if let Return::Back { at, .. } = service::back(load, outages, from, bound, &rule) {
-                return Some(at.since(from));
+        while bound < service.load.ended && bound.since(from) <= self.0.within.0 {
+            bound = service.load.next_fault(bound);
+            if let Some(latest) = service.back(from, bound).latest() {
+                return Some(latest.since(from));
             }
         }
         None
@@ -249,7 +308,11 @@ impl Recovery {
         if let Some(worst) = all.iter().filter_map(One::after_heal).max() {
             finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
         }
-        if let Some((sum, longest, resolution)) = all.iter().filter_map(|o| o.outage).max() {
+        // The longest outage need not belong to the fault with the largest total.
+        let outages = || all.iter().filter_map(|one| one.outage);
+        let longest = outages().max_by_key(|(_, longest, _)| *longest);
+        if let Some(((sum, _, first), (_, longest, second))) = outages().max().zip(longest) {
+            let resolution = first.max(second);
             finding = finding
                 .with_figure("outage_ms", millis(sum))
                 .with_figure("longest_outage_ms", millis(longest))
@@ -282,21 +345,15 @@ fn with_one(mut finding: Finding, one: One) -> Finding {
     finding.with_evidence([words::evidence(&one)])
 }
 
-/// Returns the outages from a change until the next fault: the total duration, the longest one, and the resolution.
-/// `width`: the uncertainty of `from`.
-fn outage(
-    load: &Load,
-    all: &[Outage],
-    from: Time,
-    width: Duration,
-) -> Option<(Duration, Duration, Duration)> {
-    let to = load.next_fault(from);
-    let inside: Vec<_> = all.iter().filter(|o| o.to > from && o.from < to).collect();
+/// Returns the outages from an injection until `to`: the total duration, the longest one, and the resolution.
+fn outage(service: &Service, injected: &Change, to: Time) -> (Duration, Duration, Duration) {
+    let (from, width) = (injected.effective, injected.effective.since(injected.issued));
+    let inside: Vec<_> = service.outages.iter().filter(|o| o.to > from && o.from < to).collect();
     let lengths = inside.iter().map(|o| o.within(from, to));
     let longest = lengths.clone().max().unwrap_or_default();
     let resolution = inside.iter().map(|o| o.resolution).sum::<Duration>();
-    let unseen = service::normal_gap(load);
-    Some((lengths.sum(), longest, resolution + width + unseen))
+    let unseen = service::normal_gap(service.load);
+    (lengths.sum(), longest, resolution + width + unseen)
 }
 
 fn millis(span: Duration) -> f64 {

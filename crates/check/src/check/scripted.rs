@@ -365,7 +365,7 @@ fn slow_restart_counts_from_the_start_of_the_heal() {
         let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(within)) };
         let finding = Spec::Recovery(spec).build().check(&record);
         let outage = finding.figures["outage_ms"];
-        assert!((2_800.0..3_200.0).contains(&outage), "{finding:?}");
+        assert!((3_800.0..4_200.0).contains(&outage), "{finding:?}");
         finding.verdict
     };
     assert_eq!([judge(2), judge(4)], [Verdict::Fail, Verdict::Pass]);

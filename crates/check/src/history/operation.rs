@@ -72,7 +72,32 @@ pub enum Step {
     Read { key: Key },
 }
 
+/// The recorded key of a request is its key plus this number for each request before it in the mix. No drill has more
+/// keys.
+const KEYS_PER_REQUEST: Key = 1_000_000;
+
 impl Call {
+    /// Returns the call to record if a client sends the request with this index in its mix, from 0.
+    #[must_use]
+    pub fn for_request(&self, index: u32) -> Call {
+        match self {
+            Call::Read { key } => {
+                Call::Read { key: key.saturating_add(index.saturating_mul(KEYS_PER_REQUEST)) }
+            }
+            other => other.clone(),
+        }
+    }
+
+    /// Returns the kind of a call of a drill. For the model `requests`, this is the index of the request in the mix.
+    /// For other models, it is 0 for reads and dequeues, and 1 for writes.
+    pub fn kind(&self) -> u32 {
+        match self {
+            Call::Read { key } => key / KEYS_PER_REQUEST,
+            Call::Dequeue { .. } => 0,
+            other => u32::from(!other.is_read()),
+        }
+    }
+
     /// Whether the call never changes state. A read of unknown outcome can therefore be ignored.
     pub fn is_read(&self) -> bool {
         match self {

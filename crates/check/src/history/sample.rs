@@ -18,6 +18,12 @@ pub struct Sample {
     pub value: SampleValue,
 }
 
+impl Sample {
+    /// The name of the samples that mark a time, from `at` to `returned`, in which the runner could not keep up with
+    /// the load. Their value is the delay that it may have added to each operation, in seconds.
+    pub const SATURATION: &'static str = "firedrill: saturated";
+}
+
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use rustix::io::ioctl_fionread;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process_group, waitid,
+};
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child as Process, ChildStderr, ChildStdin, ChildStdout, Command};
 use tokio::time::Instant;
@@ -23,7 +25,7 @@ use crate::secret::Secret;
 /// The maximum length of an answer, in bytes.
 const LONGEST_LINE: usize = 64 << 20;
 
-/// How long the program may take to start. A busy machine may be starting many of them.
+/// How much longer the first answer may take, because the program may prepare itself after it has read the greeting.
 const START: Duration = Duration::from_secs(5);
 
 /// The delay between two checks whether the program has started.
@@ -62,8 +64,8 @@ pub(super) struct Child {
     process: Process,
     input: ChildStdin,
     output: FramedRead<ChildStdout, LinesCodec>,
-    /// Text to send before the next question.
-    greeting: String,
+    /// The part of the greeting that did not fit into the pipe.
+    greeting: Vec<u8>,
     news: News,
     last_id: u64,
     /// Why the child can answer no more questions.
@@ -71,7 +73,7 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Starts `command`, and sends it `greeting` before the first question. The error names the command.
+    /// Starts `command`, and sends it `greeting`. The error names the command.
     pub(super) fn start(
         command: &[String],
         env: &BTreeMap<String, Secret>,
@@ -102,6 +104,9 @@ impl Child {
         else {
             return Err(format!("`{program}` has no standard input, output or error"));
         };
+        // The pipe does not block. After an error, the first question reports that the child has ended.
+        let sent = rustix::io::write(&input, greeting.as_bytes()).unwrap_or(0);
+        let greeting = greeting.into_bytes().split_off(sent);
         runtime::spawn(log(errors, label.to_string()));
         let output = FramedRead::new(output, LinesCodec::new_with_max_length(LONGEST_LINE));
         Ok(Child { process, input, output, greeting, news, last_id: 0, broken: None })
@@ -115,16 +120,11 @@ impl Child {
         }
     }
 
-    /// Sends the greeting, and returns when the program has read it, because the program has then started. Waits at
-    /// most 5 s.
+    /// Returns when the program has read the greeting, because it has then started, or when it has ended.
     pub(super) async fn started(&mut self) {
-        let greeting = std::mem::take(&mut self.greeting);
-        if greeting.is_empty() || self.input.write_all(greeting.as_bytes()).await.is_err() {
-            return; // the next request reports the error
-        }
-        let until = Instant::now() + START;
         // Data in the pipe has not been read yet. (pipe(7): FIONREAD, at either end)
-        while ioctl_fionread(&self.input).is_ok_and(|unread| unread > 0) && Instant::now() < until {
+        while ioctl_fionread(&self.input).is_ok_and(|unread| unread > 0) && self.status().is_none()
+        {
             tokio::time::sleep(LOOK).await;
         }
     }
@@ -158,8 +158,8 @@ impl Child {
 
     async fn exchange(&mut self, question: &Question<'_>) -> Result<Answer, String> {
         let mut text = std::mem::take(&mut self.greeting);
-        text.push_str(&self.news.question(question, self.last_id));
-        if self.input.write_all(text.as_bytes()).await.is_err() {
+        text.extend(self.news.question(question, self.last_id).bytes());
+        if self.input.write_all(&text).await.is_err() {
             return Err(self.end().await);
         }
         match self.output.next().await {
@@ -169,12 +169,16 @@ impl Child {
         }
     }
 
-    /// Describes how the child ended. Does not reap the child, so that the ID of its process group is not reused.
+    /// Returns the status of a child that has ended. Does not reap it, so that its process group's ID is not reused.
+    fn status(&self) -> Option<WaitIdStatus> {
+        let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(self.pid()?), look).ok().flatten()
+    }
+
+    /// Describes how the child ended.
     async fn end(&self) -> String {
         for _ in 0..20 {
-            let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-            let status = self.pid().and_then(|pid| waitid(WaitId::Pid(pid), look).ok().flatten());
-            if let Some(status) = status {
+            if let Some(status) = self.status() {
                 return match (status.exit_status(), status.terminating_signal()) {
                     (Some(code), _) => format!("the client exited with code {code}"),
                     (_, Some(signal)) => format!("the client was killed by signal {signal}"),

@@ -155,19 +155,25 @@ impl Requests {
         Numbers { id: self.next_id.fetch_add(1, Ordering::Relaxed), key }
     }
 
-    /// Returns the next request. At any time, the number of times that a request was sent differs from its share only
-    /// by a few. The multiples of the golden ratio, modulo 1, are spread that evenly.
-    pub(super) fn next(&self) -> Option<&Request> {
+    /// Returns the index of the next request. Each is sent once at first, so that the record shows even the rarest. At
+    /// any time, the number of times that a request was sent differs from its share only by a few. The multiples of the
+    /// golden ratio, modulo 1, are spread that evenly.
+    pub(super) fn next(&self) -> usize {
         const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
         let total: u64 = self.all.iter().map(|request| u64::from(request.weight)).sum();
-        let spread = self.turn.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        if turn < self.all.len() as u64 {
+            return turn as usize;
+        }
+        let spread = turn.wrapping_mul(GOLDEN);
         let mut point = ((u128::from(spread) * u128::from(total)) >> 64) as u64;
-        self.all.iter().find(|request| {
+        let index = self.all.iter().position(|request| {
             let weight = u64::from(request.weight);
             let is_here = point < weight;
             point = point.saturating_sub(weight);
             is_here
-        })
+        });
+        index.unwrap_or(0)
     }
 }
 
@@ -181,8 +187,7 @@ mod tests {
         let requests = Requests::new([8, 1, 3].map(weighted).into());
         let mut sent = [0_i64; 3];
         for turn in 1..=10_000 {
-            let next = requests.next().unwrap();
-            sent[requests.all().iter().position(|own| std::ptr::eq(own, next)).unwrap()] += 1;
+            sent[requests.next()] += 1;
             for (sent, weight) in sent.iter().zip([8, 1, 3]) {
                 let share = turn * weight / 12;
                 assert!((sent - share).abs() <= 4, "turn {turn}, weight {weight}: {sent}, {share}");

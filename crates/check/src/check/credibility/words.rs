@@ -84,6 +84,10 @@ pub fn overload(overload: &Overload) -> String {
              late; lower `rate`, or stop other programs on it",
             LATE.as_millis()
         ),
+        Overload::Saturated([dropped, all]) => format!(
+            "the runner's machine was too busy: it dropped {dropped} of {all} operations, because \
+             firedrill or the start of its clients was too slow; lower `rate`"
+        ),
         Overload::Store([ok, all]) => format!(
             "the load was too much for the demo store on this machine: {ok} of {all} operations \
              succeeded without a fault; lower `rate`, use fewer nodes, or stop other programs on it"

@@ -9,3 +9,7 @@ pub const NONE_INJECTED: &str = "; no fault was injected";
 
 /// Follows the summary of a check that failed.
 pub const OVERLOADED: &str = "; the machine was overloaded, see `enough work`";
+
+/// Follows the summary of a check that failed.
+pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or delayed operations: \
+                             lower `rate`, or stop other programs on its machine";

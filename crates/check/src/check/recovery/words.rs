@@ -16,6 +16,17 @@ pub fn no_fault(name: Option<&str>) -> String {
     }
 }
 
+/// Names a kind of operation.
+pub fn kind(model: &str, kind: u32) -> String {
+    match (model, kind) {
+        ("requests", _) => format!("request {} of the mix", kind + 1),
+        ("queue", 0) => "dequeues".into(),
+        ("queue", _) => "enqueues".into(),
+        (_, 0) => "reads".into(),
+        _ => "writes".into(),
+    }
+}
+
 /// Summarizes all faults. `blamed`: the one that decides; `worst`: the one with the longest recovery time.
 pub fn summary(blamed: Option<&One>, worst: Option<&One>, within: Span) -> String {
     match (blamed, worst.map(|one| &one.course)) {
@@ -43,6 +54,7 @@ pub fn evidence(one: &One) -> String {
 }
 
 fn line(one: &One) -> String {
+    let of_kind = one.lagging.as_ref().map(|kind| format!(" for {kind}")).unwrap_or_default();
     let course = match &one.course {
         Course::Missing(what) => format!("there was no {what}"),
         Course::Unproven(what, why) => format!("its {what} was not proven: {why}"),
@@ -59,25 +71,39 @@ fn line(one: &One) -> String {
                 Some(Doubt::Injection(width)) => {
                     format!("{uncertain}, because the injection took {}", ms(*width))
                 }
+                Some(Doubt::Rare(kind)) => format!("{uncertain}; {}", too_rare(kind)),
+                Some(Doubt::NoSuccess(kind)) => {
+                    format!("{uncertain}, because there was no later success for {kind}")
+                }
                 None => String::new(),
             };
-            format!("recovery {} \u{b1} {}{doubt}", ms(*took), ms(*resolution))
+            format!("recovery {} \u{b1} {}{of_kind}{doubt}", ms(*took), ms(*resolution))
         }
         Course::AtMost { took, .. } => format!("recovery at most {}", ms(*took)),
         Course::NotBack { waited, before_fault, last_bad } => {
             let end = if *before_fault { "the next fault began" } else { "the load ended" };
-            let last = "the last window below the requirement starts at";
-            format!("not back after {}, when {end}; {last} {last_bad}", ms(*waited))
+            let last = match one.lagging {
+                Some(_) => "the last failure was at",
+                None => "the last window below the requirement starts at",
+            };
+            format!("not back{of_kind} after {}, when {end}; {last} {last_bad}", ms(*waited))
         }
     };
     let after = match &one.after_heal {
         None => String::new(),
         Some(AfterHeal::Back(took)) => format!("; after the heal {}", ms(*took)),
+        Some(AfterHeal::Uncertain(kind)) => {
+            format!("; after the heal too uncertain for a verdict; {}", too_rare(kind))
+        }
         Some(AfterHeal::NotBack(waited)) => {
             format!("; after the heal not back within {}", ms(*waited))
         }
     };
     format!("{}: {course}{after}", describe::fault(one.fault))
+}
+
+fn too_rare(kind: &str) -> String {
+    format!("there are too few samples for {kind}: raise `rate`, or the `weight` of a request")
 }
 
 fn ms(span: Duration) -> String {

@@ -1,0 +1,131 @@
+//! The evidence that a check of data needs to pass a drill. Reads of objects that were never written agree with every
+//! model, and so do writes that no read follows.
+
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::collections::BTreeMap;
+
+use super::view::{counted, settled};
+use super::{Check, Code, Finding, Names, Spec, Verdict};
+use crate::history::{Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Step, Time};
+
+/// The reads that must have succeeded, in addition to a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reads {
+    /// The check has its own rule.
+    OwnRule,
+    /// One after the first acknowledged write and the last injection.
+    AfterFaults,
+    /// One of each object after its last acknowledged write.
+    OfEachObject,
+}
+
+/// A check that is inconclusive instead of passing a drill without evidence.
+struct WithEvidence {
+    check: Box<dyn Check>,
+    reads: Reads,
+}
+
+/// Adds the requirement of evidence, if this check judges data.
+pub fn require(spec: &Spec, check: Box<dyn Check>) -> Box<dyn Check> {
+    let reads = match spec {
+        Spec::Counter | Spec::Set | Spec::Log => Reads::OfEachObject,
+        Spec::Linearizable | Spec::Sessions(_) | Spec::QueueOf(_) => Reads::AfterFaults,
+        Spec::Bank | Spec::ListAppend | Spec::LostWrites(_) => Reads::AfterFaults,
+        Spec::Convergence => Reads::OwnRule,
+        _ => return check,
+    };
+    Box::new(WithEvidence { check, reads })
+}
+
+impl Check for WithEvidence {
+    fn name(&self) -> &'static str {
+        self.check.name()
+    }
+
+    fn check(&self, record: &Record) -> Finding {
+        self.check_named(record, Names::none())
+    }
+
+    fn check_named(&self, record: &Record, names: &Names) -> Finding {
+        let finding = self.check.check_named(record, names);
+        // Histories of other tools have no load. They are judged as they are.
+        if finding.verdict != Verdict::Pass || record.load.is_none() {
+            return finding;
+        }
+        match self.missing(record) {
+            Some(missing) => Finding { figures: finding.figures, ..missing },
+            None => finding,
+        }
+    }
+}
+
+impl WithEvidence {
+    fn missing(&self, record: &Record) -> Option<Finding> {
+        let writes = || counted(record).filter(|o| has_written(o));
+        let reads = || counted(record).filter(|o| has_read(o));
+        let Some(first) = writes().map(settled).min() else {
+            return Some(Finding::new(Code::NoSuccess, words::NO_WRITE));
+        };
+        if self.reads == Reads::OwnRule {
+            return None;
+        }
+        let last_read = reads().map(|o| o.invoked).max().unwrap_or_default();
+        if last_read < first {
+            return Some(Finding::new(Code::NotReadAtEnd, words::NO_READ));
+        }
+        let is_later = |fault: &&FaultSpan| {
+            fault.injected.as_ref().is_some_and(|change| change.issued > last_read)
+        };
+        if let Some(fault) = record.faults.iter().find(is_later) {
+            let finding = Finding::new(Code::NotReadAtEnd, words::no_read_after(fault));
+            return Some(finding.during(Some(fault)));
+        }
+        if self.reads != Reads::OfEachObject {
+            return None;
+        }
+        let written = latest(writes().filter_map(|o| Some((object(&o.call)?, settled(o)))));
+        let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));
+        let (key, _) = written.iter().find(|(key, at)| read.get(key) < Some(at))?;
+        Some(Finding::new(Code::NotReadAtEnd, words::unread(*key)).about(format!("k{key}")))
+    }
+}
+
+/// Returns the latest time of each key.
+fn latest(times: impl Iterator<Item = (Key, Time)>) -> BTreeMap<Key, Time> {
+    let mut latest = BTreeMap::new();
+    for (key, at) in times {
+        let known = latest.entry(key).or_insert(at);
+        *known = at.max(*known);
+    }
+    latest
+}
+
+/// Returns the counter, set or log of a call.
+fn object(call: &Call) -> Option<Key> {
+    match call {
+        Call::Add { key, .. } | Call::Insert { key, .. } | Call::Append { key, .. } => Some(*key),
+        Call::Total { key } | Call::Elements { key } | Call::ReadLog { key, .. } => Some(*key),
+        _ => None,
+    }
+}
+
+/// Whether the system acknowledged that it stored something.
+fn has_written(o: &Operation) -> bool {
+    match (&o.call, &o.outcome) {
+        (Call::Dequeue { .. }, _) | (_, Outcome::Ok(Reply::Swapped(false))) => false,
+        (call, outcome) => outcome.is_ok() && !call.is_read(),
+    }
+}
+
+/// Whether the reply reveals stored data.
+fn has_read(o: &Operation) -> bool {
+    o.outcome.is_ok()
+        && match &o.call {
+            Call::Txn { steps } => steps.iter().any(|step| matches!(step, Step::Read { .. })),
+            Call::Cas { .. } | Call::Dequeue { .. } => true,
+            call => call.is_read(),
+        }
+}

@@ -1,0 +1,51 @@
+//! The times in which the runner, not the system, kept the workers busy. The load engine measures them, and records
+//! each as a sample of [`Sample::SATURATION`].
+
+use std::time::Duration;
+
+use crate::history::{Call, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage, Time};
+
+/// The intervals in order, each with the delay that the runner may have added to an operation.
+pub struct Saturation(Vec<(Time, Time, Duration)>);
+
+impl Saturation {
+    /// Reads the intervals of a record.
+    pub fn of(record: &Record) -> Saturation {
+        let samples = record.samples.iter().filter(|sample| sample.probe == Sample::SATURATION);
+        let intervals = samples.filter_map(|sample| match sample.value {
+            SampleValue::Number(seconds) => {
+                Some((sample.at, sample.returned, Duration::try_from_secs_f64(seconds).ok()?))
+            }
+            _ => None,
+        });
+        Saturation(intervals.collect())
+    }
+
+    /// Returns the runner's delay, if it was saturated at this time.
+    pub fn at(&self, time: Time) -> Option<Duration> {
+        let (from, _, delay) = self.0.get(self.0.partition_point(|(_, to, _)| *to <= time))?;
+        (*from <= time).then_some(*delay)
+    }
+
+    /// Returns the best record that a faster runner could have made: the operations that it dropped succeed at once,
+    /// and the others do not wait for it. A check that also fails on that record fails because of the system. `None`:
+    /// the runner was never saturated.
+    pub fn best_case(&self, record: &Record) -> Option<Record> {
+        self.0.first()?;
+        let mut best = record.clone();
+        for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
+            let Some(delay) = self.at(operation.intended) else { continue };
+            let delay = delay + operation.invoked.since(operation.intended);
+            operation.invoked = operation.intended;
+            operation.returned = operation.returned.map(|at| (at - delay).max(operation.intended));
+        }
+        let (own, others): (Vec<Time>, _) =
+            record.dropped.iter().copied().partition(|due| self.at(*due).is_some());
+        best.dropped = others;
+        let success = |due| {
+            Operation::new(0, Call::Read { key: 0 }, due, Some(due), Outcome::Ok(Reply::Done))
+        };
+        best.operations.extend(own.into_iter().map(success));
+        Some(best)
+    }
+}
