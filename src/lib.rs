@@ -25,7 +25,7 @@ pub mod image;
 pub mod notify;
 pub mod plan;
 pub mod probe;
-#[cfg(any(feature = "docker", feature = "kubernetes"))]
+#[cfg(any(feature = "docker", feature = "kubernetes", feature = "http"))]
 mod proxy;
 #[cfg(feature = "docker")]
 pub mod registry;

@@ -1,5 +1,5 @@
-//! Chooses the proxy for connections to an API server or a registry, as kubectl does: the cluster's `proxy-url`, or
-//! else the environment. Pure, except for [`environment`].
+//! Chooses the proxy for an API server, a registry, a probe or a receiver, as kubectl does: the cluster's `proxy-url`,
+//! or else the environment.
 
 use std::net::IpAddr;
 
@@ -33,6 +33,24 @@ pub(crate) fn choose(
         return Ok(None);
     }
     parse(&proxy).map(Some).ok_or_else(|| format!("{variable} is not a URL"))
+}
+
+/// The proxies of the environment for probes and receivers, which also read `ALL_PROXY`. Chooses for each server,
+/// because a redirect may lead to another one.
+#[cfg(feature = "http")]
+pub(crate) fn of_environment() -> reqwest::Proxy {
+    let variable = |name: &str| match name {
+        "NO_PROXY" => environment(name),
+        _ => environment(name).or_else(|| environment("ALL_PROXY")),
+    };
+    reqwest::Proxy::custom(move |url| {
+        let proxy = choose(None, &url.as_str().parse().ok()?, variable).unwrap_or_else(|why| {
+            static WARNED: std::sync::Once = std::sync::Once::new();
+            WARNED.call_once(|| tracing::warn!("{why}; connecting without a proxy"));
+            None
+        });
+        proxy.map(|proxy| proxy.to_string())
+    })
 }
 
 /// The user name and password in a proxy's URL.

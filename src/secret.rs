@@ -6,6 +6,8 @@
 
 pub mod files;
 mod known;
+mod names;
+pub mod url;
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +16,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
-pub use known::{are_known, credentials, ordinary, remember, scrub, scrub_bytes, spans};
+pub use known::{Snapshot, are_known, ordinary, remember, scrub, scrub_bytes, spans};
+pub use names::is_secret;
+pub use url::credentials;
 
 /// Replaces a secret value in output.
 pub const REDACTED: &str = "<redacted>";
@@ -30,6 +34,8 @@ pub fn variable(path: &str) -> String {
     let (last, parent) = (keys.next().unwrap_or_default(), keys.next().unwrap_or_default());
     let name = match parent {
         "" | "env" => last.to_string(),
+        // `HTTP_PROXY` would apply to all requests.
+        "http" if last == "proxy" => "PROBE_PROXY".to_string(),
         _ => format!("{parent}_{last}").to_uppercase(),
     };
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()

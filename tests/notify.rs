@@ -1,6 +1,7 @@
 //! Receives the notifications of real drills, and compares them with the documented requests of each service.
 #![cfg(feature = "http")]
 
+mod notify_failures;
 mod ports;
 mod runner;
 
@@ -10,6 +11,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use runner::{Home, PATIENCE, Ran, SHORT, with_faults, within};
 use serde_json::{Value, json};
@@ -23,6 +25,7 @@ struct Request {
     path: String,
     headers: BTreeMap<String, String>,
     body: String,
+    received_at: Instant,
 }
 
 impl Request {
@@ -41,6 +44,13 @@ struct Receiver {
 impl Receiver {
     /// Refuses the first `refusals` requests with status 500.
     fn start(refusals: usize) -> Receiver {
+        Receiver::answering(move |_, earlier, stream| {
+            answer(stream, if earlier < refusals { "500 Busy" } else { "200 OK" }, "");
+        })
+    }
+
+    /// `respond` also gets the number of earlier requests with the same path.
+    fn answering(respond: impl Fn(&Request, usize, &TcpStream) + Send + 'static) -> Receiver {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
         let seen = Arc::<Mutex<Vec<Request>>>::default();
@@ -49,10 +59,10 @@ impl Receiver {
             for stream in listener.incoming().flatten() {
                 let request = read(&stream);
                 let mut all = all.lock().unwrap();
-                all.push(request);
-                let status = if all.len() <= refusals { "500 Busy" } else { "200 OK" };
-                let head = format!("HTTP/1.1 {status}\r\nContent-Length: 0\r\nConnection: close");
-                let _ = (&stream).write_all(format!("{head}\r\n\r\n").as_bytes());
+                let earlier = all.iter().filter(|other| other.path == request.path).count();
+                all.push(request.clone());
+                drop(all);
+                respond(&request, earlier, &stream);
             }
         });
         Receiver { port, seen }
@@ -69,6 +79,14 @@ impl Receiver {
     }
 }
 
+/// `head`: the status, and further headers.
+fn answer(mut stream: &TcpStream, head: &str, body: &str) {
+    let length = body.len();
+    let text =
+        format!("HTTP/1.1 {head}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}");
+    let _ = stream.write_all(text.as_bytes());
+}
+
 fn read(stream: &TcpStream) -> Request {
     let mut lines = BufReader::new(stream);
     let mut line = || {
@@ -83,9 +101,15 @@ fn read(stream: &TcpStream) -> Request {
     while let Some((name, value)) = line().split_once(": ") {
         headers.insert(name.to_lowercase(), value.to_string());
     }
-    let mut body = vec![0; headers["content-length"].parse().unwrap()];
+    let mut body = vec![0; headers.get("content-length").map_or(0, |n| n.parse().unwrap())];
     lines.read_exact(&mut body).unwrap();
-    Request { method, path, headers, body: String::from_utf8(body).unwrap() }
+    Request {
+        method,
+        path,
+        headers,
+        body: String::from_utf8(body).unwrap(),
+        received_at: Instant::now(),
+    }
 }
 
 /// Runs a short drill with these receivers. Its fault is a command that has `TEXT` as an argument.
@@ -193,11 +217,12 @@ fn receivers_get_their_documented_requests() {
 
     // https://github.com/prometheus/pushgateway#api
     let pushes = receiver.under("/push");
-    let [push] = &pushes[..] else { panic!("{pushes:?}") };
+    let [push, last_pass] = &pushes[..] else { panic!("{pushes:?}") };
     assert_eq!(push.path, "/push/metrics/job/firedrill/scenario/short");
+    assert_eq!(last_pass.path, "/push/metrics/job/firedrill/scenario/short/target/local");
     assert_eq!(
         (push.method.as_str(), push.headers["authorization"].as_str()),
-        ("POST", "Basic dTpw")
+        ("PUT", "Basic dTpw")
     );
     assert!(
         push.body.ends_with('\n') && push.body.contains("verdict=\"pass\"} 1"),
@@ -253,7 +278,7 @@ fn ask(url: &str, options: &[&str]) -> Result<String, String> {
 }
 
 #[test]
-fn pushgateway_keeps_the_time_of_the_last_pass() {
+fn pushgateway_keeps_only_the_time_of_the_last_pass() {
     let (home, port) = (Home::new(), ports::one());
     let listen = format!("--web.listen-address=127.0.0.1:{port}");
     if serve(&home, "prometheus-pushgateway", &[listen]).is_none() {
@@ -282,6 +307,12 @@ fn pushgateway_keeps_the_time_of_the_last_pass() {
     assert_ne!(value(&failed, last_run), value(&passed, last_run));
     let verdict = failed.lines().find(|line| line.contains("verdict=\"fail\""));
     assert!(verdict.is_some_and(|line| line.ends_with(" 1")), "{failed}");
+    assert!(failed.contains("firedrill_availability_ratio{"), "{failed}");
+    home.run("run s.yaml --set workload.rate=fast").expect(2, &[]);
+    let refused = metrics().unwrap();
+    assert_eq!(value(&refused, last_pass), value(&passed, last_pass));
+    assert!(refused.contains("verdict=\"inconclusive\"} 1"), "{refused}");
+    assert!(!refused.contains("firedrill_availability_ratio{"), "{refused}");
 }
 
 #[test]

@@ -172,9 +172,6 @@ fn secret_override_is_shown_as_a_variable_in_the_repeat_command() {
 fn aborted_drill_leaves_no_secret() {
     for signal in [Signal::INT, Signal::KILL] {
         let Some(home) = home("{env: NOT_SET}") else { return };
-        // The runner removes secrets from the nodes' logs only at its end, so the nodes must not print them here.
-        let quiet = home.read("s.yaml").replace("echo \"starts with $REDIS_PASSWORD\";", "");
-        home.write("s.yaml", &quiet);
         let mut drill =
             drill_until(&home, "fault 1: injected", || home.start_command(overridden(&home)));
         let arguments = home
@@ -184,8 +181,8 @@ fn aborted_drill_leaves_no_secret() {
         arguments.for_each(|(_, arguments)| assert_clean("a process's arguments", &arguments));
         drill.signal(signal);
         let ran = drill.end();
-        assert_kept(&home, &ran);
         home.assert_nothing_left();
+        assert_kept(&home, &ran);
     }
 }
 

@@ -13,10 +13,11 @@ use super::args::{RunArgs, Verbosity};
 use super::consent::Programs;
 use super::exit::Exit;
 use super::in_pod::{JSON, JUNIT, LAST_LINE, STDOUT};
-use super::prepared::Input;
+use super::prepared::{Input, Refused, at_target};
 use super::run::declined;
 use super::{
-    CliError, cluster, confirm, inputs, manifests, output, places, secrets, signals, terminal,
+    CliError, cluster, confirm, inputs, manifests, output, places, refusal, secrets, signals,
+    terminal,
 };
 use crate::drill::Stop;
 use crate::report::json::Document;
@@ -34,6 +35,18 @@ const LEASE_MIN: Duration = Duration::from_secs(10);
 
 /// Runs one scenario in the cluster.
 pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
+    // The drill reports its own result. If it cannot start or is lost, this process does.
+    let mut refused = None;
+    let exit = run_job(args, verbosity, &mut refused).map_err(|e| refusal::of_all(e, args));
+    refusal::record(refused.iter().map(Refused::told).collect(), args);
+    exit
+}
+
+fn run_job(
+    args: &RunArgs,
+    verbosity: Verbosity,
+    refusal: &mut Option<Refused>,
+) -> Result<Exit, CliError> {
     let [file] = &inputs::files(&args.scenarios)?[..] else {
         return Err(CliError::Invalid("--in-cluster accepts only one scenario".into()));
     };
@@ -47,7 +60,7 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
     let input = match read {
         Ok(input) => input,
         Err(refused) => {
-            refused.say();
+            *refusal = Some(refused);
             return Ok(Exit::Invalid);
         }
     };
@@ -97,10 +110,7 @@ pub(super) fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError
         let job = match job {
             Ok(job) => job,
             Err(refused) => {
-                let scenario = &input.scenario;
-                let place = scenario.target.place;
-                let said = scenario.sources.diagnose(place, refused.why, refused.help);
-                terminal::say(said.render().trim_end());
+                *refusal = Some(at_target(&input.file, &input.scenario, refused));
                 return Ok(Exit::Invalid);
             }
         };
@@ -231,8 +241,7 @@ async fn bring_back(job: &Job, args: &RunArgs, here: &Here) -> Result<(), CliErr
     terminal::data(&here.told(&stdout))?;
     if let Some(report) = report {
         let report: Document = serde_json::from_slice(&report).map_err(|e| failed(e.into()))?;
-        let outputs = output::Outputs::new(None, None).with_metrics(args.metrics.clone());
-        outputs.write(&report.runs, Exit::Pass)?;
+        output::update_metrics(args.metrics.clone(), &report.runs)?;
     }
     // Lets the job end now that the copy is complete. If this fails, the removal of the job ends it.
     let _ = job.run(&["/firedrill", "in-pod-fetch", "--done"]).await;

@@ -1,16 +1,13 @@
-//! Internal subcommands that firedrill starts itself: a node of the embedded store, a process guard, the watchdog.
+//! Internal subcommands that firedrill starts itself: a node of the embedded store, and a process guard.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
+use super::CliError;
 use super::exit::Exit;
-use super::{CliError, terminal};
-use crate::drill::watchdog;
 use crate::runtime::{self, Runtime};
 use crate::{agent, store};
 
@@ -47,34 +44,6 @@ pub(super) fn store(args: Vec<OsString>) -> Result<Exit, CliError> {
 /// Replaces this process with another program that dies with the runner. Returns only on failure.
 pub(super) fn guard(args: Vec<OsString>) -> Result<Exit, CliError> {
     Err(CliError::Failed(agent::process::guard(args).to_string()))
-}
-
-#[derive(Debug, Parser)]
-#[command(
-    name = "firedrill watchdog",
-    about = "Revert what a drill left behind when its runner dies"
-)]
-struct Watchdog {
-    /// The run's folder
-    folder: PathBuf,
-    /// Heal after this time without a sign of life from the runner, in milliseconds
-    #[arg(long)]
-    lease_ms: u64,
-}
-
-/// Runs the watchdog until its run is over.
-pub(super) fn watchdog(args: Vec<OsString>) -> Result<Exit, CliError> {
-    let Watchdog { folder, lease_ms } = Watchdog::parse_from(with_name("firedrill watchdog", args));
-    let left = watchdog::serve(&folder, Duration::from_millis(lease_ms))
-        .map_err(|e| CliError::Failed(e.to_string()))?;
-    for what in &left {
-        terminal::say(&format!("not restored: {what}"));
-    }
-    if !left.is_empty() {
-        let folder = folder.display();
-        terminal::say(&format!("to try again: firedrill heal {folder}; or restore it by hand"));
-    }
-    Ok(if left.is_empty() { Exit::Pass } else { Exit::NotRestored })
 }
 
 pub(super) fn with_name(name: &str, args: Vec<OsString>) -> Vec<OsString> {

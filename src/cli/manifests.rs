@@ -6,7 +6,7 @@ use super::exit::Exit;
 use super::inputs::{self, Input};
 use super::{CliError, cluster, programs, terminal};
 use crate::scenario::{self, Target};
-use crate::secret::{Reference, remember, variable};
+use crate::secret::{Reference, Secret, remember, variable};
 use crate::target::kubernetes::{self, Key, PodResources, Scheduled, Survey};
 use crate::{image, plan};
 
@@ -139,7 +139,16 @@ pub(super) fn secrets_for_cluster(input: &Input) -> Result<Handed, CliError> {
     }
     let clear = scenario.sources.in_clear_text().to_vec();
     let Handed { mut keys, mut references } = Handed::default();
+    // These fields take no reference, so Kubernetes expands the variable in the argument.
+    for (path, text) in input.scenario.inline_secrets() {
+        let name = unused("FIREDRILL_URL", &keys);
+        references.push((path.clone(), format!("$({name})")));
+        keys.push(Key { name, of: path, value: Secret::literal(text.value) });
+    }
     for held in scenario.secrets() {
+        if keys.iter().any(|key| key.of == held.path) {
+            continue;
+        }
         let name = match held.secret.reference() {
             Some(Reference::Env(name)) => name.clone(),
             Some(Reference::File(_)) => unused(&variable(&held.path), &keys),
@@ -170,7 +179,6 @@ fn unused(name: &str, keys: &[Key]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::secret::Secret;
 
     #[test]
     fn same_header_of_several_requests_gets_several_keys() {

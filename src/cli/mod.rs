@@ -25,6 +25,7 @@ mod containers;
 #[cfg(not(feature = "docker"))]
 #[path = "without_docker.rs"]
 mod containers;
+mod endpoint;
 pub mod exit;
 mod explained;
 mod heal;
@@ -47,8 +48,9 @@ pub mod logs;
 #[cfg(feature = "kubernetes")]
 mod manifests;
 mod new;
-#[cfg_attr(not(feature = "http"), path = "without_http.rs")]
 mod notify;
+#[cfg_attr(not(feature = "http"), path = "without_http.rs")]
+mod outbox;
 mod output;
 mod places;
 mod plan;
@@ -57,6 +59,7 @@ mod probes;
 mod programs;
 #[cfg(feature = "kubernetes")]
 mod reached;
+mod refusal;
 mod requirements;
 mod run;
 mod schema;
@@ -65,6 +68,7 @@ mod shown;
 mod signals;
 pub mod terminal;
 mod view;
+mod watchdog;
 
 use std::process::ExitCode;
 
@@ -166,7 +170,7 @@ fn dispatch(cli: Cli, logs: &Logs) -> Result<Exit, CliError> {
         Command::Completions(args) => completions::completions(args),
         Command::Store(passed) => inner::store(passed.args),
         Command::Guard(passed) => inner::guard(passed.args),
-        Command::Watchdog(passed) => inner::watchdog(passed.args),
+        Command::Watchdog(passed) => watchdog::watchdog(passed.args),
         #[cfg(feature = "agents")]
         Command::OfAgent(command) => agents::run(command),
         #[cfg(feature = "kubernetes")]

@@ -50,6 +50,11 @@ impl Outputs {
     }
 }
 
+/// Adds results to the file of `--metrics`, if there is one.
+pub fn update_metrics(file: Option<PathBuf>, runs: &[RunReport]) -> Result<(), CliError> {
+    Outputs::new(None, None).with_metrics(file).write(runs, Exit::Pass)
+}
+
 /// The reports with all known secrets redacted.
 fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
     match secret::are_known() {

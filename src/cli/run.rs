@@ -1,26 +1,29 @@
 //! `firedrill run`: reads and plans all scenarios, then runs the drills one after another, checks each, and reports
 //! all.
 
-use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
 use super::args::{RunArgs, Verbosity};
 use super::consent::Programs;
+use super::endpoint::Endpoint;
 use super::exit::Exit;
 use super::inputs::{self, Input, Refused};
 use super::logs::Logs;
 use super::notify::Notifier;
 use super::places::{CONFIG_FILE, OVERRIDES_FILE, Places, SCENARIO_FILE};
-use super::{CliError, assemble, cluster, confirm, judged, live, output, signals, terminal};
+use super::{
+    CliError, assemble, cluster, confirm, judged, live, output, refusal, secrets, signals, terminal,
+};
 use crate::drill::journal::{Journal, Undo};
 use crate::drill::watchdog::Watchdog;
 use crate::drill::{self, Ended, Safety, Stop};
 use crate::history::file;
+use crate::notify::About;
 use crate::report::RunReport;
 use crate::runtime::Runtime;
-use crate::secret::{self, files, scrub};
+use crate::secret::{files, scrub};
 
 const PLAN_FILE: &str = "plan.json";
 const LOG_FILE: &str = "firedrill.log";
@@ -31,11 +34,11 @@ pub(super) fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Ex
     let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
     let outputs = outputs.with_metrics(args.metrics.clone());
     // Detect unwritable paths before the long run.
-    let mistaken = |e: CliError| CliError::Invalid(e.to_string());
+    let mistaken = |e: CliError| refusal::of_all(CliError::Invalid(e.to_string()), &args);
     outputs.write(&[], Exit::Inconclusive).map_err(mistaken)?;
-    let (inputs, refused) = read(&args)?;
+    let (inputs, refused) = read(&args).map_err(mistaken)?;
     // An invalid scenario does not prevent the others from running.
-    let mut done: Vec<RunReport> = refused.iter().map(Refused::told).collect();
+    let mut done = refusal::notify(refused.iter().map(Refused::told).collect(), &args)?;
     let invalid = (!refused.is_empty()).then_some(Exit::Invalid);
     let exit = |done: &[RunReport]| Exit::merge(invalid.into_iter().chain([Exit::of(done)]));
     if inputs.is_empty() {
@@ -47,29 +50,38 @@ pub(super) fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Ex
         let reports = done.iter().cloned().chain(inputs.iter().map(declined));
         outputs.write(&reports.collect::<Vec<RunReport>>(), Exit::Invalid)
     };
-    if !confirm::to_drill(&possible, args.yes, verbosity, not_run)? {
+    let not_started = |e: CliError| {
+        refusal::record(inputs.iter().map(|i| broke_off(i, &e.to_string())).collect(), &args);
+        e
+    };
+    outputs.write(&done, exit(&done)).map_err(not_started)?;
+    if !confirm::to_drill(&possible, args.yes, verbosity, not_run).map_err(not_started)? {
         return Ok(Exit::Invalid);
     }
-    fs::create_dir_all(&args.out).map_err(|e| mistaken(CliError::write(&args.out, e)))?;
+    fs::create_dir_all(&args.out)
+        .map_err(|e| not_started(CliError::Invalid(CliError::write(&args.out, e).to_string())))?;
     let runtime = Runtime::multi_thread()?;
     let stop = runtime.block_on(async { signals::watch() })?;
     let mut untold: Option<CliError> = None;
     for input in &inputs {
+        let notified =
+            |report| runtime.block_on(async { notifier(input).finish(report, &stop.hard).await });
         let report = if stop.soft.is_cancelled() {
             broke_off(input, "interrupted before the drill started")
         } else if let Some(why) = &untold {
-            broke_off(input, &format!("not started: {why}"))
+            notified(broke_off(input, &format!("not started: {why}")))
         } else if let Some(missing) = missing_program(input) {
-            RunReport::skipped(&input.scenario.name, &input.file, &missing)
+            let report = RunReport::skipped(&input.scenario.name, &input.file, &missing);
+            notified(report.with_target(&input.plan.target))
         } else {
             let mut so_far = done.clone();
             so_far.push(broke_off(input, "the runner died during the drill"));
             match outputs.write(&so_far, Exit::Inconclusive) {
-                Ok(()) => runtime.block_on(one(input, &args.out, verbosity, logs, &stop)),
+                Ok(()) => runtime.block_on(one(input, &args, verbosity, logs, &stop)),
                 Err(why) => {
                     let report = broke_off(input, &format!("not started: {why}"));
                     untold = Some(why);
-                    report
+                    notified(report)
                 }
             }
         };
@@ -132,40 +144,56 @@ fn missing_program(input: &Input) -> Option<String> {
     Some(format!("`{missing}` is not installed"))
 }
 
+/// Starts the deliveries to the scenario's receivers. Must be called within a runtime.
+fn notifier(input: &Input) -> Notifier {
+    let scenario = &input.scenario;
+    let about = About {
+        run: String::new(),
+        scenario: scenario.name.clone(),
+        target: input.plan.target.clone(),
+        labels: scenario.labels.clone(),
+    };
+    Notifier::start(about, scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect())
+}
+
 /// Runs one drill and checks its record.
 async fn one(
     input: &Input,
-    out: &Path,
+    args: &RunArgs,
     verbosity: Verbosity,
     logs: &Logs,
     stop: &Stop,
 ) -> RunReport {
-    let notifier = match Notifier::start(&input.scenario) {
-        Ok(notifier) => notifier,
-        Err(why) => return broke_off(input, &why),
+    let mut notifier = notifier(input);
+    let drilled = match notifier.unusable.first() {
+        Some(why) => Err(CliError::Failed(format!("notify: {why}"))),
+        None => drill(input, args, verbosity, logs, stop, &mut notifier).await,
     };
-    let report = match drill(input, out, verbosity, logs, stop, &notifier).await {
+    let report = match drilled {
         Ok((places, ended)) => judged::after_drill(input, &places, &ended).with_set(&input.set),
         Err(error) => broke_off(input, &error.to_string()),
     };
-    notifier.finish(report).await
+    notifier.finish(report.with_target(&input.plan.target), &stop.hard).await
 }
 
 async fn drill(
     input: &Input,
-    out: &Path,
+    args: &RunArgs,
     verbosity: Verbosity,
     logs: &Logs,
     stop: &Stop,
-    notifier: &Notifier,
+    notifier: &mut Notifier,
 ) -> Result<(Places, Ended), CliError> {
     let began = jiff::Timestamp::now();
-    let places = places(input, out, began)?;
+    let places = places(input, &args.out, began)?;
     let _log = logs
         .to_file(&places.folder.join(LOG_FILE))
         .map_err(|source| CliError::write(&places.folder.join(LOG_FILE), source))?;
     let target = assemble::target(input, &places)?;
     let safety = safety(input, &places)?;
+    if let Some(watchdog) = &safety.watchdog {
+        notifier.brief(watchdog.notes(), &places.run, args.metrics.clone());
+    }
     let (events, told) = tokio::sync::mpsc::unbounded_channel();
     let shown = live::spawn(told, terminal::show(verbosity), logs)
         .map_err(|e| CliError::Failed(format!("cannot start the thread for the live view: {e}")))?;
@@ -174,29 +202,13 @@ async fn drill(
     let ended =
         drill::run(options, target, driver, safety, stop.clone(), notifier.follow(events)).await;
     let _ = shown.join(); // a panic in the view was already printed
-    if let Err(e) = scrub_logs(&places.folder.join("nodes")) {
-        tracing::warn!("the nodes' logs may contain secrets: {e}");
-    }
+    secrets::scrub_node_logs(&places.folder);
     let ended = ended.map_err(|e| CliError::Failed(e.to_string()))?;
     let history = places.folder.join(drill::HISTORY_FILE);
     if let Err(e) = file::compress(&history) {
         tracing::warn!("cannot compress the history: {e}");
     }
     Ok((places, ended))
-}
-
-/// Redacts secrets in the logs that the nodes wrote.
-fn scrub_logs(folder: &Path) -> std::io::Result<()> {
-    if !secret::are_known() || !folder.is_dir() {
-        return Ok(());
-    }
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        if let Cow::Owned(clean) = secret::scrub_bytes(&fs::read(&path)?) {
-            files::write(&path, clean)?;
-        }
-    }
-    Ok(())
 }
 
 /// Creates the run's folder, and writes the scenario, the overrides and the plan to it.

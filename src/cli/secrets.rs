@@ -1,12 +1,13 @@
 //! Reads the scenario's secrets from the environment and from files, and warns about secrets in clear text.
 
+use std::borrow::Cow;
 use std::fs;
 use std::path::Path;
 
 use super::prepared::Refused;
 use crate::fault::Place;
-use crate::scenario::{EnvValue, Scenario, Target};
-use crate::secret::{REDACTED, Reference, Secret};
+use crate::scenario::{EnvValue, NotifySpec, Scenario, Sources, Target};
+use crate::secret::{self, REDACTED, Reference, Secret, files};
 
 /// Reads the secrets that the scenario's drill needs. On failure, reports every missing secret with its line.
 pub(super) fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), Refused> {
@@ -34,7 +35,15 @@ pub(super) fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), Refuse
             format!("{} had a secret, which was removed from this copy of the scenario", lost.path);
         wrong.push((lost.place, why, Some("write the secret here again".into())));
     }
+    let inline = scenario.inline_secrets().into_iter();
+    for (path, text) in inline.filter(|(_, text)| text.contains(REDACTED)) {
+        let why = format!("{path} had a secret, which was removed from this copy of the scenario");
+        wrong.push((text.place, why, Some("write the secret here again".into())));
+    }
     for (path, place) in redacted(scenario) {
+        if wrong.iter().any(|(other, ..)| *other == place) {
+            continue;
+        }
         let why = format!("{path} was removed from this copy of the scenario");
         let help = format!("give it with --set '{path}={{env: NAME}}', or write that here");
         wrong.push((place, why, Some(help)));
@@ -44,6 +53,24 @@ pub(super) fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), Refuse
         wrong.into_iter().map(|(place, why, help)| scenario.sources.diagnose(place, why, help));
     let said: Vec<_> = said.collect();
     if said.is_empty() { Ok(()) } else { Err(Refused::by(file, &said)) }
+}
+
+/// Reads the secrets of one receiver, for a scenario that cannot run.
+pub(super) fn resolve_receiver(
+    receiver: &mut NotifySpec,
+    sources: &Sources,
+    file: &Path,
+) -> Result<(), String> {
+    for (path, secret) in receiver.secrets() {
+        let folder = sources.config_folder(secret.place).or(file.parent());
+        if let Some(reference) = secret.reference() {
+            let value = read(reference, folder.unwrap_or(Path::new("")));
+            secret.value.resolve(value.map_err(|(why, _)| why)?);
+        } else if secret.reveal().is_some_and(|text| text.contains(REDACTED)) {
+            return Err(format!("{path} was removed from this copy of the scenario"));
+        }
+    }
+    Ok(())
 }
 
 /// Reads a secret. An error consists of a message and a hint.
@@ -92,6 +119,26 @@ fn redacted(scenario: &mut Scenario) -> Vec<(String, Place)> {
     found
 }
 
+/// Redacts secrets in the logs that the nodes of a run wrote.
+pub(super) fn scrub_node_logs(run: &Path) {
+    let folder = run.join("nodes");
+    let scrub = || -> std::io::Result<()> {
+        for entry in fs::read_dir(&folder)? {
+            let path = entry?.path();
+            if let Cow::Owned(clean) = secret::scrub_bytes(&fs::read(&path)?) {
+                files::write(&path, clean)?;
+            }
+        }
+        Ok(())
+    };
+    if secret::are_known()
+        && folder.is_dir()
+        && let Err(e) = scrub()
+    {
+        tracing::warn!("the nodes' logs may contain secrets: {e}");
+    }
+}
+
 /// Warns about secrets in clear text in the scenario or on the command line.
 pub(super) fn warn(scenario: &Scenario) {
     let clear = scenario.sources.in_clear_text().iter().filter(|clear| !clear.is_redacted);
@@ -137,6 +184,16 @@ mod tests {
                 && why.contains("pasword"),
             "{why}"
         );
+    }
+
+    #[test]
+    fn copy_without_the_token_of_a_path_does_not_run() {
+        let client = "{http: {requests: [{get: '/a?token=<redacted>'}]}}";
+        let text =
+            TEXT.replace("{redis: {password: SECRET}}", client).replace("register", "requests");
+        let mut scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
+        let why = resolve(&mut scenario, Path::new("s.yaml")).unwrap_err().why.join("\n");
+        assert!(why.contains("workload.client.http.requests.0.get had a secret"), "{why}");
     }
 
     #[test]

@@ -1,23 +1,22 @@
-//! Replaces the notifications in a build without the feature `http`. Planning refuses scenarios with `notify`.
+//! Replaces the deliveries in a build without the feature `http`. Planning refuses scenarios with `notify`.
 
-use tokio::sync::mpsc::UnboundedSender;
+use tokio_util::sync::CancellationToken;
 
-use crate::drill::event::Stamped;
-use crate::report::RunReport;
-use crate::scenario::Scenario;
+use super::endpoint::Endpoint;
+use crate::notify::Notice;
 
 /// Sends nothing.
-#[derive(Debug)]
-pub(super) struct Notifier;
+pub(super) struct Outbox;
 
-impl Notifier {
-    pub fn start(_: &Scenario) -> Result<Notifier, String> {
-        Ok(Notifier)
+impl Outbox {
+    pub fn send(&self, _: &Notice) {}
+    pub async fn finish(&self, _: &CancellationToken) -> Vec<String> {
+        vec![]
     }
-    pub fn follow(&self, events: UnboundedSender<Stamped>) -> UnboundedSender<Stamped> {
-        events
-    }
-    pub async fn finish(self, report: RunReport) -> RunReport {
-        report
-    }
+}
+
+pub(super) fn start(endpoints: &[Endpoint]) -> (Outbox, Vec<String>) {
+    let why =
+        |to: &Endpoint| format!("{}: this firedrill was built without notifications", to.name);
+    (Outbox, endpoints.iter().map(why).collect())
 }

@@ -1,24 +1,25 @@
 //! Documents for Elasticsearch and OpenSearch, with the field names of the Elastic Common Schema (ECS) where they
 //! exist.
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::plain::JSON;
-use super::{Kind, Notice, Receiver, Request};
+use super::{Kind, Notice, Request};
 
 /// The version of ECS whose fields are used.
 const ECS: &str = "8.11.0";
 
 /// An Elasticsearch or OpenSearch server.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Elasticsearch {
     /// The index, or the data stream.
     pub index: String,
 }
 
-impl Receiver for Elasticsearch {
-    fn request(&self, notice: &Notice) -> Option<Request> {
+impl Elasticsearch {
+    pub(super) fn request(&self, notice: &Notice) -> Request {
         let outcome = match notice.verdict {
+            _ if !notice.left_behind.is_empty() => "failure",
             Some("pass") => "success",
             Some("fail") => "failure",
             _ => "unknown",
@@ -54,8 +55,10 @@ impl Receiver for Elasticsearch {
             // ECS counts durations in nanoseconds.
             body["event"]["duration"] = json!((seconds * 1e9) as u64);
         }
-        let path = format!("/{}/_doc", self.index);
-        Some(Request { path, content_type: JSON, body: body.to_string() })
+        if !notice.left_behind.is_empty() {
+            body["firedrill"]["left_behind"] = json!(notice.left_behind);
+        }
+        Request::json(format!("/{}/_doc", self.index), body.to_string())
     }
 }
 
@@ -74,14 +77,14 @@ mod tests {
     #[test]
     fn document_has_fields_of_the_common_schema() {
         let elasticsearch = Elasticsearch { index: "drills".into() };
-        let request = elasticsearch.request(&finished("fail")).unwrap();
+        let request = elasticsearch.request(&finished("fail"));
         let body: serde_json::Value = serde_json::from_str(&request.body).unwrap();
         assert_eq!(request.path, "/drills/_doc");
         assert_eq!(body["@timestamp"], json!("2025-12-23T16:00:05.000Z"));
         assert_eq!(body["event"]["outcome"], json!("failure"));
         assert_eq!(body["event"]["duration"], json!(12_500_000_000_u64));
         assert_eq!(body["labels"]["tier"], json!("nightly"));
-        let request = elasticsearch.request(&healed()).unwrap();
+        let request = elasticsearch.request(&healed());
         assert!(request.body.contains("\"action\":\"drill-healed\""), "{}", request.body);
     }
 }

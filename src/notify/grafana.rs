@@ -1,19 +1,19 @@
 //! Annotations of Grafana: one region for each fault, from its injection to its heal.
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::plain::JSON;
-use super::{Kind, Notice, Receiver, Request};
+use super::{Kind, Notice, Request};
 
 /// A Grafana server.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Grafana {
     /// The UID of the dashboard that shows the annotations. `None`: all dashboards of the organisation.
     pub dashboard: Option<String>,
 }
 
-impl Receiver for Grafana {
-    fn request(&self, notice: &Notice) -> Option<Request> {
+impl Grafana {
+    pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
         let fault = notice.fault.as_ref().filter(|_| notice.event == Kind::Healed)?;
         let mut body = json!({
             "time": fault.injected_ms,
@@ -24,11 +24,7 @@ impl Receiver for Grafana {
         if let Some(dashboard) = &self.dashboard {
             body["dashboardUID"] = json!(dashboard);
         }
-        Some(Request {
-            path: "/api/annotations".into(),
-            content_type: JSON,
-            body: body.to_string(),
-        })
+        Some(Request::json("/api/annotations".into(), body.to_string()))
     }
 }
 

@@ -17,7 +17,9 @@ use serde::{Deserialize, Serialize};
 pub use deliver::{Delivery, Outbox};
 pub use elasticsearch::Elasticsearch;
 pub use grafana::Grafana;
-pub use plain::{Pushgateway, Slack, Webhook};
+pub use plain::{Slack, Webhook};
+
+use crate::secret::scrub;
 
 /// The kinds of notifications.
 #[derive(
@@ -43,7 +45,7 @@ pub enum Kind {
     Healed,
     /// The drill ends before its plan is complete.
     Aborted,
-    /// The drill did not pass. Selects `finished` only for such drills.
+    /// The drill failed, was inconclusive, or could not start. Selects `finished` only for such drills.
     Failed,
     /// The drill has a verdict.
     Finished,
@@ -64,21 +66,21 @@ impl Kind {
 }
 
 /// The drill that a notification is about.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct About {
-    /// The name of the run.
+    /// The name of the run. Empty if the drill did not start.
     pub run: String,
     /// The name of the scenario.
     pub scenario: String,
     /// `local`, `docker` or `kubernetes`.
     pub target: String,
     /// The user's labels.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
 }
 
 /// The fault that a notification is about.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     /// Its number in the plan, from 1.
     pub number: u64,
@@ -106,7 +108,7 @@ pub struct Notice {
     /// The fault, if the notification is about one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fault: Option<Fault>,
-    /// The verdict: `pass`, `fail` or `inconclusive`.
+    /// The verdict: `pass`, `fail`, `inconclusive` or `skipped`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub verdict: Option<&'static str>,
     /// The duration of the drill in seconds.
@@ -115,23 +117,69 @@ pub struct Notice {
     /// The figures of the report.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub figures: BTreeMap<String, f64>,
-    /// The metrics of the drill in Prometheus' text format.
+    /// The changes that could not be reverted, each with the command that restores it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_behind: Vec<String>,
+    /// The metrics of the drill in Prometheus' text format, without `last_pass`.
     #[serde(skip)]
     pub metrics: String,
+    /// The metric with the time of the last pass. Empty if the drill did not pass.
+    #[serde(skip)]
+    pub last_pass: String,
 }
 
 impl Notice {
+    /// A notification without a fault or a result.
+    pub fn new(event: Kind, time_ms: i64, text: String, about: &About) -> Notice {
+        Notice {
+            event,
+            time_ms,
+            text,
+            about: about.clone(),
+            fault: None,
+            verdict: None,
+            seconds: None,
+            figures: BTreeMap::new(),
+            left_behind: vec![],
+            metrics: String::new(),
+            last_pass: String::new(),
+        }
+    }
+
+    /// Redacts all known secrets.
+    #[must_use]
+    pub fn scrubbed(mut self) -> Notice {
+        let texts = [&mut self.text].into_iter().chain(self.about.labels.values_mut());
+        let fault = self.fault.iter_mut().map(|fault| &mut fault.what);
+        for text in texts.chain(fault).chain(&mut self.left_behind) {
+            *text = scrub(text).into_owned();
+        }
+        self
+    }
+
     /// Whether a receiver that selected these events wants the notification.
     fn is_wanted(&self, on: &[Kind]) -> bool {
-        let has_failed = self.verdict.is_some_and(|verdict| verdict != "pass");
+        let has_failed =
+            matches!(self.verdict, Some("fail" | "inconclusive")) || !self.left_behind.is_empty();
         on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
     }
+}
+
+/// The method of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    /// Adds the body.
+    Post,
+    /// Replaces the resource with the body.
+    Put,
 }
 
 /// An HTTP request to a receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
-    /// The path and query to append to the receiver's URL; empty for none.
+    /// The method.
+    pub method: Method,
+    /// The path to append to that of the receiver's URL; empty for none.
     pub path: String,
     /// The type of the body.
     pub content_type: &'static str,
@@ -139,10 +187,38 @@ pub struct Request {
     pub body: String,
 }
 
+impl Request {
+    fn json(path: String, body: String) -> Request {
+        Request { method: Method::Post, path, content_type: "application/json", body }
+    }
+}
+
 /// Turns notifications into requests.
-pub trait Receiver: std::fmt::Debug + Send + Sync {
-    /// Returns the request for a notification. `None`: the receiver does not want it.
-    fn request(&self, notice: &Notice) -> Option<Request>;
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Receiver {
+    /// A webhook.
+    Webhook(Webhook),
+    /// Slack.
+    Slack(Slack),
+    /// Grafana.
+    Grafana(Grafana),
+    /// Elasticsearch or OpenSearch.
+    Elasticsearch(Elasticsearch),
+    /// A Pushgateway, which gets the metrics of each drill.
+    Pushgateway,
+}
+
+impl Receiver {
+    /// Returns the requests for a notification, in order. Empty if the receiver does not want it.
+    pub fn requests(&self, notice: &Notice) -> Vec<Request> {
+        match self {
+            Receiver::Webhook(webhook) => Vec::from_iter(webhook.request(notice)),
+            Receiver::Slack(slack) => Vec::from_iter(slack.request(notice)),
+            Receiver::Grafana(grafana) => Vec::from_iter(grafana.request(notice)),
+            Receiver::Elasticsearch(elasticsearch) => vec![elasticsearch.request(notice)],
+            Receiver::Pushgateway => plain::push(notice),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -170,7 +246,9 @@ pub(crate) mod tests {
             verdict: None,
             seconds: None,
             figures: BTreeMap::new(),
+            left_behind: vec![],
             metrics: String::new(),
+            last_pass: String::new(),
         }
     }
 

@@ -1,61 +1,55 @@
 //! Receivers with simple formats: a webhook with JSON, Slack, and Prometheus' Pushgateway.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Kind, Notice, Receiver, Request};
-
-/// The type of a JSON body.
-pub(super) const JSON: &str = "application/json";
+use super::{Kind, Method, Notice, Request};
 
 /// A webhook that gets each notification as a JSON object.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Webhook {
     /// The kinds of notifications to send.
     pub on: Vec<Kind>,
 }
 
-impl Receiver for Webhook {
-    fn request(&self, notice: &Notice) -> Option<Request> {
+impl Webhook {
+    pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
         let body = serde_json::to_string(notice).ok().filter(|_| notice.is_wanted(&self.on))?;
-        Some(Request { path: String::new(), content_type: JSON, body })
+        Some(Request::json(String::new(), body))
     }
 }
 
 /// An incoming webhook of Slack, or of a service with the same format, such as Mattermost.
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Slack {
     /// The kinds of notifications to send.
     pub on: Vec<Kind>,
 }
 
-impl Receiver for Slack {
-    fn request(&self, notice: &Notice) -> Option<Request> {
+impl Slack {
+    pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
         if !notice.is_wanted(&self.on) {
             return None;
         }
         // Slack reads these three characters as markup.
         let text = notice.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
         let body = json!({ "text": format!("firedrill {}: {text}", notice.about.scenario) });
-        Some(Request { path: String::new(), content_type: JSON, body: body.to_string() })
+        Some(Request::json(String::new(), body.to_string()))
     }
 }
 
-/// A Pushgateway, which gets the metrics of each drill.
-#[derive(Debug)]
-pub struct Pushgateway;
-
-impl Receiver for Pushgateway {
-    fn request(&self, notice: &Notice) -> Option<Request> {
-        if notice.event != Kind::Finished || notice.metrics.is_empty() {
-            return None;
-        }
-        // One group for each scenario. POST keeps metrics that are not in the body, such as the time of the last pass.
-        let scenario = utf8_percent_encode(&notice.about.scenario, NON_ALPHANUMERIC);
-        let path = format!("/metrics/job/firedrill/scenario/{scenario}");
-        let (content_type, body) = ("text/plain; version=0.0.4", notice.metrics.clone());
-        Some(Request { path, content_type, body })
-    }
+/// The requests for a Pushgateway. PUT replaces all metrics of a group, so the time of the last pass has its own.
+pub(super) fn push(notice: &Notice) -> Vec<Request> {
+    let scenario = utf8_percent_encode(&notice.about.scenario, NON_ALPHANUMERIC);
+    let group = format!("/metrics/job/firedrill/scenario/{scenario}");
+    let of_passes = format!("{group}/target/{}", notice.about.target);
+    let groups = [(group, &notice.metrics), (of_passes, &notice.last_pass)];
+    let put = |(path, body): (String, &String)| {
+        let content_type = "text/plain; version=0.0.4";
+        Request { method: Method::Put, path, content_type, body: body.clone() }
+    };
+    groups.into_iter().filter(|(_, body)| !body.is_empty()).map(put).collect()
 }
 
 #[cfg(test)]
@@ -74,9 +68,11 @@ mod tests {
         let bad_news = Webhook { on: vec![Kind::Failed] };
         assert_eq!(bad_news.request(&finished("pass")), None);
         assert!(bad_news.request(&finished("inconclusive")).is_some());
-        assert_eq!(Pushgateway.request(&healed()), None);
-        let pushed = Pushgateway.request(&finished("pass")).unwrap();
-        assert_eq!(pushed.path, "/metrics/job/firedrill/scenario/s");
+        assert_eq!(bad_news.request(&finished("skipped")), None);
+        let unrestored = Notice { left_behind: vec!["docker start db".into()], ..finished("pass") };
+        assert!(bad_news.request(&unrestored).unwrap().body.contains("docker start db"));
+        assert_eq!(push(&healed()), []);
+        assert_eq!(push(&finished("fail"))[0].path, "/metrics/job/firedrill/scenario/s");
     }
 
     #[test]

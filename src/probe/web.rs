@@ -31,8 +31,6 @@ pub struct Access {
 pub enum Auth {
     /// A bearer token.
     Token(Secret),
-    /// An API key of Elasticsearch.
-    ApiKey(Secret),
     /// User name and password.
     Basic(String, Secret),
 }
@@ -49,6 +47,13 @@ impl Access {
         url: &Secret,
         options: impl FnOnce(ClientBuilder) -> ClientBuilder,
     ) -> Result<Client, String> {
+        options(self.builder(url)?)
+            .build()
+            .map_err(|e| format!("cannot create the HTTP client: {e}"))
+    }
+
+    /// The options of the client: login, TLS and proxy.
+    pub fn builder(&self, url: &Secret) -> Result<ClientBuilder, String> {
         let revealed = |secret: &Secret, what: &str| {
             secret.reveal().map(str::to_string).ok_or_else(|| format!("the {what} is unknown"))
         };
@@ -64,10 +69,6 @@ impl Access {
                 let value = format!("Bearer {}", revealed(token, "token")?.trim());
                 headers.insert(AUTHORIZATION, header(&value, "token")?);
             }
-            Some(Auth::ApiKey(key)) => {
-                let value = format!("ApiKey {}", revealed(key, "API key")?.trim());
-                headers.insert(AUTHORIZATION, header(&value, "api_key")?);
-            }
             Some(Auth::Basic(user, password)) => {
                 use base64::Engine;
                 let pair = format!("{user}:{}", revealed(password, "password")?);
@@ -81,15 +82,18 @@ impl Access {
             Err(_) if self.tls.is_none() && needs_no_tls => tls::trusting_none()?,
             config => config?,
         };
-        let mut builder = Client::builder()
+        let proxy = match &self.proxy {
+            Some(proxy) => Proxy::all(revealed(proxy, "proxy")?)
+                .map_err(|_| "`proxy` is not the URL of a proxy")?,
+            None => crate::proxy::of_environment(),
+        };
+        Ok(Client::builder()
+            .user_agent(concat!("firedrill/", env!("CARGO_PKG_VERSION")))
+            .referer(false) // it would pass the URL's tokens on in a redirect
+            .proxy(proxy)
             .default_headers(headers)
             .timeout(self.timeout)
-            .tls_backend_preconfigured(config);
-        if let Some(proxy) = &self.proxy {
-            let proxy = Proxy::all(revealed(proxy, "proxy")?);
-            builder = builder.proxy(proxy.map_err(|_| "`proxy` is not the URL of a proxy")?);
-        }
-        options(builder).build().map_err(|e| format!("cannot create the HTTP client: {e}"))
+            .tls_backend_preconfigured(config))
     }
 }
 

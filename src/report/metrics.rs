@@ -25,6 +25,9 @@ const ALL: [Metric; 6] = [LAST_RUN, LAST_PASS, VERDICT, DURATION, RECOVERY, AVAI
 
 const VERDICTS: [Status; 3] = [Status::Pass, Status::Inconclusive, Status::Fail];
 
+/// The target of a scenario that cannot be read.
+const UNKNOWN: &str = "unknown";
+
 /// The samples of each metric by their labels.
 type Samples = BTreeMap<&'static str, BTreeMap<String, f64>>;
 
@@ -35,6 +38,14 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
     for run in runs {
         let Some(ended) = ended(run) else { continue };
         let labels = labels(run);
+        // A result without a target replaces those of all targets, and any result replaces it.
+        let replaced = match run.target {
+            Some(_) => labels_of(&run.scenario, UNKNOWN),
+            None => format!("scenario=\"{}\",", escaped(&run.scenario)),
+        };
+        for (_, of) in samples.iter_mut().filter(|(name, _)| **name != LAST_PASS.0) {
+            of.retain(|labels, _| !labels.starts_with(&replaced));
+        }
         let mut set = |(name, _): Metric, labels: String, value: Option<f64>| {
             let of = samples.entry(name).or_default();
             match value {
@@ -57,6 +68,17 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
         let available = run.operations.as_ref().and_then(|operations| operations.availability());
         set(AVAILABILITY, labels, available);
     }
+    text(&samples)
+}
+
+/// Renders the metrics of one drill: all but the time of its pass, and that time.
+pub fn for_pushgateway(run: &RunReport) -> (String, String) {
+    let mut samples = read(&render(std::slice::from_ref(run), ""));
+    let last_pass = Samples::from_iter(samples.remove_entry(LAST_PASS.0));
+    (text(&samples), text(&last_pass))
+}
+
+fn text(samples: &Samples) -> String {
     let mut text = String::new();
     for (name, help) in ALL {
         let Some(of) = samples.get(name).filter(|of| !of.is_empty()) else { continue };
@@ -68,15 +90,23 @@ pub fn render(runs: &[RunReport], before: &str) -> String {
     text
 }
 
-/// Returns the Unix time at which the drill ended. `None`: it did not start.
+/// The Unix time at which the drill ended. `None`: the report is preliminary, or the user prevented the drill.
 fn ended(run: &RunReport) -> Option<f64> {
     let began: jiff::Timestamp = run.began.as_ref()?.parse().ok()?;
     Some((began.as_millisecond() as f64 / 1e3 + run.seconds).round())
 }
 
 fn labels(run: &RunReport) -> String {
-    let target = run.target.as_deref().unwrap_or("unknown");
-    format!("scenario={:?},target={target:?}", run.scenario) // neither has control characters
+    labels_of(&run.scenario, run.target.as_deref().unwrap_or(UNKNOWN))
+}
+
+fn labels_of(scenario: &str, target: &str) -> String {
+    format!("scenario=\"{}\",target=\"{target}\"", escaped(scenario))
+}
+
+/// An invalid scenario may be named after its file, with any characters.
+fn escaped(value: &str) -> String {
+    value.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n")
 }
 
 /// Reads the samples of a text that [`render`] wrote. Ignores all else.
@@ -118,6 +148,19 @@ mod tests {
             line.unwrap().ends_with(" 1")
         };
         assert_eq!(["pass", "inconclusive", "fail"].map(verdict), [false, false, true]);
+    }
+
+    #[test]
+    fn unreadable_scenario_replaces_its_earlier_result() {
+        let passed = specimen::passed();
+        let before = render(std::slice::from_ref(&passed), "");
+        let mut refused = RunReport::broke_off(&passed.scenario, "x.yaml", "syntax error");
+        refused.began.clone_from(&passed.began);
+        let text = render(&[refused], &before);
+        assert!(text.contains("target=\"unknown\",verdict=\"inconclusive\"} 1"), "{text}");
+        assert!(!text.contains("verdict=\"pass\"} 1") && !text.contains("availability"), "{text}");
+        assert!(text.contains("firedrill_last_pass_timestamp_seconds{"), "{text}");
+        assert_eq!(render(&[passed], &text), before);
     }
 
     #[test]

@@ -13,7 +13,7 @@ use super::probes::ProbeSpec;
 use super::redact::{self, Hidden};
 use super::tls::TlsOptions;
 use super::tree::{self, Ids, Node, SyntaxError, Value};
-use super::{ClientSpec, Scenario, characters, recover};
+use super::{ClientSpec, Scenario, characters, outline, recover};
 use crate::fault::At;
 
 /// Probes and receivers for many scenarios.
@@ -62,6 +62,13 @@ impl ConfigFile {
 }
 
 impl Parsed {
+    /// Like [`Parsed::join`], but ignores errors: adds the receivers if they can be parsed.
+    pub(super) fn join_receivers(self, scenario: &mut Node, sources: &mut Sources, ids: &mut Ids) {
+        let Parsed { file, hidden, .. } = self;
+        sources.push_config(&file.name, &file.text, hidden);
+        merge(scenario, outline::sections(&file.text, CONFIG, &["notify"], ids));
+    }
+
     /// Adds the entries to the tree of a scenario, and the text to its sources.
     pub(super) fn join(
         self,

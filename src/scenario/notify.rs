@@ -140,7 +140,7 @@ impl NotifySpec {
     }
 
     /// The TLS options, to change them.
-    pub(super) fn tls(&mut self) -> Option<&mut TlsOptions> {
+    pub fn tls(&mut self) -> Option<&mut TlsOptions> {
         match self {
             NotifySpec::Webhook(own) => own.tls.as_mut(),
             NotifySpec::Slack(_) => None,
@@ -151,7 +151,7 @@ impl NotifySpec {
     }
 
     /// The secrets, each with its path below the entry.
-    pub(super) fn secrets(&mut self) -> Vec<Named<'_>> {
+    pub fn secrets(&mut self) -> Vec<Named<'_>> {
         let name = self.name();
         let (url, auth, others): (_, Option<&mut At<Auth>>, Vec<Named<'_>>) = match self {
             NotifySpec::Webhook(own) => {

@@ -6,6 +6,7 @@ use super::redact::{self, Hidden};
 use super::suggest;
 use super::tree::{self, Entry, Id, Ids, Node, Value};
 use crate::fault::Place;
+use crate::secret::is_secret;
 
 /// The file name of overrides in error messages.
 const NAME: &str = "--set";
@@ -23,7 +24,7 @@ pub fn apply(
     let mut hidden = match &read {
         Ok(node) => redact::find(node, value, path, true),
         // An invalid value may consist of parts of a secret, so all of it is hidden.
-        Err(_) if redact::is_secret(path) && !value.is_empty() => {
+        Err(_) if is_secret(path) && !value.is_empty() => {
             Hidden { spans: std::iter::once(0..value.len()).collect(), ..Hidden::default() }
         }
         Err(_) => redact::guess(value),

@@ -1,5 +1,5 @@
 //! Finds secrets in a scenario's text, so that copies do not contain them: values of fields with a secret's name,
-//! credentials in URLs, and passwords in command arguments.
+//! credentials and tokens in URLs, and passwords in command arguments.
 //!
 //! The search uses names instead of types, because error messages also quote scenarios that cannot be decoded.
 
@@ -8,7 +8,8 @@ use std::ops::Range;
 
 use super::tree::{Entry, Node, Value};
 use crate::fault::Place;
-use crate::secret::{self, REDACTED};
+use crate::secret::url::{self, Tokens};
+use crate::secret::{self, REDACTED, is_secret};
 
 /// The secrets in one source text.
 #[derive(Debug, Default)]
@@ -32,38 +33,12 @@ pub struct Clear {
     pub is_redacted: bool,
 }
 
-/// Words that mark the name of a secret.
-const SECRET: &[&str] = &[
-    "password",
-    "passwd",
-    "passphrase",
-    "requirepass",
-    "masterauth",
-    "secret",
-    "token",
-    "credential",
-    "apikey",
-];
-/// Last words of names that contain such a word, but hold no secret: `password_file`.
-const ABOUT: &[&str] = &["file", "path", "dir", "ttl", "name", "method", "policy"];
-
 /// Values of HTTP requests that are no secrets, whatever their field is called.
 const PLACEHOLDERS: &[&str] = &["{id}", "{key}"];
 
-/// Whether a field of this name holds a secret.
-pub fn is_secret(name: &str) -> bool {
-    let name = name.to_lowercase();
-    let words: Vec<&str> = name.split(|c: char| !c.is_alphanumeric()).collect();
-    let last = words.last().copied().unwrap_or_default();
-    // An `Idempotency-Key` identifies a request.
-    if ABOUT.contains(&last) || words.contains(&"idempotency") {
-        return false;
-    }
-    SECRET.iter().any(|word| name.contains(word))
-        || matches!(last, "pass" | "pwd" | "auth" | "authorization" | "cookie")
-        || last == "key" && words.len() > 1
-        || name.len() < 12 && strsim::damerau_levenshtein(&name, "password") <= 2
-}
+/// The fields with the URL or the path of a request that firedrill sends.
+const ADDRESSES: &[&str] = &["url", "proxy", "prometheus"];
+const HTTP_PATHS: &[&str] = &["path", "get", "head", "post", "put", "patch", "delete"];
 
 /// Finds the secrets in a tree. `text` is its source, and `path` the path to it. In an override (`--set`), all
 /// environment variables of a node are secret.
@@ -94,10 +69,11 @@ pub fn guess(text: &str) -> Hidden {
             let name = line[..*colon].trim_end_matches(['"', '\'', ' ']);
             is_secret(name.rsplit(words).next().unwrap_or_default())
         });
-        let found = match named {
-            Some((colon, _)) => Some(colon + 1..line.trim_end().len()),
-            None => secret::credentials(line),
-        };
+        for span in url::secrets(line, Tokens::Likely) {
+            url::values(&line[span.clone()]).for_each(|value| secret::remember(&value));
+            spans.push(at + span.start..at + span.end);
+        }
+        let found = named.map(|(colon, _)| colon + 1..line.trim_end().len());
         let found = found.filter(|span| !line[span.clone()].trim().is_empty());
         spans.extend(found.map(|span| {
             let value = &line[span.clone()];
@@ -115,7 +91,13 @@ pub fn guess(text: &str) -> Hidden {
 fn with_copies(mut spans: Vec<Range<usize>>, text: &str) -> Vec<Range<usize>> {
     // An alias has the same position as its anchor.
     spans.sort_by_key(|span| (span.start, span.end));
-    spans.dedup_by(|next, before| next.start < before.end);
+    spans.dedup_by(|next, before| {
+        let overlaps = next.start < before.end;
+        if overlaps {
+            before.end = before.end.max(next.end);
+        }
+        overlaps
+    });
     let apart = |a: &Range<usize>, b: &Range<usize>| a.end <= b.start || b.end <= a.start;
     let copies = secret::spans(text);
     let copies = copies.into_iter().filter(|copy| spans.iter().all(|span| apart(span, copy)));
@@ -176,8 +158,11 @@ impl<'a> Search<'a> {
                     let words = text.split(|c: char| !c.is_alphanumeric());
                     self.ordinary.extend(words.map(String::from));
                 }
-                let takes_references = name == "url" || parents.ends_with("env");
-                if self.url(node, text) && takes_references {
+                let is_address = ADDRESSES.contains(&name)
+                    || HTTP_PATHS.contains(&name) && parents.contains("client.http");
+                let tokens = if is_address { Tokens::Likely } else { Tokens::Named };
+                let takes_references = matches!(name, "url" | "proxy") || parents.ends_with("env");
+                if self.url(node, text, tokens) && takes_references {
                     let is_redacted = text.contains(REDACTED);
                     self.clear.push(Clear { path, place: node.place, is_redacted });
                 }
@@ -200,7 +185,8 @@ impl<'a> Search<'a> {
                 self.values.push(text.clone());
                 self.hide(item, 0..item.bytes.len());
                 follows = false;
-            } else if !self.url(item, text) {
+            } else {
+                self.url(item, text, Tokens::Named);
                 follows = self.arguments(item);
             }
         }
@@ -218,6 +204,7 @@ impl<'a> Search<'a> {
             let found = match own.split_once('=') {
                 _ if own.is_empty() => continue,
                 _ if follows => Some((begin, own)),
+                _ if own.contains("://") && own.find("://") < own.find('=') => None,
                 Some((name, value)) if is_secret(name) => Some((begin + name.len() + 1, value)),
                 _ => None,
             };
@@ -230,15 +217,24 @@ impl<'a> Search<'a> {
         follows
     }
 
-    /// Hides the credentials in a URL. Returns whether there are any.
-    fn url(&mut self, node: &Node, text: &str) -> bool {
-        let Some(own) = secret::credentials(text) else { return false };
-        let both = &text[own];
-        self.values.push(both.split_once(':').map_or(both, |(_, password)| password).to_string());
+    /// Hides the credentials and tokens in the URLs of a text. Returns whether there are any.
+    fn url(&mut self, node: &Node, text: &str, tokens: Tokens) -> bool {
         let raw = self.text.get(node.bytes.clone()).unwrap_or_default();
-        // If the text contains escape sequences, the exact position is unknown, so all of it is hidden.
-        self.hide(node, secret::credentials(raw).unwrap_or(0..raw.len()));
-        true
+        let spans = url::secrets(text, tokens);
+        for span in &spans {
+            let value = &text[span.clone()];
+            self.values.extend(url::values(value));
+            let found: Vec<usize> = match raw.find(text) {
+                Some(start) => vec![start + span.start],
+                None => raw.match_indices(value).map(|(start, _)| start).collect(),
+            };
+            // If the secret contains escape sequences, its position is unknown, so all of the text is hidden.
+            if found.is_empty() {
+                self.hide(node, 0..raw.len());
+            }
+            found.into_iter().for_each(|start| self.hide(node, start..start + value.len()));
+        }
+        !spans.is_empty()
     }
 
     /// Hides a part of a node's text.

@@ -6,8 +6,13 @@ use std::collections::BTreeMap;
 use super::bounds::no_url;
 use super::http::{HttpClient, HttpRequest, no_header};
 use super::{ClientSpec, EnvValue, Scenario, Target};
+use crate::check::Spec;
 use crate::fault::{At, Place};
 use crate::secret::Secret;
+use crate::secret::url::{self, Tokens};
+
+/// The path of the `http` client.
+const HTTP: &str = "workload.client.http";
 
 /// A secret that a drill needs.
 #[derive(Debug)]
@@ -74,19 +79,55 @@ impl Scenario {
         let held = found.into_iter();
         held.map(|(path, own)| Held { path, place: own.place, secret: &mut own.value }).collect()
     }
+
+    /// The URLs and paths that contain a secret, but that no reference can replace. Each has its path for `--set`.
+    pub fn inline_secrets(&self) -> Vec<(String, At<&str>)> {
+        let mut found: Vec<(String, &str, Place)> = vec![];
+        if let Some(ClientSpec::Http(http)) = self.client().map(|client| &client.value) {
+            // Placeholders work only in a URL that is written out.
+            let url = http.url.as_ref().filter(|url| url.reference().is_none());
+            if let Some((url, text)) = url.and_then(|url| Some((url, url.reveal()?)))
+                && text.contains('{')
+            {
+                found.push((format!("{HTTP}.url"), text, url.place));
+            }
+            if let Some(path) = &http.path {
+                found.push((format!("{HTTP}.path"), &path.value, path.place));
+            }
+            let login = http.login.as_deref().map(|login| ("login".to_string(), login));
+            let requests = http.requests.iter().enumerate();
+            for (name, request) in requests.map(|(i, r)| (format!("requests.{i}"), r)).chain(login)
+            {
+                let (method, path) = request.target();
+                found.push((
+                    format!("{HTTP}.{name}.{}", method.to_lowercase()),
+                    path,
+                    request.place,
+                ));
+            }
+        }
+        for (i, check) in self.checks.iter().enumerate() {
+            if let Spec::Alert(alert) = &check.value
+                && let Some(url) = &alert.prometheus
+            {
+                found.push((format!("checks.{i}.alert.prometheus"), url, check.place));
+            }
+        }
+        found.retain(|(_, text, _)| !url::secrets(text, Tokens::Likely).is_empty());
+        found.into_iter().map(|(path, value, place)| (path, At { value, place })).collect()
+    }
 }
 
 type Found<'a> = Vec<(String, &'a mut At<Secret>)>;
 
 fn of_http<'a>(client: &'a mut HttpClient, found: &mut Found<'a>) {
-    const PATH: &str = "workload.client.http";
-    found.extend(client.url.iter_mut().map(|own| (format!("{PATH}.url"), own)));
-    of_fields(&mut client.headers, &format!("{PATH}.headers"), found);
+    found.extend(client.url.iter_mut().map(|own| (format!("{HTTP}.url"), own)));
+    of_fields(&mut client.headers, &format!("{HTTP}.headers"), found);
     if let Some(login) = &mut client.login {
-        of_request(login, &format!("{PATH}.login"), found);
+        of_request(login, &format!("{HTTP}.login"), found);
     }
     for (i, request) in client.requests.iter_mut().enumerate() {
-        of_request(request, &format!("{PATH}.requests.{i}"), found);
+        of_request(request, &format!("{HTTP}.requests.{i}"), found);
     }
 }
 

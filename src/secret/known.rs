@@ -12,8 +12,9 @@ use std::sync::{PoisonError, RwLock};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use serde::{Deserialize, Serialize};
 
-use super::REDACTED;
+use super::{REDACTED, url};
 
 /// Shorter values are not searched for.
 const SHORTEST: usize = 4;
@@ -68,22 +69,34 @@ static KNOWN: RwLock<Known> =
 pub fn remember(value: &str) {
     update(|known| {
         known.secrets.insert(value.to_string());
-        // For a URL with credentials, also remember the password alone.
-        if let Some((_, password)) = credentials(value).and_then(|at| value[at].split_once(':')) {
-            known.secrets.insert(password.to_string());
-        }
+        known.secrets.extend(url::quotable_parts(value));
         // For the header `Authorization: Bearer TOKEN`, also remember the token alone.
         let token = ["Bearer ", "Basic ", "Token "].iter().find_map(|own| value.strip_prefix(own));
         known.secrets.extend(token.map(String::from));
     });
 }
 
-/// Returns the position of the credentials in a URL: `user:password` in `http://user:password@host`.
-pub fn credentials(text: &str) -> Option<Range<usize>> {
-    let begin = text.find("://")? + 3;
-    let authority = text[begin..].split(['/', '?', '#', ' ', '"', '\'', ',']).next()?;
-    let length = authority.rfind('@').filter(|length| *length > 0)?;
-    Some(begin..begin + length)
+/// The known secrets, for another process. They must never be written to a file.
+#[derive(Serialize, Deserialize)]
+pub struct Snapshot {
+    secrets: BTreeSet<String>,
+    ordinary: BTreeSet<String>,
+}
+
+impl Snapshot {
+    /// Copies the secrets that this process knows.
+    pub fn take() -> Snapshot {
+        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+        Snapshot { secrets: known.secrets.clone(), ordinary: known.ordinary.clone() }
+    }
+
+    /// Adds the secrets to those of this process.
+    pub fn restore(&self) {
+        update(|known| {
+            known.secrets.extend(self.secrets.iter().cloned());
+            known.ordinary.extend(self.ordinary.iter().cloned());
+        });
+    }
 }
 
 /// Registers words that a scenario uses openly, such as the name of a client. A secret that equals one of them is not
@@ -221,6 +234,19 @@ mod tests {
             assert!(clean.contains(REDACTED), "{text}: {clean}");
         }
         assert_eq!(scrub("nothing of it"), "nothing of it");
+    }
+
+    #[test]
+    fn parts_of_a_secret_url_are_found() {
+        remember("https://hooks.example/services/T0A1/B0C2/wJ7n%2BqLx?channel=ops&token=marzipan");
+        for (echo, clean) in [
+            ("Cannot POST /services/T0A1/B0C2/wJ7n%2BqLx", "Cannot POST /<redacted>"),
+            (r"\/services\/T0A1\/B0C2\/wJ7n+qLx", r"\/services\/T0A1\/B0C2\/<redacted>"),
+            ("invalid token marzipan", "invalid token <redacted>"),
+            ("the services of ops at hooks.example", "the services of ops at hooks.example"),
+        ] {
+            assert_eq!(scrub(echo), clean);
+        }
     }
 
     #[test]

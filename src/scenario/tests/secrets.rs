@@ -1,7 +1,7 @@
 //! Tests of secrets in scenarios: references and redacted copies.
 
 use super::*;
-use crate::secret::REDACTED;
+use crate::secret::{REDACTED, is_secret};
 
 const CLEAR: &str = r#"name: clear
 description: "its password is Tr0ub4dor&3"   # Tr0ub4dor&3
@@ -126,6 +126,54 @@ fn url_of_a_slack_webhook_is_redacted() {
     assert!(!copy.contains("x9Kq") && copy.contains("slack"), "{copy}");
 }
 
+const WITH_TOKENS: &str = r#"name: x
+description: see https://git.example/commit/5f3a9c0e1b7d4a68b2c4e6f8a0d1c3e5
+target: {docker: {compose: c.yaml}}
+setup: [{run: [curl, "https://ci.example/start?job=1&token=in-a-c0mmand&wait=1"]}]
+workload:
+  client:
+    http:
+      url: "http://{address}/Zq81LmPx07RtYv3K"
+      requests: [{get: /cart}, {get: "/items/{key}?page=2&api_key=of-a-r3quest"}]
+  model: requests
+  rate: 1/s
+probes: [{name: up, http: {url: "https://app.example/health?access_token=of-a-pr0be&full=1"}}]
+checks: [{alert: {name: Down, prometheus: "http://prometheus/?token=of-an-al3rt", fires: 1m}}]
+notify: [{webhook: {url: https://chat.example/hooks/xk3mwq9fjbgrzp4ydn8ehtc1ao}}]
+"#;
+
+#[test]
+fn tokens_in_urls_are_redacted() {
+    let parse = |text| Scenario::parse("s.yaml", text, &[]).unwrap_or_else(|e| panic!("{e:?}"));
+    let scenario = parse(WITH_TOKENS);
+    let tokens = [
+        "in-a-c0mmand",
+        "Zq81LmPx07RtYv3K",
+        "of-a-r3quest",
+        "of-a-pr0be",
+        "of-an-al3rt",
+        "xk3mwq9fjbgrzp4ydn8ehtc1ao",
+    ];
+    let copy = tokens.iter().fold(WITH_TOKENS.into(), |text: String, t| text.replace(t, REDACTED));
+    assert_eq!(scenario.sources.text(), copy);
+    assert_eq!(parse(&copy).sources.text(), copy);
+    let paths = [
+        "workload.client.http.url",
+        "workload.client.http.requests.1.get",
+        "checks.0.alert.prometheus",
+    ];
+    for scenario in [&scenario, &parse(&copy)] {
+        let found = scenario.inline_secrets().into_iter().map(|(path, _)| path);
+        assert_eq!(found.collect::<Vec<_>>(), paths);
+    }
+}
+
+#[test]
+fn syntax_error_does_not_quote_the_token_of_a_url() {
+    let said = mistakes("notify: [{slack: {url: https://hooks.example/T0/Hn4Vc8Wd2Js6Qe0Bu5Gy}]\n");
+    assert!(said.contains("hooks.example") && !said.contains("Hn4Vc8"), "{said}");
+}
+
 #[test]
 fn secret_fields_have_recognisable_names() {
     fn fields(schema: &serde_json::Value, found: &mut Vec<String>) {
@@ -146,14 +194,14 @@ fn secret_fields_have_recognisable_names() {
     }
     let mut found = vec![];
     fields(&schema(), &mut found);
-    found.retain(|name| !redact::is_secret(name));
+    found.retain(|name| !is_secret(name));
     found.sort();
     found.dedup();
-    // `env`, `headers` and `form` hold fields with names of their own. In a `url` or `proxy` only the credentials are
-    // secret, and in a `body` whatever follows the name of a secret.
+    // `env`, `headers` and `form` hold fields with names of their own. In a `url` or `proxy` only credentials and
+    // tokens are secret, and in a `body` whatever follows the name of a secret.
     assert_eq!(found, ["body", "env", "form", "headers", "proxy", "url"]);
-    assert!(redact::is_secret("Authorization") && !redact::is_secret("Idempotency-Key"));
-    assert!(!redact::is_secret("keys") && !redact::is_secret("PASSWORD_FILE"));
+    assert!(is_secret("Authorization") && !is_secret("Idempotency-Key"));
+    assert!(!is_secret("keys") && !is_secret("PASSWORD_FILE"));
 }
 
 #[test]
