@@ -206,7 +206,7 @@ fn tls_of(options: scenario::TlsOptions) -> Tls {
 }
 
 /// Creates the options of a drill.
-pub fn options(input: &Input, places: &Places, began: String) -> Result<drill::Options, CliError> {
+pub fn options(input: &Input, places: &Places) -> Result<drill::Options, CliError> {
     let Input { scenario, plan, .. } = input;
     let workload = scenario.workload.as_ref();
     let header = Header {
@@ -219,7 +219,7 @@ pub fn options(input: &Input, places: &Places, began: String) -> Result<drill::O
         plan_digest: plan.digest(),
         target: plan.target.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
-        began,
+        began: String::new(),
         inventory: plan.inventory.clone(),
         workload: workload.map_or_else(WorkloadFacts::none, |workload| WorkloadFacts {
             client: workload.client.name().into(),

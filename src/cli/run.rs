@@ -184,8 +184,7 @@ async fn drill(
     stop: &Stop,
     notifier: &mut Notifier,
 ) -> Result<(Places, Ended), CliError> {
-    let began = jiff::Timestamp::now();
-    let places = places(input, &args.out, began)?;
+    let places = places(input, &args.out, jiff::Timestamp::now())?;
     let _log = logs
         .to_file(&places.folder.join(LOG_FILE))
         .map_err(|source| CliError::write(&places.folder.join(LOG_FILE), source))?;
@@ -197,7 +196,7 @@ async fn drill(
     let (events, told) = tokio::sync::mpsc::unbounded_channel();
     let shown = live::spawn(told, terminal::show(verbosity), logs)
         .map_err(|e| CliError::Failed(format!("cannot start the thread for the live view: {e}")))?;
-    let options = assemble::options(input, &places, began.to_string())?;
+    let options = assemble::options(input, &places)?;
     let driver = assemble::driver(&input.scenario, &places.run);
     let ended =
         drill::run(options, target, driver, safety, stop.clone(), notifier.follow(events)).await;

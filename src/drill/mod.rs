@@ -60,7 +60,7 @@ use watchdog::Watchdog;
 pub struct Options {
     /// The run's folder, for the history.
     pub folder: PathBuf,
-    /// The header of the record.
+    /// The header of the record. The drill sets `began` when its clock starts.
     pub header: Header,
     /// The planned faults.
     pub plan: Plan,
@@ -165,6 +165,7 @@ pub async fn run(
     events: UnboundedSender<Stamped>,
 ) -> Result<Ended, HistoryError> {
     let clock = Clock::start();
+    options.header.began = jiff::Timestamp::now().to_string();
     let path = options.folder.join(HISTORY_FILE);
     let writer = Arc::new(Writer::create_filtered(&path, &options.header, scrub_bytes)?);
     let posted =
