@@ -26,5 +26,7 @@ mod names;
 mod older;
 #[path = "agent/refusals.rs"]
 mod refusals;
+#[path = "agent/segment.rs"]
+mod segment;
 #[path = "agent/shaping.rs"]
 mod shaping;

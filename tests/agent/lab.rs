@@ -348,7 +348,7 @@ impl Drop for Agent {
 
 pub fn link(peers: &[&str], way: Way, link: Link) -> HeldLink {
     let peers = peers.iter().map(|peer| peer.parse::<IpAddr>().unwrap()).collect();
-    HeldLink { peers, way, ports: Default::default(), link }
+    HeldLink { peers, way, ports: Default::default(), link, segment: Default::default() }
 }
 
 /// A lab whose agent can shape traffic. In the guest, it must use netem.

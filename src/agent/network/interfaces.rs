@@ -60,7 +60,7 @@ fn interface(reply: &Reply) -> Option<Interface> {
 }
 
 /// Returns the addresses of the namespace, without loopback and link-local ones.
-pub(super) fn addresses() -> io::Result<BTreeSet<IpAddr>> {
+pub fn addresses() -> io::Result<BTreeSet<IpAddr>> {
     let mut socket = Netlink::open(Family::Route)?;
     let mut request = socket.messages();
     request.message(GET_ADDRESS, REQUEST | DUMP, &[0; 8]);

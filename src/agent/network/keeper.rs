@@ -10,7 +10,7 @@ use super::dns::Resolvers;
 use super::interfaces::interfaces;
 use super::netem::Netem;
 use super::netfilter::{Netfilter, Wire};
-use super::protocol::{Counted, HeldLink, Shaping, Way};
+use super::protocol::{Counted, HeldLink, Shaping, Watched, Way};
 use super::shaper::Shaper;
 use super::{destroy, devices, netem, netfilter, shaper};
 use crate::agent::AgentError;
@@ -178,6 +178,11 @@ impl Keeper {
             packets,
         };
         Ok(self.held.iter().zip(packets).map(counted).collect())
+    }
+
+    /// Starts to count these packets. Returns the counts for the previous call.
+    pub(super) fn watch(&mut self, watched: &[Watched]) -> Result<Vec<u64>, String> {
+        self.filter.watch(watched).map_err(|why| format!("cannot count packets: {why}"))
     }
 
     fn refuse_impossible(&self, links: &[HeldLink]) -> Result<(), String> {

@@ -23,6 +23,7 @@ mod serve;
 mod shaper;
 
 pub use client::serve_client;
+pub use interfaces::addresses;
 pub use keeper::{shaping, sweep};
 pub use netem::cannot as netem_cannot;
 pub use serve::serve;

@@ -92,7 +92,38 @@ pub enum Order {
     },
     /// Requests the active links, as read from the kernel, with the packets that each rule matched so far.
     Count,
+    /// Starts to count the packets that the node sends to these destinations, in place of those of the previous order.
+    /// The answer has the counts for the previous order.
+    Watch(Vec<Watched>),
 }
+
+/// Outgoing packets to count.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Watched {
+    /// Packets to these addresses, with one count for each port.
+    Ports {
+        /// The destination addresses.
+        addresses: BTreeSet<IpAddr>,
+        /// The destination ports.
+        ports: Vec<(Transport, u16)>,
+    },
+    /// Multicast packets, except for those that manage groups and neighbours. One count.
+    Multicast,
+}
+
+/// A transport protocol with ports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Transport {
+    /// TCP.
+    Tcp,
+    /// UDP.
+    Udp,
+}
+
+/// The hardware address of an Ethernet interface.
+pub type Mac = [u8; 6];
 
 /// A fault on the traffic with some addresses, in one direction.
 ///
@@ -112,6 +143,29 @@ pub struct HeldLink {
     pub ports: BTreeSet<u16>,
     /// The fault.
     pub link: Link,
+    /// The other traffic of the link, if the peer is on the node's Ethernet segment.
+    #[serde(default, skip_serializing_if = "Segment::is_empty")]
+    pub segment: Segment,
+}
+
+/// The traffic of a link that the peer's addresses do not identify.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Segment {
+    /// Hardware addresses of the peer. They identify the traffic of its link-local and floating addresses, and the
+    /// multicast that it sends. A cut of incoming traffic also drops its announcements of floating addresses.
+    pub hardware: BTreeSet<Mac>,
+    /// Whether the fault also applies to the node's outgoing multicast and broadcast. At most one link may set this.
+    pub multicast: bool,
+    /// The node's own addresses, for a peer without an agent. If there are any, a cut of outgoing traffic keeps the
+    /// node from announcing other addresses to the peer.
+    pub assigned: BTreeSet<IpAddr>,
+}
+
+impl Segment {
+    fn is_empty(&self) -> bool {
+        *self == Segment::default()
+    }
 }
 
 impl HeldLink {
@@ -205,6 +259,8 @@ pub enum Done {
     },
     /// Packet counts, in the order of the active links.
     Counted(Vec<Counted>),
+    /// Packet counts, in the order of the previous [`Order::Watch`].
+    Watched(Vec<u64>),
 }
 
 /// Outcome of a TCP connect.

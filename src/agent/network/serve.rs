@@ -80,6 +80,7 @@ impl Obedient for Node {
             Order::Resolve(dns) => keeper.and_then(|k| k.resolve(dns)).map(|()| Done::Held),
             Order::Beat => keeper.map_or(Ok(()), Keeper::refresh).map(|()| Done::Beaten),
             Order::Count => keeper.and_then(Keeper::count).map(Done::Counted),
+            Order::Watch(watched) => keeper.and_then(|k| k.watch(&watched)).map(Done::Watched),
             Order::Callers { port } => callers(port)
                 .map(Done::Callers)
                 .map_err(|why| format!("cannot list the connections: {why}")),

@@ -4,6 +4,8 @@
 use std::net::IpAddr;
 
 use crate::agent::network::netlink::Messages;
+use crate::agent::network::protocol::Mac;
+pub(super) use crate::agent::network::protocol::Transport;
 
 /// The register that all expressions use.
 const REGISTER: u32 = 1;
@@ -16,11 +18,18 @@ const SHARES: u32 = 1_000_000;
 const LOOPBACK: u32 = 1;
 
 const ICMP: u8 = 1;
+const IGMP: u8 = 2;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const ICMPV6: u8 = 58;
 /// Offset of the checksum in an IPv4 header.
 const IPV4_CHECKSUM: u32 = 10;
+/// The first ICMPv6 type that manages groups and neighbours.
+const ICMPV6_MANAGEMENT: u8 = 130;
+/// The EtherType of ARP, and the offsets of the sender's and the target's IP address in its frames.
+const ARP: u16 = 0x0806;
+const ARP_SENDER: u32 = 28;
+const ARP_TARGET: u32 = 38;
 /// The RST bit in the TCP flags.
 const RST: u8 = 0x04;
 
@@ -56,10 +65,16 @@ enum Header {
     Transport = 2,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Version {
     V4,
     V6,
+}
+
+impl Version {
+    pub(super) fn of(address: IpAddr) -> Version {
+        if address.is_ipv4() { Version::V4 } else { Version::V6 }
+    }
 }
 
 /// Source or destination of a packet.
@@ -67,13 +82,6 @@ pub(super) enum Version {
 pub(super) enum End {
     Source,
     Destination,
-}
-
-/// A transport protocol with ports.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Transport {
-    Tcp,
-    Udp,
 }
 
 impl Transport {
@@ -138,9 +146,20 @@ impl Expressions<'_> {
 
     /// Matches packets with this source or destination address. `in_frame` is true if the rule sees Ethernet frames.
     pub(super) fn address(&mut self, end: End, address: IpAddr, in_frame: bool) {
-        let (protocol, family) = match address {
-            IpAddr::V4(_) => (0x0800_u16, 2),
-            IpAddr::V6(_) => (0x86dd, 10),
+        self.version(Version::of(address), in_frame);
+        self.compare_address(end, Compare::Equal, address);
+    }
+
+    /// Matches packets with another source or destination address. Their IP version must be that of the address.
+    pub(super) fn other_address(&mut self, end: End, address: IpAddr) {
+        self.compare_address(end, Compare::NotEqual, address);
+    }
+
+    /// Matches packets of this IP version.
+    pub(super) fn version(&mut self, version: Version, in_frame: bool) {
+        let (protocol, family) = match version {
+            Version::V4 => (0x0800_u16, 2),
+            Version::V6 => (0x86dd, 10),
         };
         match in_frame {
             true => {
@@ -152,15 +171,85 @@ impl Expressions<'_> {
                 self.compare(Compare::Equal, &[family]);
             }
         }
+    }
+
+    fn compare_address(&mut self, end: End, how: Compare, address: IpAddr) {
         let (offset, bytes) = place(end, address);
         self.payload(Header::Network, offset, bytes.len() as u32);
-        self.compare(Compare::Equal, &bytes);
+        self.compare(how, &bytes);
     }
 
     /// Matches frames to this hardware address.
-    pub(super) fn received_by(&mut self, hardware: [u8; 6]) {
-        self.payload(Header::Ethernet, 0, 6);
+    pub(super) fn received_by(&mut self, hardware: Mac) {
+        self.hardware(End::Destination, hardware);
+    }
+
+    /// Matches frames with this source or destination hardware address.
+    pub(super) fn hardware(&mut self, end: End, hardware: Mac) {
+        let offset = match end {
+            End::Destination => 0,
+            End::Source => 6,
+        };
+        self.payload(Header::Ethernet, offset, 6);
         self.compare(Compare::Equal, &hardware);
+    }
+
+    /// Matches multicast and broadcast frames.
+    pub(super) fn group_frame(&mut self) {
+        self.payload(Header::Ethernet, 0, 1);
+        self.has_bits(1);
+    }
+
+    /// Matches multicast packets, except for those that manage groups and neighbours.
+    pub(super) fn multicast(&mut self, version: Version) {
+        let (offset, first_byte, management) = match version {
+            Version::V4 => (16, 224, IGMP),
+            Version::V6 => (24, 0xff, ICMPV6),
+        };
+        self.version(version, false);
+        self.payload(Header::Network, offset, 1);
+        self.compare(Compare::AtLeast, &[first_byte]);
+        self.meta(Meta::Transport);
+        self.compare(Compare::NotEqual, &[management]);
+    }
+
+    /// Matches either the ICMPv6 errors and echoes, or everything except ICMPv6.
+    pub(super) fn icmpv6_data(&mut self, is: bool) {
+        self.meta(Meta::Transport);
+        self.compare(if is { Compare::Equal } else { Compare::NotEqual }, &[ICMPV6]);
+        if is {
+            self.payload(Header::Transport, 0, 1);
+            self.compare(Compare::Less, &[ICMPV6_MANAGEMENT]);
+        }
+    }
+
+    /// Matches ARP or neighbour discovery from a floating address: one that is neither `assigned` nor link-local.
+    /// `to`: only the frames for this neighbour.
+    pub(super) fn announcement(
+        &mut self,
+        version: Version,
+        assigned: &[IpAddr],
+        to: Option<IpAddr>,
+    ) {
+        let assigned = assigned.iter().copied().filter(|own| Version::of(*own) == version);
+        if version == Version::V6 {
+            self.version(version, true);
+            self.neighbour_discovery();
+            assigned.for_each(|own| self.other_address(End::Source, own));
+            self.payload(Header::Network, 8, 2);
+            self.compare(Compare::NotEqual, &[0xfe, 0x80]);
+            to.into_iter()
+                .for_each(|to| self.compare_address(End::Destination, Compare::Equal, to));
+            return;
+        }
+        // Read the frame itself: a raw socket may declare another protocol than it sends.
+        self.payload(Header::Ethernet, 12, 2);
+        self.compare(Compare::Equal, &ARP.to_be_bytes());
+        let senders = assigned.map(|own| (ARP_SENDER, Compare::NotEqual, own));
+        for (offset, how, address) in senders.chain(to.map(|to| (ARP_TARGET, Compare::Equal, to))) {
+            self.payload(Header::Ethernet, offset, 4);
+            self.compare(how, &place(End::Source, address).1);
+        }
     }
 
     /// Marks a frame as addressed to this host, so that the kernel accepts it on any device.
@@ -234,11 +323,16 @@ impl Expressions<'_> {
     pub(super) fn reset(&mut self) {
         self.transport(TCP);
         self.payload(Header::Transport, 13, 1);
+        self.has_bits(RST);
+    }
+
+    /// Matches if the loaded byte has one of these bits.
+    fn has_bits(&mut self, bits: u8) {
         self.one("bitwise", |m| {
             m.number(1, REGISTER);
             m.number(2, REGISTER);
             m.number(3, 1);
-            m.nest(4, |m| m.attribute(1, &[RST]));
+            m.nest(4, |m| m.attribute(1, &[bits]));
             m.nest(5, |m| m.attribute(1, &[0]));
         });
         self.compare(Compare::NotEqual, &[0]);

@@ -14,6 +14,8 @@ mod batch;
 mod expression;
 mod redirect;
 mod rules;
+mod selector;
+mod watch;
 
 use std::io;
 
@@ -21,7 +23,7 @@ use rustix::io::Errno;
 
 use self::batch::{Batch, GET_RULE, Hook, Table};
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
-use super::protocol::HeldLink;
+use super::protocol::{HeldLink, Watched};
 use crate::agent::AgentError;
 pub(super) use redirect::{OWN_QUESTION, Redirection};
 pub(super) use rules::{Device, Lane, Wire};
@@ -32,6 +34,8 @@ pub(super) struct Netfilter {
     socket: Netlink,
     /// Whether the kernel has a hook for the frames that a device sends.
     egress: bool,
+    /// The number of counters for watched packets.
+    watched: usize,
 }
 
 impl Netfilter {
@@ -51,7 +55,7 @@ impl Netfilter {
             false => unable(why),
         })?;
         let egress = egress && has_egress(&mut socket).map_err(unable)?;
-        Ok(Netfilter { socket, egress })
+        Ok(Netfilter { socket, egress, watched: 0 })
     }
 
     /// Returns whether rules can forward outgoing frames to a shaper.
@@ -81,7 +85,22 @@ impl Netfilter {
 
     /// Returns the number of packets that the rules of each link matched so far.
     pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
-        let mut packets = vec![0; links];
+        self.counters(rules::NOTE, links)
+    }
+
+    /// Starts to count these packets. Returns the counts for the previous call.
+    pub(super) fn watch(&mut self, watched: &[Watched]) -> io::Result<Vec<u64>> {
+        let packets = self.counters(watch::NOTE, self.watched)?;
+        let mut batch = Batch::begin(self.socket.messages());
+        let counters = watch::write(&mut batch, watched);
+        self.socket.tell(batch.end())?;
+        self.watched = counters;
+        Ok(packets)
+    }
+
+    /// Sums the counters of the rules whose comment is `prefix` and an index below `length`.
+    fn counters(&mut self, prefix: &str, length: usize) -> io::Result<Vec<u64>> {
+        let mut packets = vec![0; length];
         for table in Table::ALL {
             let mut request = self.socket.messages();
             let header = batch::header(Some(table));
@@ -89,8 +108,9 @@ impl Netfilter {
             request.text(1, Table::NAME);
             self.socket.dump(request, |reply| {
                 let rule = reply.attributes(4);
-                let link = rule.get(7).and_then(batch::comment_of).and_then(rules::noted);
-                let slot = link.and_then(|link| packets.get_mut(link));
+                let comment = rule.get(7).and_then(batch::comment_of);
+                let index = comment.and_then(|c| c.strip_prefix(prefix)?.parse::<usize>().ok());
+                let slot = index.and_then(|index| packets.get_mut(index));
                 if let (Some(slot), Some(count)) = (slot, counted(rule)) {
                     *slot += count;
                 }

@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Expressions, Refusal, Transport, Version};
+use super::selector::{Selector, selectors};
 use crate::agent::network::interfaces::Interface;
 use crate::agent::network::netem::loses_first;
 use crate::agent::network::protocol::{HeldLink, Way};
@@ -17,7 +18,8 @@ const MARK: u32 = 0x6669_7265;
 /// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
 const LOST: u32 = 0x6669_7263;
 
-const NOTE: &str = "firedrill link ";
+/// The comment of a link's rule, before the index of the link.
+pub(super) const NOTE: &str = "firedrill link ";
 
 /// An interface, and the shaper's device in front of it, if any.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,11 +61,6 @@ fn note(link: usize) -> String {
     format!("{NOTE}{link}")
 }
 
-/// Returns the link index in a rule's comment.
-pub(super) fn noted(comment: &str) -> Option<usize> {
-    comment.strip_prefix(NOTE)?.parse().ok()
-}
-
 /// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
 pub(super) fn write(
     batch: &mut Batch,
@@ -101,23 +98,6 @@ fn chain(table: Table, way: Way) -> &'static str {
     }
 }
 
-/// Returns which end of a packet holds the peer's address.
-fn far_end(way: Way) -> End {
-    match way {
-        Way::In => End::Source,
-        Way::Out => End::Destination,
-    }
-}
-
-/// Iterates over the links of this direction, with the index and each peer address.
-fn of(links: &[HeldLink], way: Way) -> impl Iterator<Item = (usize, &HeldLink, IpAddr)> {
-    let links = links.iter().enumerate().filter(move |(_, held)| held.way == way);
-    links.flat_map(|(number, held)| {
-        let peers = held.peers.iter().map(|peer| peer.to_canonical());
-        peers.map(move |peer| (number, held, peer))
-    })
-}
-
 /// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
 /// device.
 fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
@@ -134,12 +114,16 @@ fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
             e.accept();
         });
     }
-    // Let neighbour discovery pass, as ARP does: it is not traffic between nodes.
+    if in_frame {
+        announcements(batch, links, way);
+    }
+    // Let other neighbour discovery pass, as ARP does. Without it, senders would get errors, not silence.
     batch.rule(table, name, "", |e| {
         e.neighbour_discovery();
         e.accept();
     });
-    for (number, held, peer) in of(links, way) {
+    for selector in selectors(links, way).filter(|s| in_frame || s.address().is_some()) {
+        let Selector { number, held, .. } = selector;
         let share = match held.link.delivery {
             Delivery::Drop => 1.0,
             _ if held.is_shaped() => continue,
@@ -150,13 +134,16 @@ fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
         }
         let mut rule = |only: Option<(Transport, End, u16)>| {
             batch.rule(table, name, &note(number), |e| {
-                e.address(far_end(way), peer, in_frame);
+                selector.write(e, way, in_frame);
                 if let Some((protocol, end, port)) = only {
                     e.port(protocol, end, port);
                 }
                 e.share(share);
                 e.count();
-                if in_frame { e.drop() } else { lose(e, peer) }
+                match selector.address().filter(|_| !in_frame) {
+                    Some(peer) => lose(e, peer),
+                    None => e.drop(),
+                }
             });
         };
         if held.ports.is_empty() {
@@ -166,6 +153,39 @@ fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
             for protocol in [Transport::Tcp, Transport::Udp] {
                 rule(Some((protocol, End::Source, *port)));
                 rule(Some((protocol, End::Destination, *port)));
+            }
+        }
+    }
+}
+
+/// Drops the announcements of floating addresses that would cross a cut, so that a node cannot take such an address
+/// from a node on the other side.
+fn announcements(batch: &mut Batch, links: &[HeldLink], way: Way) {
+    let is_cut = |held: &&HeldLink| held.link.delivery == Delivery::Drop && held.ports.is_empty();
+    for held in links.iter().filter(|held| held.way == way).filter(is_cut) {
+        let mut drop_if = |condition: &dyn Fn(&mut Expressions)| {
+            batch.rule(Table::Device, chain(Table::Device, way), "", |e| {
+                condition(e);
+                e.drop();
+            });
+        };
+        let [peers, assigned] = [&held.peers, &held.segment.assigned]
+            .map(|all| all.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
+        for version in [Version::V4, Version::V6] {
+            for mac in held.segment.hardware.iter().filter(|_| way == Way::In) {
+                drop_if(&|e| {
+                    e.hardware(End::Source, *mac);
+                    e.announcement(version, &peers, None);
+                });
+            }
+            if way == Way::Out && !assigned.is_empty() {
+                drop_if(&|e| {
+                    e.group_frame();
+                    e.announcement(version, &assigned, None);
+                });
+                for peer in peers.iter().filter(|peer| Version::of(**peer) == version) {
+                    drop_if(&|e| e.announcement(version, &assigned, Some(*peer)));
+                }
             }
         }
     }
@@ -192,9 +212,10 @@ fn refusals(batch: &mut Batch, links: &[HeldLink], way: Way) {
     };
     batch.empty_chain(table, name, Some(hook));
     // Rules for a hook's own direction come first, so that their counters include the packets they rejected.
-    let refused: Vec<_> = of(links, way)
-        .chain(of(links, way.other()))
-        .filter(|(_, held, _)| held.link.delivery.is_refusal())
+    // Outgoing packets have no Ethernet header yet.
+    let refused: Vec<_> = selectors(links, way)
+        .chain(selectors(links, way.other()))
+        .filter(|s| s.held.link.delivery.is_refusal() && (way == Way::In || s.address().is_some()))
         .collect();
     if refused.is_empty() {
         return;
@@ -211,10 +232,11 @@ fn refusals(batch: &mut Batch, links: &[HeldLink], way: Way) {
             e.accept();
         });
     }
-    for (number, held, peer) in refused {
+    for selector in refused {
+        let Selector { number, held, .. } = selector;
         let mut refuse = |tcp, how| {
             batch.rule(table, name, &note(number), |e| {
-                e.address(far_end(way), peer, false);
+                selector.write(e, way, false);
                 e.tcp(tcp);
                 e.count();
                 e.refuse(how);
@@ -258,18 +280,18 @@ fn devices(batch: &mut Batch, links: &[HeldLink], wire: &Wire, egress: bool) {
     }
 }
 
-/// Iterates over the shaped links of this direction, with the index and each peer address.
-fn shaped(links: &[HeldLink], way: Way) -> impl Iterator<Item = (usize, &HeldLink, IpAddr)> {
+/// Iterates over the selectors of the shaped links of this direction.
+fn shaped(links: &[HeldLink], way: Way) -> impl Iterator<Item = Selector<'_>> {
     let passes = |held: &HeldLink| held.link.delivery != Delivery::Drop && held.is_shaped();
-    of(links, way).filter(move |(_, held, _)| passes(held))
+    selectors(links, way).filter(move |selector| passes(selector.held))
 }
 
 /// Forwards frames to the agent's own shaper, and back to the interface.
 fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device) {
     let (table, Interface { index, name, .. }) = (Table::Device, &wire.interface);
-    for (number, _, peer) in shaped(links, Way::Out) {
-        batch.rule(table, &leaving(name), &note(number), |e| {
-            e.address(End::Destination, peer, true);
+    for selector in shaped(links, Way::Out) {
+        batch.rule(table, &leaving(name), &note(selector.number), |e| {
+            selector.write(e, Way::Out, true);
             e.count();
             e.forward(tap.index);
         });
@@ -277,11 +299,11 @@ fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device)
     let back = format!("shaped {name}");
     batch.empty_chain(table, &back, Some(Hook::Ingress(&tap.name)));
     if let Some(hardware) = wire.interface.ethernet {
-        for (number, _, peer) in shaped(links, Way::In) {
-            batch.rule(table, &arriving(name), &note(number), |e| {
+        for selector in shaped(links, Way::In) {
+            batch.rule(table, &arriving(name), &note(selector.number), |e| {
                 // Match only unicast frames: a broadcast would be sent back to the network.
                 e.received_by(hardware);
-                e.address(End::Source, peer, true);
+                selector.write(e, Way::In, true);
                 e.count();
                 e.forward(tap.index);
             });
@@ -306,18 +328,19 @@ fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device)
 /// Forwards frames into netem's lanes.
 fn into_lanes(batch: &mut Batch, links: &[HeldLink], wire: &Wire, lanes: &[Lane]) {
     let (table, to) = (Table::Device, leaving(&wire.interface.name));
-    for (number, held, peer) in shaped(links, Way::Out) {
+    for selector in shaped(links, Way::Out) {
+        let Selector { number, held, .. } = selector;
         let Some(lane) = lanes.iter().find(|lane| lane.link == Some(number)) else { continue };
         if loses_first(&held.link) {
             batch.rule(table, &to, &note(number), |e| {
-                e.address(End::Destination, peer, true);
+                selector.write(e, Way::Out, true);
                 e.share(held.link.loss.fraction());
                 e.count();
                 e.drop();
             });
         }
         batch.rule(table, &to, &note(number), |e| {
-            e.address(End::Destination, peer, true);
+            selector.write(e, Way::Out, true);
             e.count();
             e.mark(mark(&wire.interface));
             e.forward(lane.entry);

@@ -137,7 +137,8 @@ impl Queue {
             true => (Way::In, from.to_canonical()),
             false => (Way::Out, to.to_canonical()),
         });
-        let Some(at) = link.and_then(|link| self.by_address.get(&link).copied()) else {
+        let by_address = link.and_then(|link| self.by_address.get(&link).copied());
+        let Some(at) = by_address.or_else(|| self.by_hardware(line, frame)) else {
             // Its link has healed meanwhile. Drop frames that the TAP device itself sent.
             if arrives || sender(frame) == Some(line.hardware) {
                 self.push(now, 0, line, frame.to_vec());
@@ -169,6 +170,17 @@ impl Queue {
             }
             self.push(due, number, line, frame);
         }
+    }
+
+    /// Finds the link of an outgoing frame by its destination hardware address.
+    fn by_hardware(&self, line: Line, frame: &[u8]) -> Option<usize> {
+        let receiver = receiver(frame)?;
+        let is_multicast = receiver[0] & 1 == 1 && sender(frame) == Some(line.hardware);
+        self.links.iter().position(|Shaped { held, .. }| {
+            let segment = &held.segment;
+            held.way == Way::Out
+                && (segment.hardware.contains(&receiver) || is_multicast && segment.multicast)
+        })
     }
 
     fn push(&mut self, due: Instant, link: u64, line: Line, frame: Vec<u8>) {
