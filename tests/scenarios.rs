@@ -145,8 +145,9 @@ fn scenarios_of_containers_can_be_planned() {
             let scenario = parse(&name, &text);
             assert_eq!((&scenario.name, text.lines().next()), (&name, Some(first)));
             let Target::Docker(docker) = &scenario.target.value else { panic!("{name}") };
-            let compose = docker.compose.as_ref().unwrap();
-            assert!(beside.join(&compose.value).exists(), "{name}: no {}", compose.value);
+            for file in &docker.compose.as_ref().unwrap().value.0 {
+                assert!(beside.join(file).exists(), "{name}: no {file}");
+            }
             let plan = firedrill::plan::build(&scenario, &containers(system), 1, &|_, _| None);
             let plan = plan.unwrap_or_else(|found| panic!("{name}: {}", found[0].render()));
             assert!(plan.faults[0].at > scenario.steady_state.window.0, "{name}");

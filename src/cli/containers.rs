@@ -1,5 +1,7 @@
 //! Creates the Docker target from a scenario.
 
+mod moved_ports;
+
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +11,7 @@ use super::abilities::{Abilities, Found, unnamed};
 use super::agents::{Said, told};
 pub(super) use super::image::image;
 use super::places::{self, Places};
-use super::prepared::Input;
+use super::prepared::{self, Input};
 use super::{CliError, terminal};
 use crate::condition::Condition;
 use crate::control;
@@ -18,7 +20,7 @@ use crate::plan::Plan;
 use crate::runtime::Runtime;
 use crate::scenario;
 use crate::target::docker::{
-    self, Compose, Docker, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
+    self, Compose, Docker, Moves, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
 };
 use crate::target::{Refused, Target, TargetError};
 
@@ -29,20 +31,16 @@ pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<
     let (which, zones) = (which(spec, compose.as_ref(), "")?, zones(spec));
     let runtime = Runtime::current_thread().map_err(|e| TargetError::Other(e.to_string()))?;
     let asked = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &which, &zones);
-    let (nodes, done) = runtime.block_on(asked)?;
-    let done = done.into_iter().map(|name| {
-        format!(
-            "container {name} has exited with code 0, so it is not a node; to include it in the \
-             drill, start it"
-        )
-    });
-    let notes = match &compose {
-        Some(compose) => runtime.block_on(docker::notes(compose))?,
-        None => done.collect(),
-    };
+    let (nodes, mut notes) = runtime.block_on(asked)?;
+    // These notes may explain why a service with a port is not a node.
+    let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
+    if let Some(compose) = &compose {
+        notes.extend(runtime.block_on(compose.notes())?);
+    }
     let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
     let inventory = Inventory::new(nodes.into_iter().map(node).collect());
-    docker::check_ports(&ports(spec), &inventory)?;
+    docker::check_ports(&ports(spec), &inventory)
+        .map_err(|e| Refused { why: e.to_string(), help })?;
     let abilities = Box::new(OfContainers {
         spec,
         engine: OnceCell::new(),
@@ -50,6 +48,22 @@ pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<
         containers: OnceCell::new(),
     });
     Ok(Found { inventory, abilities, notes, survey: None })
+}
+
+/// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the
+/// file has. The secrets must be resolved.
+pub(super) fn follow_moved_ports(input: &mut Input) -> Result<(), prepared::Refused> {
+    let scenario::Target::Docker(spec) = input.scenario.target.value.clone() else { return Ok(()) };
+    if spec.compose.is_none() || !moved_ports::has_addresses(input) {
+        return Ok(());
+    }
+    let moves = || {
+        let runtime = Runtime::current_thread().map_err(|e| TargetError::Other(e.to_string()))?;
+        let compose = compose(&spec, Path::new(&input.file))?;
+        compose.map_or_else(|| Ok(Moves::default()), |compose| runtime.block_on(compose.moves()))
+    };
+    let moves = moves().map_err(|e| prepared::at_target(&input.file, &input.scenario, e.into()))?;
+    moved_ports::follow(input, moves)
 }
 
 /// Queries the engine for the containers that the scenario names.
@@ -80,17 +94,24 @@ pub(super) fn target(
         ports: ports(spec),
         ready_port: spec.ready.port.value.clone(),
         ready_timeout: spec.ready.timeout.0,
-        stop_timeout: spec.stop_timeout.0,
+        stop_timeout: spec.stop_timeout.map(|timeout| timeout.0),
         lease: input.scenario.lease.0,
         binary: places.binary.clone(),
     })))
 }
 
 fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, TargetError> {
-    let Some(compose) = &spec.compose else { return Ok(None) };
-    let beside = file.parent().map_or_else(PathBuf::new, Path::to_path_buf);
-    let all = spec.services.is_empty();
-    Compose::of(&beside.join(&compose.value), spec.engine.clone(), all).map(Some)
+    let Some(files) = compose_files(spec, file) else { return Ok(None) };
+    let mut compose = Compose::of(&files, spec.engine.clone(), spec.services.is_empty())?;
+    compose.profiles = spec.profiles.value.clone();
+    compose.pinned = spec.pinned_ports.clone();
+    Ok(Some(compose))
+}
+
+/// The paths of the Compose files of the scenario in `file`.
+fn compose_files(spec: &scenario::Docker, file: &Path) -> Option<Vec<PathBuf>> {
+    let folder = file.parent().unwrap_or(Path::new(""));
+    Some(spec.compose.as_ref()?.0.iter().map(|name| folder.join(name)).collect())
 }
 
 /// Which containers are nodes. `compose`: the project to create for this run.
@@ -133,9 +154,9 @@ fn zones(spec: &scenario::Docker) -> Zones {
 pub(super) fn described(spec: &scenario::Docker, file: &Path) -> Result<String, CliError> {
     let runtime = Runtime::current_thread()?;
     let engine = runtime.block_on(docker::described(spec.engine.as_deref()));
-    let compose = spec.compose.as_ref().map(|compose| {
-        let compose = file.parent().unwrap_or(Path::new("")).join(&compose.value);
-        format!("; new containers from {}", places::shown(&compose))
+    let compose = compose_files(spec, file).map(|files| {
+        let files: Vec<String> = files.iter().map(|file| places::shown(file)).collect();
+        format!("; new containers from {}", files.join(", "))
     });
     Ok(format!("Docker engine {engine}{}", compose.unwrap_or_default()))
 }

@@ -65,6 +65,8 @@ pub fn prepare(
         secrets::warn(&input.scenario);
     }
     secrets::resolve(&mut input.scenario, file)?;
+    #[cfg(feature = "docker")]
+    containers::follow_moved_ports(&mut input)?;
     let allowed = cluster::allow(&mut input, seed.is_none());
     allowed.map_err(|refused| at_target(&input.file, &input.scenario, refused))?;
     Ok(input)

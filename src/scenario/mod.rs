@@ -56,8 +56,8 @@ pub use status::StatusCodes;
 pub use step::{Step, When};
 pub use suggest::remedy;
 pub use target::{
-    ContainerPort, Docker, EnvValue, Kubernetes, Local, PodClients, PullPolicy, Ready, Target,
-    TargetKind,
+    ComposeFiles, ContainerPort, Docker, EnvValue, Kubernetes, Local, PodClients, PullPolicy,
+    Ready, Target, TargetKind,
 };
 pub use tls::TlsOptions;
 pub use workload::{

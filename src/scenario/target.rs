@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, MapAccess, Visitor};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::bounds;
@@ -203,9 +203,11 @@ impl Local {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Docker {
-    /// A Compose file, relative to the scenario's folder. firedrill creates the project under its own name for the
-    /// drill, and removes it afterwards.
-    pub compose: Option<At<String>>,
+    /// A Compose file, or a list of files to merge, relative to the scenario's folder. firedrill creates the project
+    /// under its own name for the drill, and removes it afterwards.
+    pub compose: Option<At<ComposeFiles>>,
+    /// The profiles of `compose` whose services start too. Default: those in COMPOSE_PROFILES.
+    pub profiles: At<Vec<String>>,
     /// Keep the project of `compose` after the drill. Default: false.
     pub keep: bool,
     /// The name of a running Compose project.
@@ -224,12 +226,58 @@ pub struct Docker {
     pub ports: BTreeMap<String, ContainerPort>,
     /// When a node counts as ready.
     pub ready: Ready,
-    /// How long a node may take to stop before it is killed. Default: 10s.
-    #[serde(deserialize_with = "bounds::some_time")]
-    pub stop_timeout: Span,
+    /// How long a node may take to stop before it is killed. Default: its `stop_grace_period`, or else 10s.
+    #[serde(deserialize_with = "some_stop_timeout")]
+    pub stop_timeout: Option<Span>,
     /// The address of the engine, such as unix:///run/docker.sock, tcp://host:2376 or ssh://user@host. Default: the
     /// engine that the docker command uses.
     pub engine: Option<String>,
+    /// The host ports of `compose` that the scenario names, each with the port that the drill publishes for it.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub pinned_ports: BTreeMap<u16, u16>,
+}
+
+fn some_stop_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
+    bounds::some_time(d).map(Some)
+}
+
+/// Compose files, in the order in which they are merged. Never empty.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ComposeFiles(pub Vec<String>);
+
+impl<'de> Deserialize<'de> for ComposeFiles {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        struct Files;
+        impl<'de> Visitor<'de> for Files {
+            type Value = ComposeFiles;
+            fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+                f.write_str("a Compose file, or a list of them")
+            }
+            fn visit_str<E: de::Error>(self, file: &str) -> Result<ComposeFiles, E> {
+                Ok(ComposeFiles(vec![file.into()]))
+            }
+            fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<ComposeFiles, A::Error> {
+                let files = Vec::deserialize(SeqAccessDeserializer::new(list))?;
+                match files.is_empty() {
+                    true => Err(de::Error::custom("expected a Compose file, found an empty list")),
+                    false => Ok(ComposeFiles(files)),
+                }
+            }
+        }
+        d.deserialize_any(Files)
+    }
+}
+
+impl JsonSchema for ComposeFiles {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "ComposeFiles".into()
+    }
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let list =
+            schemars::json_schema!({"type": "array", "minItems": 1, "items": {"type": "string"}});
+        schemars::json_schema!({ "anyOf": [{"type": "string"}, list] })
+    }
 }
 
 /// A port number: the same for all nodes, or separate ones by service or node. Services and nodes that are not listed
@@ -272,6 +320,7 @@ impl Default for Docker {
     fn default() -> Self {
         Docker {
             compose: None,
+            profiles: At::nowhere(vec![]),
             keep: false,
             project: None,
             selector: None,
@@ -281,8 +330,9 @@ impl Default for Docker {
             zones: BTreeMap::new(),
             ports: BTreeMap::new(),
             ready: Ready { timeout: Span::secs(60), ..Ready::default() },
-            stop_timeout: Span::secs(10),
+            stop_timeout: None,
             engine: None,
+            pinned_ports: BTreeMap::new(),
         }
     }
 }

@@ -74,6 +74,9 @@ impl Rules<'_> {
             ("selector", docker.selector.as_ref().map(|at| at.place)),
             ("containers", docker.containers.as_ref().map(|at| at.place)),
         ]);
+        if docker.compose.is_none() && !docker.profiles.is_empty() {
+            self.refuse(docker.profiles.place, "`profiles` needs `compose`", None);
+        }
         self.awaited(&docker.ready.port, &docker.ports);
     }
 

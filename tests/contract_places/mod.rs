@@ -122,7 +122,7 @@ pub fn container() -> Option<Place> {
         ports: [("client".to_string(), 7000.into())].into(),
         ready_port: "client".into(),
         ready_timeout: PATIENCE,
-        stop_timeout: Duration::from_secs(2),
+        stop_timeout: Some(Duration::from_secs(2)),
         lease: LEASE,
         binary: binary(),
     };

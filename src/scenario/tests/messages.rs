@@ -55,6 +55,7 @@ fn messages_name_only_fields_that_exist() {
     names(&super::schema(), &mut known);
     // Names of programs, and fields of Compose and of a kubeconfig file.
     known.extend(["docker-compose", "proxy-url", "ssh", "volumes_from"].map(String::from));
+    known.extend(["driver", "driver_opts", "network_mode"].map(String::from));
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();
     let snake_case = Regex::new(r"\b[a-z]+_[a-z_]+\b").unwrap();
     let placeholder = Regex::new(r"\{[^{}]*\}").unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
 
 use bollard::Docker as Api;
 use bollard::models::{
@@ -12,6 +13,7 @@ use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::compose::Service;
 use super::engine::{self, containers, words};
+use crate::agent::network::protocol::{Mac, Transport};
 use crate::inventory::NodeId;
 use crate::target::TargetError;
 pub(super) use crate::target::restore_docker::PROJECT;
@@ -118,6 +120,39 @@ pub(super) struct State {
     pub host_network: bool,
     /// The engine removes it, with its anonymous volumes, when it ends.
     pub auto_remove: bool,
+    /// The hardware addresses of its interfaces.
+    pub hardware: BTreeSet<Mac>,
+    /// All its published ports, as the engine's host has them.
+    pub bindings: BTreeSet<Binding>,
+    /// The container whose network namespace it joins. It then has that container's addresses and published ports.
+    pub joins: Option<String>,
+    /// Its own time limit after a stop request (`stop_grace_period`).
+    pub stop_timeout: Option<Duration>,
+}
+
+/// A published port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Binding {
+    /// The container's port.
+    pub port: u16,
+    pub transport: Transport,
+    /// The address on the engine's host.
+    pub at: SocketAddr,
+}
+
+/// Explains that a container is not a node, because it shares the network namespace of one.
+pub(super) fn not_a_node(name: &str, node: &str) -> String {
+    format!(
+        "{name} shares the network of {node} (`network_mode`), so it is not a node; to drill it \
+         instead, select it and not {node}"
+    )
+}
+
+fn shared_network(one: &str, other: &str) -> TargetError {
+    TargetError::Other(format!(
+        "{one} and {other} share a network namespace (`network_mode`), so faults cannot separate \
+         them; select only one of them as a node"
+    ))
 }
 
 /// The nodes that a Compose project will have, with their zones.
@@ -129,12 +164,16 @@ pub(super) fn planned(
     if let Some(unknown) = wanted.iter().find(|name| !services.iter().any(|s| s.name == **name)) {
         let known: Vec<&str> = services.iter().map(|s| s.name.as_str()).collect();
         return Err(TargetError::Other(format!(
-            "unknown service `{unknown}`; the Compose file has {}",
+            "unknown service `{unknown}`; the Compose file has {} in its active `profiles`",
             known.join(", ")
         )));
     }
-    let mut nodes = vec![];
+    let (mut nodes, mut namespaces) = (vec![], HashMap::new());
     for service in services.iter().filter(|s| wanted.is_empty() || wanted.contains(&s.name)) {
+        let namespace = service.joins.as_ref().unwrap_or(&service.name);
+        if let Some(other) = namespaces.insert(namespace, &service.name) {
+            return Err(shared_network(other, &service.name));
+        }
         for number in 1..=service.containers {
             let name = name(&service.name, number, service.containers);
             let labels = service.labels.clone().into_iter().collect();
@@ -158,7 +197,7 @@ pub(super) async fn find(
     Ok(find_all(api, which, zones).await?.0)
 }
 
-/// Like `find`, but also returns the names of containers that are not nodes because they exited with code 0.
+/// Like `find`, but also returns notes on the containers that are not nodes.
 pub(super) async fn find_all(
     api: &Api,
     which: &Which,
@@ -182,7 +221,7 @@ pub(super) async fn find_all(
     for row in &rows {
         *sizes.entry(row.labels.get(SERVICE).cloned().unwrap_or_default()).or_default() += 1;
     }
-    let (mut found, mut done) = (vec![], vec![]);
+    let (mut found, mut notes) = (vec![], vec![]);
     for Row { id, name: own, labels, .. } in rows {
         let node = match (which, labels.get(SERVICE)) {
             (Which::Project { .. }, Some(service)) => {
@@ -193,19 +232,45 @@ pub(super) async fn find_all(
         // The container may have been removed since the engine listed it.
         let Some(state) = inspect(api, &id).await? else { continue };
         if state.is_done && !which.names_each() {
-            done.push(own);
+            notes.push(format!(
+                "container {own} has exited with code 0, so it is not a node; to include it in the \
+                 drill, start it"
+            ));
             continue;
         }
         let zone = zones.of(&node, &labels)?;
         found.push(Found { node: NodeId::new(node), zone, state });
     }
+    let mut found = one_per_namespace(found, which, &mut notes)?;
     found.sort_by(|a, b| a.node.cmp(&b.node));
     if let Which::Names(names) = which
         && let Some(missing) = names.iter().find(|n| !found.iter().any(|f| f.node.as_str() == **n))
     {
         return Err(TargetError::Other(format!("container `{missing}` does not exist")));
     }
-    Ok((found, done))
+    Ok((found, notes))
+}
+
+/// Keeps one container of each network namespace, if possible its owner.
+fn one_per_namespace(
+    mut all: Vec<Found>,
+    which: &Which,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Found>, TargetError> {
+    all.sort_by_key(|found| (found.state.joins.is_some(), found.node.clone()));
+    let namespace = |state: &State| state.joins.clone().unwrap_or_else(|| state.container.clone());
+    let mut kept: Vec<Found> = vec![];
+    for found in all {
+        let name = found.node.as_str();
+        match kept.iter().find(|other| namespace(&other.state) == namespace(&found.state)) {
+            Some(other) if which.names_each() => {
+                return Err(shared_network(other.node.as_str(), name));
+            }
+            Some(other) => notes.push(not_a_node(name, other.node.as_str())),
+            None => kept.push(found),
+        }
+    }
+    Ok(kept)
 }
 
 /// A container in the engine's list.
@@ -265,7 +330,22 @@ fn newest(mut rows: Vec<Row>) -> Vec<Row> {
 /// Returns the state of a container, or `None` if the container does not exist.
 pub(super) async fn inspect(api: &Api, container: &str) -> Result<Option<State>, TargetError> {
     let found = engine::inspect(api, container).await.map_err(TargetError::Other)?;
-    Ok(found.map(state))
+    let Some(own) = found.map(state) else { return Ok(None) };
+    let Some(owner) = &own.joins else { return Ok(Some(own)) };
+    let owner = engine::inspect(api, owner).await.map_err(TargetError::Other)?;
+    let Some(owner) = owner.map(state) else { return Ok(Some(own)) };
+    Ok(Some(State {
+        joins: Some(owner.container),
+        addresses: owner.addresses,
+        networks: owner.networks,
+        gateways: owner.gateways,
+        fixed: owner.fixed,
+        published: owner.published,
+        host_network: owner.host_network,
+        hardware: owner.hardware,
+        bindings: owner.bindings,
+        ..own
+    }))
 }
 
 fn state(inspected: ContainerInspectResponse) -> State {
@@ -286,7 +366,13 @@ fn state(inspected: ContainerInspectResponse) -> State {
     }
     // A stopped container has only the ports of its configuration, without those that the engine chooses.
     let configured = host.port_bindings.unwrap_or_default();
-    let published = published(configured.into_iter().chain(settings.ports.unwrap_or_default()));
+    let bindings = bindings(configured.into_iter().chain(settings.ports.unwrap_or_default()));
+    // The engine lists the IPv4 address first, and current ports have priority over configured ones.
+    let first = bindings.iter().filter_map(|of_port| of_port.first());
+    let first = first.filter(|binding| binding.transport == Transport::Tcp);
+    let published = first.map(|binding| (binding.port, binding.at.to_string())).collect();
+    let hardware = networks.values().filter_map(|network| mac(network.mac_address.as_deref()?));
+    let joins = host.network_mode.as_deref().and_then(|mode| mode.strip_prefix("container:"));
     let config = inspected.config.unwrap_or_default();
     let tcp = |port: &String| port.strip_suffix("/tcp").unwrap_or(port).parse::<u16>().ok();
     let exposed = config.exposed_ports.iter().flatten();
@@ -317,7 +403,16 @@ fn state(inspected: ContainerInspectResponse) -> State {
         published,
         auto_remove: host.auto_remove.unwrap_or_default(),
         host_network: host.network_mode.as_deref() == Some("host"),
+        hardware: hardware.collect(),
+        bindings: bindings.into_iter().flatten().collect(),
+        joins: joins.map(String::from),
+        stop_timeout: config.stop_timeout.and_then(|s| s.try_into().ok()).map(Duration::from_secs),
     }
+}
+
+fn mac(text: &str) -> Option<Mac> {
+    let bytes = text.split(':').map(|byte| u8::from_str_radix(byte, 16).ok());
+    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
 impl State {
@@ -331,66 +426,24 @@ impl State {
     }
 }
 
-/// Returns the address at which the engine's host publishes each TCP port. Later entries have priority.
-fn published(
-    ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>,
-) -> BTreeMap<u16, String> {
-    let tcp = ports.filter_map(|(own, bindings)| {
-        let own = own.strip_suffix("/tcp").unwrap_or(&own).parse::<u16>().ok()?;
-        // The engine lists the IPv4 address first.
-        bindings?.into_iter().find_map(|binding| {
-            let port = binding.host_port?.parse::<u16>().ok()?;
+/// Returns the bindings of each TCP and UDP port.
+fn bindings(ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>) -> Vec<Vec<Binding>> {
+    let of_port = |(own, bindings): (String, Option<Vec<PortBinding>>)| {
+        let (port, transport) = match own.split_once('/').unwrap_or((&own, "tcp")) {
+            (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
+            (port, "udp") => (port.parse().ok()?, Transport::Udp),
+            _ => return None,
+        };
+        let binding = |binding: PortBinding| {
             let ip = binding.host_ip.filter(|ip| !ip.is_empty());
             let ip: IpAddr = ip.map_or(Ok(Ipv4Addr::UNSPECIFIED.into()), |ip| ip.parse()).ok()?;
-            Some((own, SocketAddr::new(ip, port).to_string()))
-        })
-    });
-    tcp.collect()
+            let at = SocketAddr::new(ip, binding.host_port?.parse().ok()?);
+            Some(Binding { port, transport, at })
+        };
+        Some(bindings?.into_iter().filter_map(binding).collect())
+    };
+    ports.filter_map(of_port).collect()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn service(name: &str, containers: u32, dc: &str) -> Service {
-        let labels = BTreeMap::from([("dc".to_string(), dc.to_string())]);
-        Service { name: name.into(), containers, labels, ends: false }
-    }
-
-    #[test]
-    fn scaled_service_has_one_node_per_container() {
-        let services =
-            [service("db", 2, "dc1"), service("queue", 1, "dc2"), service("web", 1, "x")];
-        let zones = Zones { label: Some("dc".into()), of: [("db-2".into(), "dc3".into())].into() };
-        let wanted = ["db", "queue"].map(String::from);
-        let nodes = planned(&services, &wanted, &zones).unwrap();
-        let shown: Vec<String> = nodes.iter().map(|(n, z)| format!("{n} {z}")).collect();
-        assert_eq!(shown, ["db-1 dc1", "db-2 dc3", "queue dc2"]);
-    }
-
-    #[test]
-    fn recreated_container_replaces_the_old_one() {
-        let row = |id: &str, number: &str, running, created| {
-            let labels = [(SERVICE, "db"), (NUMBER, number)];
-            let labels = labels.map(|(key, value)| (key.to_string(), value.to_string())).into();
-            Row { id: id.into(), labels, running, created, ..Row::default() }
-        };
-        let (old, new) = (row("old", "1", false, 5), row("new", "1", true, 9));
-        let other = row("other", "2", true, 5);
-        assert_eq!(newest(vec![old.clone(), other.clone(), new.clone()]), [new, other]);
-        let older = row("older", "1", false, 3);
-        assert_eq!(newest(vec![older, old.clone()]), [old]);
-    }
-
-    #[test]
-    fn errors_name_the_missing_service_or_zone_label() {
-        let services = [service("db", 1, "dc1")];
-        let unknown =
-            planned(&services, &["bd".into()], &Zones::default()).unwrap_err().to_string();
-        assert!(unknown.contains("`bd`") && unknown.contains("has db"), "{unknown}");
-        let zones = Zones { label: Some("zone".into()), ..Zones::default() };
-        let missing = planned(&services, &[], &zones).unwrap_err().to_string();
-        assert!(missing.contains("label `zone`"), "{missing}");
-        assert_eq!(planned(&services, &[], &Zones::default()).unwrap()[0].1, "default");
-    }
-}
+mod tests;

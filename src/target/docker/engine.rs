@@ -1,5 +1,6 @@
 //! Connects to the Docker engine that Docker's own client uses, and negotiates the API version.
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -125,6 +126,18 @@ pub(super) async fn connect(engine: Option<&str>) -> Result<Api, TargetError> {
 /// too.
 pub(super) fn is_local(engine: Option<&str>) -> bool {
     find(engine).is_ok_and(|address| address.host.starts_with("unix://"))
+}
+
+/// Returns the engine's host as the runner reaches it, and whether the engine has a socket on this machine.
+pub(super) fn machine(engine: Option<&str>) -> (String, bool) {
+    let address = find(engine).map(|found| found.host).unwrap_or_default();
+    let is_local = !address.contains("://") || address.starts_with("unix:");
+    let host = match address.starts_with("ssh:") {
+        true => ssh::host(&address),
+        false => address.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(String::from)),
+    };
+    let host = host.filter(|_| !is_local).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string());
+    (host, is_local)
 }
 
 /// Returns the variables with which Compose uses the same engine. Older versions of Compose do not know contexts.

@@ -4,12 +4,23 @@
 //! The input is the resolved model of `docker compose config`, in which all paths are absolute and all variables are
 //! replaced.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod configuration;
+mod mount;
+
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use super::occupied::{Folder, Occupied};
+use super::compose_output::as_text;
+use super::host;
+use super::moves::{Moves, PinnedPorts, Published};
+use super::occupied::{Folder, Occupied, tagged};
+use super::subnet::subnet_of;
+use mount::Mount;
+
+/// The keys of a service's fixed addresses in a network.
+const FIXED: [&str; 2] = ["ipv4_address", "ipv6_address"];
 
 /// A rewritten project that shares nothing with other projects.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,45 +29,67 @@ pub(super) struct Isolated {
     pub model: Value,
     /// Notes for the user before the project starts: the folders that it writes to, and differences from the file.
     pub notes: Vec<String>,
+    /// The ports and addresses that differ from those in the file.
+    pub moves: Moves,
 }
 
 /// Rewrites a model. `local`: the engine runs on this machine, so the folders that it mounts can be inspected. Fails
-/// with a remedy if the drill could only run on data or in a network that another container is using.
+/// with a remedy if the drill could only run on data or in a network that another container is using, or would
+/// connect to another project.
 pub(super) fn isolate(
     mut model: Value,
     occupied: &Occupied,
+    pinned: &PinnedPorts,
     local: bool,
 ) -> Result<Isolated, String> {
-    let mut rewriting = Rewriting { occupied, local, notes: vec![], folders: BTreeMap::new() };
+    let (host, used) = (occupied.host.clone(), occupied.ports.keys().copied().collect());
+    let moves = Moves { host, used, pinned: pinned.clone(), ..Moves::default() };
+    let (notes, folders) = Default::default();
+    let mut rewriting = Rewriting { occupied, local, notes, folders, moves };
     let Some(root) = model.as_object_mut() else { return Err("expected a mapping".into()) };
     root.remove("name");
     let mut services = taken(root, "services");
     let (mut volumes, mut networks) = (taken(root, "volumes"), taken(root, "networks"));
     let containers = container_names(&services);
+    let builds = missing_images(&services, occupied);
     for (name, service) in &mut services {
         let Some(service) = service.as_object_mut() else { continue };
         join_own(name, service, &containers)?;
         rename(service);
         rewriting.ports(name, service);
         rewriting.mounts(name, service)?;
-        rewriting.image(service);
+        build_own(service, &builds);
+        service.remove("volume_driver");
     }
-    let used = volumes_in_use(&services);
+    let mounts = services.values().filter_map(|s| s.get("volumes")?.as_array()).flatten();
+    let mounts: Vec<Mount> = mounts.filter_map(Mount::of).collect();
     for (name, volume) in &mut volumes {
-        rewriting.volume(name, volume, used.contains(name))?;
+        rewriting.volume(name, volume, &mounts);
     }
+    // Only the addresses that services lose. Their configuration may also name a replaced subnet, as a filter.
+    let mut dropped = Moves::default();
     for (name, network) in &mut networks {
+        dropped.subnets.extend(drop_fixed_addresses(name, network, &mut services));
         rewriting.network(name, network, &services)?;
     }
     for folder in rewriting.folders.values() {
         volumes.insert(folder.clone(), json!({}));
     }
+    let names: Vec<String> = services.keys().cloned().collect();
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    rewriting.notes.sort();
-    rewriting.notes.dedup();
-    Ok(Isolated { notes: rewriting.notes, model })
+    let Rewriting { mut notes, mut moves, .. } = rewriting;
+    for name in &names {
+        configuration::check_ports(name, &model, &mut moves)?;
+        if !dropped.subnets.is_empty() {
+            configuration::check_addresses(name, &model, &dropped)?;
+        }
+    }
+    moves.subnets.append(&mut dropped.subnets);
+    notes.sort();
+    notes.dedup();
+    Ok(Isolated { model, notes, moves })
 }
 
 fn taken(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
@@ -148,48 +181,42 @@ fn rename(service: &mut Map<String, Value>) {
     service.insert("networks".into(), networks.into());
 }
 
-/// The sources of all mounts in services.
-fn volumes_in_use(services: &Map<String, Value>) -> BTreeSet<String> {
-    let mounts = services.values().filter_map(|s| s.get("volumes")?.as_array()).flatten();
-    mounts.filter_map(|mount| Mount::of(mount).map(|mount| mount.source)).collect()
+/// The images that the engine does not have and that services build, each with the service's `build`.
+fn missing_images(services: &Map<String, Value>, occupied: &Occupied) -> BTreeMap<String, Value> {
+    let build = |service: &Value| {
+        let image = service["image"].as_str().filter(|image| !occupied.has_image(image))?;
+        Some((tagged(image), service.get("build")?.clone()))
+    };
+    services.values().filter_map(build).collect()
 }
 
-/// A mount of a volume or folder, in short or long syntax.
-struct Mount {
-    source: String,
-    target: String,
-    is_folder: bool,
-    writable: bool,
-    /// Whether the engine creates the folder if it is missing.
-    creates: bool,
-}
-
-impl Mount {
-    fn of(value: &Value) -> Option<Mount> {
-        match value {
-            Value::String(short) => {
-                let mut parts = short.splitn(3, ':');
-                let (source, target) = (parts.next()?.to_string(), parts.next()?.to_string());
-                let writable = !parts.next().unwrap_or("").split(',').any(|mode| mode == "ro");
-                let is_folder = source.starts_with(['/', '.', '~']);
-                Some(Mount { source, target, is_folder, writable, creates: true })
-            }
-            Value::Object(long) => {
-                let kind = text(long, "type")?;
-                let creates = long.get("bind").and_then(|bind| bind.get("create_host_path"));
-                Some(Mount {
-                    source: text(long, "source")?.to_string(),
-                    target: text(long, "target")?.to_string(),
-                    is_folder: kind == "bind",
-                    writable: long.get("read_only") != Some(&Value::Bool(true)),
-                    // Current versions of Compose do not print the default, `true`.
-                    creates: creates != Some(&Value::Bool(false)),
-                })
-                .filter(|_| kind == "bind" || kind == "volume")
-            }
-            _ => None,
-        }
+/// Makes each service that uses such an image build it without a name. Compose then names the image after the
+/// project, and it is removed with the project.
+fn build_own(service: &mut Map<String, Value>, builds: &BTreeMap<String, Value>) {
+    if let Some(build) = text(service, "image").and_then(|image| builds.get(&tagged(image))) {
+        service.remove("image");
+        service.entry("build").or_insert_with(|| build.clone());
     }
+    if let Some(Value::Object(build)) = service.get_mut("build") {
+        build.remove("tags");
+    }
+}
+
+/// Removes the fixed addresses in an external network, because its copy cannot have the same subnet. Returns them as
+/// subnets, each with the network's name.
+fn drop_fixed_addresses(
+    name: &str,
+    network: &Value,
+    services: &mut Map<String, Value>,
+) -> Vec<(String, String)> {
+    if matches!(network["external"], Value::Null | Value::Bool(false)) {
+        return vec![];
+    }
+    let joined = services.values_mut().filter_map(|s| s.get_mut("networks")?.get_mut(name));
+    let joined = joined.filter_map(Value::as_object_mut);
+    let fixed = joined.flat_map(|own| FIXED.map(|key| own.remove(key))).flatten();
+    let addresses = fixed.filter_map(|address| host::address(address.as_str()?));
+    addresses.map(|address| (subnet_of(address), name.to_string())).collect()
 }
 
 struct Rewriting<'a> {
@@ -198,36 +225,52 @@ struct Rewriting<'a> {
     notes: Vec<String>,
     /// Host folders that do not exist, with the volumes that replace them.
     folders: BTreeMap<PathBuf, String>,
+    moves: Moves,
 }
 
 impl Rewriting<'_> {
-    /// Removes a published host port that another container uses, so that the engine chooses a free one.
+    /// Replaces a published host port with its pinned port. If it has none, and another container uses it, the engine
+    /// chooses a free one.
     fn ports(&mut self, name: &str, service: &mut Map<String, Value>) {
-        let Some(Value::Array(ports)) = service.get_mut("ports") else { return };
-        for port in ports {
-            let published = match &*port {
-                Value::Object(long) => match long.get("published") {
-                    Some(Value::String(text)) => text.clone(),
-                    Some(Value::Number(number)) => number.to_string(),
-                    _ => continue,
-                },
-                Value::String(short) => match short.rsplit(':').nth(1) {
-                    Some(published) => published.to_string(),
-                    None => continue,
-                },
-                _ => continue,
+        let Some(Value::Array(entries)) = service.get_mut("ports") else { return };
+        for entry in entries {
+            // The short syntax is [ADDRESS:]PUBLISHED:TARGET.
+            let short = entry.as_str().unwrap_or_default().to_string();
+            let mut parts = short.rsplitn(3, ':');
+            let (target, published) = (parts.next().unwrap_or_default(), parts.next());
+            let address = parts.next();
+            let published = entry.get("published").map(as_text).or(published.map(String::from));
+            let published = published.unwrap_or_default();
+            let (first, last) = published.split_once('-').unwrap_or((&published, &published));
+            let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) else {
+                continue;
             };
-            let Some((taken, by)) = self.occupied.port_in(&published) else { continue };
-            self.notes.push(format!(
-                "port {taken} of the host is used by container {by}: service {name} gets a free \
-                 port"
-            ));
-            match port {
-                Value::Object(long) => drop(long.remove("published")),
-                other => {
-                    let own = other.as_str().and_then(|short| short.rsplit(':').next());
-                    *other = own.unwrap_or_default().into();
+            let bound = address.or(entry["host_ip"].as_str()).and_then(host::address);
+            self.moves.host.addresses.extend(bound.filter(|ip| !host::is_loopback(*ip)));
+            let ports = first..=last.max(first);
+            let taken = self.occupied.port_in(ports.clone());
+            let taken_by = taken.map(|(_, by)| by.to_string());
+            self.moves.published.push(Published { service: name.into(), ports, taken_by });
+            let pinned = self.moves.pinned.get(&first).copied().filter(|_| first == last);
+            match taken {
+                Some((port, by)) => self.notes.push(format!(
+                    "port {port} of the host is used by container {by}: service {name} gets a free \
+                     port, and the scenario's addresses follow it"
+                )),
+                None if pinned.is_none_or(|pinned| pinned == first) => continue,
+                None => {}
+            }
+            let new = pinned.map(|port| port.to_string());
+            match (entry, new, address) {
+                (Value::Object(long), Some(new), _) => {
+                    drop(long.insert("published".into(), new.into()))
                 }
+                (Value::Object(long), None, _) => drop(long.remove("published")),
+                (entry, new, Some(address)) => {
+                    *entry = format!("{address}:{}:{target}", new.unwrap_or_default()).into();
+                }
+                (entry, Some(new), None) => *entry = format!("{new}:{target}").into(),
+                (entry, None, None) => *entry = target.into(),
             }
         }
     }
@@ -272,27 +315,25 @@ impl Rewriting<'_> {
         Ok(())
     }
 
-    /// Removes the image name from a service that must be built, so that Compose names the image after the project.
-    /// The image is then removed with the project.
-    fn image(&self, service: &mut Map<String, Value>) {
-        let missing = text(service, "image").is_some_and(|image| !self.occupied.has_image(image));
-        if missing && service.contains_key("build") {
-            service.remove("image");
-        }
-    }
-
-    fn volume(&mut self, name: &str, volume: &mut Value, used: bool) -> Result<(), String> {
-        let Some(volume) = volume.as_object_mut() else { return Ok(()) };
+    /// Makes a volume a new, empty one. A driver or its options may lead to existing storage, such as a share or a
+    /// folder, so they stay only for memory, and for local storage that no service writes to.
+    fn volume(&mut self, name: &str, volume: &mut Value, mounts: &[Mount]) {
+        let mut mounts = mounts.iter().filter(|mount| mount.source == name).peekable();
+        let is_used = mounts.peek().is_some();
+        let is_local = volume["driver"].as_str().is_none_or(|driver| driver == "local");
+        let options = &volume["driver_opts"];
+        let is_new = options["device"].is_null() || options["type"] == "tmpfs";
+        let keeps_driver = is_local && (is_new || mounts.all(|mount| !mount.writable));
+        let Some(volume) = volume.as_object_mut() else { return };
         volume.remove("name");
         let external = volume.remove("external").is_some_and(|value| value != Value::Bool(false));
-        if external && used {
-            self.notes
-                .push(format!("volume {name} is external: the drill uses an empty one instead"));
+        if !keeps_driver {
+            volume.remove("driver");
+            volume.remove("driver_opts");
         }
-        let device = volume.get("driver_opts").and_then(|options| options.get("device"));
-        match device.and_then(Value::as_str).map(PathBuf::from) {
-            Some(device) if used => self.writes(&format!("volume {name}"), &device),
-            _ => Ok(()),
+        if is_used && (external || !keeps_driver) {
+            let reason = if external { "is external" } else { "has `driver` or `driver_opts`" };
+            self.notes.push(format!("volume {name} {reason}: the drill uses an empty one instead"));
         }
     }
 
@@ -308,10 +349,13 @@ impl Rewriting<'_> {
             return Ok(());
         }
         network.remove("name");
+        if let Some(Value::Object(options)) = network.get_mut("driver_opts") {
+            options.remove("com.docker.network.bridge.name");
+        }
         if network.remove("external").is_some_and(|value| value != Value::Bool(false)) {
             self.notes.push(format!(
                 "network {name} is external: the drill uses a separate network without other \
-                 containers"
+                 containers and without fixed addresses"
             ));
         }
         let subnets = network.get("ipam").and_then(|ipam| ipam.get("config")?.as_array());
@@ -322,9 +366,7 @@ impl Rewriting<'_> {
         };
         let is_fixed = |service: &Value| {
             let own = service.get("networks").and_then(|networks| networks.get(name));
-            own.is_some_and(|own| {
-                ["ipv4_address", "ipv6_address"].iter().any(|k| !own[k].is_null())
-            })
+            own.is_some_and(|own| FIXED.iter().any(|k| !own[k].is_null()))
         };
         if services.values().any(is_fixed) {
             return Err(format!(
@@ -334,6 +376,7 @@ impl Rewriting<'_> {
             ));
         }
         network.remove("ipam");
+        self.moves.subnets.push((subnet, name.into()));
         Ok(())
     }
 }

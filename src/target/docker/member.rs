@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::attached::Place;
+use super::bypass::Counter;
 use super::discover::{self, Found, State};
 use super::engine::{is_so_already, words};
 use super::left::Left;
@@ -73,6 +74,8 @@ pub(super) struct NodeState {
     pub within: Within,
     /// Periods in which a requested fault was not in effect, as text.
     pub lapses: Vec<String>,
+    /// The packets that its network agent counts, because they may bypass its links.
+    pub counters: Vec<Counter>,
     /// The PID of the process that a crash fault killed.
     pub crashed: Option<i64>,
     /// The state of the container when the run ended it.
@@ -296,10 +299,12 @@ impl Member {
                 with.api.kill_container(container, Some(options)).await
             }
             false => {
-                let patience = with.options.stop_timeout.as_secs();
-                let patience = i32::try_from(patience).unwrap_or(i32::MAX);
-                let options = StopContainerOptionsBuilder::default().t(patience).build();
-                with.api.stop_container(container, Some(options)).await
+                let grace = with.options.grace_period(&known.now);
+                let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
+                let options = StopContainerOptionsBuilder::default().t(seconds).build();
+                // The engine answers only after the container has ended.
+                let api = with.api.clone().with_timeout(with.api.timeout() + grace);
+                api.stop_container(container, Some(options)).await
             }
         })?;
         known.alone();

@@ -10,13 +10,16 @@ mod ability;
 mod address;
 mod attached;
 mod beside;
+mod bypass;
 mod client_agent;
 mod compose;
+mod compose_output;
 mod crash;
 mod discover;
 mod engine;
 mod errand;
 mod events;
+mod host;
 mod image;
 mod isolate;
 mod kernel;
@@ -24,6 +27,8 @@ mod left;
 mod leftover;
 mod logs;
 mod member;
+mod mentions;
+mod moves;
 mod occupied;
 mod ports;
 mod prove;
@@ -32,6 +37,7 @@ mod resource_faults;
 pub mod restore;
 mod route;
 mod ssh;
+mod subnet;
 mod survey;
 mod up;
 mod within;
@@ -53,6 +59,7 @@ pub use discover::{Which, Zones};
 pub use image::load;
 pub use kernel::kernel;
 pub use leftover::{PROJECT_PREFIX, sweep};
+pub use moves::Moves;
 pub use ports::PortNumber;
 pub use survey::{Survey, survey};
 
@@ -63,13 +70,18 @@ use crate::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
 use crate::inventory::{AddressBook, Inventory, NodeId};
 use crate::target::handle::Handle;
 use crate::target::{Notice, Proof, Restore, Target, TargetError, managed};
+use bypass::Bypasses;
 use discover::{Found, State};
 use engine::Pin;
+use host::Host;
 use left::Left;
 use member::{Context, Member, NodeState};
 use restore::What;
 use route::Route;
 use up::RunningTarget;
+
+/// How long a container without a limit of its own may take to stop, as with `docker stop`.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The containers to drill, and the settings for them.
 #[derive(Debug, Clone)]
@@ -95,8 +107,8 @@ pub struct Options {
     pub ready_port: String,
     /// How long a node may take to become ready.
     pub ready_timeout: Duration,
-    /// How long a node may take to end after a stop request, before it is killed.
-    pub stop_timeout: Duration,
+    /// How long a node may take to end after a stop request, before it is killed. `None`: the container's own limit.
+    pub stop_timeout: Option<Duration>,
     /// How long an agent keeps its faults without a message from the runner.
     pub lease: Duration,
     /// The firedrill binary, from which the agent's image is built.
@@ -109,16 +121,14 @@ impl Options {
     fn may_end(&self) -> bool {
         self.compose.as_ref().is_some_and(|(compose, _)| compose.all)
     }
+
+    /// How long a container may take to end after a stop request.
+    fn grace_period(&self, container: &State) -> Duration {
+        self.stop_timeout.or(container.stop_timeout).unwrap_or(STOP_TIMEOUT)
+    }
 }
 
-/// Returns notes for the user before a drill creates a Compose project: the folders that it writes to, and
-/// differences from the file. Fails if the project cannot run without affecting other containers.
-pub async fn notes(compose: &Compose) -> Result<Vec<String>, TargetError> {
-    Ok(compose.isolated().await?.notes)
-}
-
-/// Returns the nodes with their zones, and the names of containers that are not nodes because they exited with code
-/// 0. Used for planning; changes nothing.
+/// Returns the nodes with their zones, and notes on the containers that are not nodes. Changes nothing.
 pub async fn nodes(
     engine: Option<&str>,
     compose: Option<&Compose>,
@@ -126,11 +136,14 @@ pub async fn nodes(
     zones: &Zones,
 ) -> Result<(Vec<(NodeId, String)>, Vec<String>), TargetError> {
     if let (Some(compose), Which::Project { services, .. }) = (compose, which) {
-        return Ok((discover::planned(&compose.services()?, services, zones)?, vec![]));
+        let all = compose.services()?;
+        let joining = all.iter().filter(|_| compose.all);
+        let notes = joining.filter_map(|s| Some(discover::not_a_node(&s.name, s.joins.as_ref()?)));
+        return Ok((discover::planned(&all, services, zones)?, notes.collect()));
     }
     let api = engine::connect(engine).await?;
-    let (found, done) = discover::find_all(&api, which, zones).await?;
-    Ok((found.into_iter().map(|found| (found.node, found.zone)).collect(), done))
+    let (found, notes) = discover::find_all(&api, which, zones).await?;
+    Ok((found.into_iter().map(|found| (found.node, found.zone)).collect(), notes))
 }
 
 /// Fails if a port is set for a service that has no node.
@@ -174,7 +187,11 @@ impl Docker {
         let addresses = NodeAddresses::default();
         for found in &found {
             addresses.record(&found.node, &found.state.addresses);
+            addresses.record_hardware(&found.node, &found.state.hardware);
         }
+        let host = Host::of(&api, options.engine.as_deref()).await;
+        let bypasses = Bypasses::default();
+        bypasses.add_host(host.map_err(|e| TargetError::Other(engine::words(&e)))?.addresses);
         let prober = Prober::bind().map_err(|e| {
             TargetError::Other(format!("cannot open a socket to measure links: {e}"))
         })?;
@@ -196,6 +213,7 @@ impl Docker {
             members: found.into_iter().map(member).collect(),
             ports,
             addresses,
+            bypasses,
             book: self.handle.book(),
             begun: AtomicBool::new(false),
             since,
@@ -320,7 +338,7 @@ impl Docker {
             Life::Running => return None,
             Life::Paused => return Some(What::Unpause { container, name }),
             Life::Crashed | Life::Killed => Duration::ZERO,
-            Life::Evicted | Life::Stopped => self.options.stop_timeout,
+            Life::Evicted | Life::Stopped => self.options.grace_period(now),
         };
         let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
         Some(What::Start { container, name, grace_ms, left })

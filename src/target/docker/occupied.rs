@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -12,6 +12,8 @@ use bollard::errors::Error;
 use bollard::query_parameters::{InspectContainerOptions, ListImagesOptions, ListNetworksOptions};
 
 use super::engine::containers;
+use super::host::Host;
+use super::subnet::overlap;
 use crate::target::restore_docker::PROJECT;
 
 /// The maximum number of files to inspect when checking whether a container writes to a folder. A folder with more
@@ -29,6 +31,8 @@ pub(super) struct Occupied {
     pub subnets: Vec<(String, String)>,
     /// The names of all images.
     pub images: BTreeSet<String>,
+    /// The machine that has the ports.
+    pub host: Host,
 }
 
 /// A running container that can write to a folder on the engine's machine.
@@ -54,8 +58,8 @@ impl Writer {
 
 impl Occupied {
     /// Reads the resources in use from the engine.
-    pub async fn at(api: &Api) -> Result<Occupied, Error> {
-        let mut found = Occupied::default();
+    pub async fn at(api: &Api, engine: Option<&str>) -> Result<Occupied, Error> {
+        let mut found = Occupied { host: Host::of(api, engine).await?, ..Occupied::default() };
         for container in containers(api, None).await? {
             let names = container.names.unwrap_or_default();
             let name = names.first().map_or("", |name| name.trim_start_matches('/')).to_string();
@@ -98,11 +102,9 @@ impl Occupied {
         Ok(found)
     }
 
-    /// Returns the first port of a range (`8080` or `8080-8090`) that is in use, and the container that publishes it.
-    pub fn port_in(&self, range: &str) -> Option<(u16, &str)> {
-        let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (first, last): (u16, u16) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
-        let taken = self.ports.range(first..=last.max(first)).next();
+    /// Returns the first port of a range that is in use, and the container that publishes it.
+    pub fn port_in(&self, range: RangeInclusive<u16>) -> Option<(u16, &str)> {
+        let taken = self.ports.range(range).next();
         taken.map(|(port, by)| (*port, by.as_str()))
     }
 
@@ -129,25 +131,14 @@ impl Occupied {
 
     /// Whether the engine has an image of this name.
     pub fn has_image(&self, name: &str) -> bool {
-        let last = name.rsplit('/').next().unwrap_or(name);
-        let tagged = if last.contains([':', '@']) { name.into() } else { format!("{name}:latest") };
-        self.images.contains(&tagged)
+        self.images.contains(&tagged(name))
     }
 }
 
-fn overlap(one: &str, other: &str) -> Option<bool> {
-    let parse = |subnet: &str| {
-        let (address, length) = subnet.split_once('/')?;
-        let (bits, width) = match address.parse::<IpAddr>().ok()? {
-            IpAddr::V4(v4) => (u128::from(v4.to_bits()), 32),
-            IpAddr::V6(v6) => (v6.to_bits(), 128),
-        };
-        Some((bits, width, length.parse::<u32>().ok().filter(|length| *length <= width)?))
-    };
-    let ((a, width, short), (b, other_width, long)) = (parse(one)?, parse(other)?);
-    let host = width - short.min(long);
-    let network = |bits: u128| bits.checked_shr(host).unwrap_or(0);
-    Some(width == other_width && network(a) == network(b))
+/// The name of an image with its tag.
+pub(super) fn tagged(name: &str) -> String {
+    let last = name.rsplit('/').next().unwrap_or(name);
+    if last.contains([':', '@']) { name.into() } else { format!("{name}:latest") }
 }
 
 /// The kind of a path.
@@ -196,17 +187,6 @@ fn is_modified(path: &Path, since: SystemTime) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn subnets_overlap_if_one_contains_the_other() {
-        assert_eq!(overlap("10.1.0.0/16", "10.1.2.0/24"), Some(true));
-        assert_eq!(overlap("10.1.2.0/24", "10.1.0.0/16"), Some(true));
-        assert_eq!(overlap("10.1.2.0/24", "10.1.3.0/24"), Some(false));
-        assert_eq!(overlap("fd00::/64", "10.1.3.0/24"), Some(false));
-        assert_eq!(overlap("0.0.0.0/0", "10.1.3.0/24"), Some(true));
-        assert_eq!(overlap("::/0", "fd00::/64"), Some(true));
-        assert_eq!(overlap("10.1.3.0", "10.1.3.0/24"), None);
-    }
 
     #[test]
     fn image_without_a_tag_is_latest() {

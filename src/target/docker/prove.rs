@@ -65,6 +65,7 @@ impl RunningTarget {
         }
         findings.extend(member.prove_within(&known).await);
         let mut now = member.state.lock().await;
+        self.find_bypasses(member, &mut now).await;
         // A failed proof may be repeated, and the repetition must contain all evidence.
         if findings.iter().all(|finding| finding.as_asked) {
             now.node_network.settle(proven);

@@ -5,7 +5,7 @@
 //! published ports lead through the same namespace.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
 use super::discover::State;
+use super::engine;
 use super::ports::Ports;
-use super::{engine, ssh};
 use crate::agent::network::connect::connect;
 use crate::agent::network::protocol::{Connect, Done, Order};
 use crate::control::Agent;
@@ -64,15 +64,7 @@ enum Path {
 impl Route {
     /// Returns the route to the engine at the address `engine`, or else at the one that Docker's client uses.
     pub fn to(engine: Option<&str>) -> Route {
-        let address = engine::find(engine).map(|found| found.host).unwrap_or_default();
-        let is_local = !address.contains("://") || address.starts_with("unix:");
-        let host = match address.starts_with("ssh:") {
-            true => ssh::host(&address),
-            false => {
-                address.parse::<hyper::Uri>().ok().and_then(|uri| uri.host().map(String::from))
-            }
-        };
-        let host = host.filter(|_| !is_local).unwrap_or_else(|| Ipv4Addr::LOCALHOST.to_string());
+        let (host, is_local) = engine::machine(engine);
         Route {
             host,
             is_local,

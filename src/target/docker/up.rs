@@ -6,14 +6,19 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::future::{join_all, try_join_all};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::bypass::{Bypasses, Exposure};
+use super::host::DESKTOP_NAME;
 use super::member::{Context, Member, NodeState};
 use super::ports::{self, Ports};
 use super::restore::What;
 use crate::agent::network::probe::Prober;
+use crate::agent::network::protocol::{Done, Order};
 use crate::condition::{Condition, Life, Links};
 use crate::control::{NodeAddresses, ProcessFaults, Wiring};
 use crate::inventory::{AddressBook, Inventory, Location, Node, NodeId};
@@ -21,6 +26,9 @@ use crate::target::{self, TargetError};
 
 /// Empty, because conditions contain port numbers here: a port name may mean a different number on each node.
 pub(super) static NAMES: BTreeMap<String, u16> = BTreeMap::new();
+
+/// How long a node may take to resolve the name of the engine's host.
+const RESOLVED: Duration = Duration::from_millis(500);
 
 /// The state of the target while its nodes run.
 #[derive(Debug)]
@@ -30,6 +38,7 @@ pub(super) struct RunningTarget {
     /// The ports of each node, by name.
     pub(super) ports: BTreeMap<NodeId, Ports>,
     pub(super) addresses: NodeAddresses,
+    pub(super) bypasses: Bypasses,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
     /// Whether all agents have started. If not, the engine may still be creating some.
@@ -56,11 +65,44 @@ impl RunningTarget {
             let agent = member.agent(&self.with, &mut known).await?;
             self.with.route.test(&agent, &mut known.now).await;
             self.with.route.find_source(&agent, &mut known.now, &member.ports, &nodes).await;
+            self.record_exposure(member, &known);
             Ok(())
         });
         try_join_all(ready).await.map(drop)?;
         self.ensure_client().await;
+        self.find_hidden_host().await;
+        join_all(self.members.values().map(|member| async {
+            self.find_bypasses(member, &mut *member.state.lock().await).await;
+        }))
+        .await;
         Ok(())
+    }
+
+    /// Adds the addresses of an engine's host that only agents can see, as in the virtual machine of Docker Desktop.
+    async fn find_hidden_host(&self) {
+        let Some(client) = self.with.route.client() else { return };
+        self.bypasses.add_host(client.hello.addresses.iter().copied());
+        let Some(member) = self.members.values().next() else { return };
+        let Some(agent) = member.state.lock().await.node_network.alive().cloned() else { return };
+        let lookup = timeout(RESOLVED, agent.ask(Order::Addresses { host: DESKTOP_NAME.into() }));
+        if let Ok(Ok(Done::Addresses(addresses))) = lookup.await {
+            self.bypasses.add_host(addresses);
+        }
+    }
+
+    fn record_exposure(&self, member: &Member, known: &NodeState) {
+        let wiring = self.wiring(known);
+        let (bindings, gateways) = (known.now.bindings.clone(), known.now.gateways.clone());
+        let spares_multicast = wiring.spares_multicast();
+        let exposure = Exposure { bindings, gateways, links: wiring.links, spares_multicast };
+        self.bypasses.record(&member.id, exposure);
+    }
+
+    /// Adds a lapse for each path on which a node's traffic has bypassed the faults of its links since the last call.
+    pub(super) async fn find_bypasses(&self, member: &Member, known: &mut NodeState) {
+        let Some(agent) = known.node_network.alive().cloned() else { return };
+        let lapses = self.bypasses.check(&member.id, &agent, &mut known.counters).await;
+        known.lapses.extend(lapses);
     }
 
     /// Starts the agent that measures the clients' links, if this machine cannot.
@@ -192,7 +234,8 @@ impl RunningTarget {
         if !now.is_empty() && self.book.write(&member.id, member.endpoints(known)) {
             tracing::info!("the address of {} changed", member.id);
         }
-        self.addresses.record(&member.id, now)
+        let has_new_hardware = self.addresses.record_hardware(&member.id, &known.now.hardware);
+        self.addresses.record(&member.id, now).or(has_new_hardware.then(Vec::new))
     }
 
     /// Sends a node's new addresses to the agents of all other nodes.
@@ -220,6 +263,7 @@ impl RunningTarget {
         known: &mut NodeState,
     ) -> Result<(), TargetError> {
         known.node_network.forget_outside();
+        self.record_exposure(member, known);
         if !known.now.running {
             return Ok(());
         }

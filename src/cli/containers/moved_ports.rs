@@ -1,0 +1,129 @@
+//! Rewrites the addresses of a scenario that name a moved port of its Compose project.
+//!
+//! `notify`, `setup` and `teardown` keep their addresses, because they also run while the drill's copy does not exist.
+
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::check::Spec;
+use crate::cli::prepared::{Input, Refused};
+use crate::fault::{Argv, Place};
+use crate::scenario::{ClientSpec, Scenario, Target};
+use crate::secret::Secret;
+use crate::target::docker::Moves;
+
+/// Whether a scenario can name addresses. If not, Compose need not read the project again.
+pub(super) fn has_addresses(input: &Input) -> bool {
+    let scenario = &input.scenario;
+    let of_client = match scenario.client().map(|client| &client.value) {
+        Some(ClientSpec::Http(http)) => http.to_nodes().is_none(),
+        Some(ClientSpec::Exec(_)) => true,
+        _ => false,
+    };
+    of_client
+        || !scenario.probes.is_empty()
+        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)))
+        || input.plan.faults.iter().any(|fault| fault.fault == "command")
+}
+
+/// Rewrites the addresses, and pins their ports. Fails if an address cannot follow its port.
+pub(super) fn follow(input: &mut Input, mut moves: Moves) -> Result<(), Refused> {
+    let followed = addresses(&mut input.scenario, &mut moves);
+    let followed = followed.and_then(|()| faults(input, &mut moves));
+    followed.map_err(|(place, why)| {
+        let found = input.scenario.sources.diagnose(place, why, None);
+        Refused::by(Path::new(&input.file), &[found])
+    })?;
+    if let Target::Docker(spec) = &mut input.scenario.target.value {
+        spec.pinned_ports = moves.pinned;
+    }
+    Ok(())
+}
+
+fn addresses(scenario: &mut Scenario, moves: &mut Moves) -> Result<(), (Place, String)> {
+    let at = |place: Place, what: &str| {
+        let what = what.to_string();
+        move |why: String| (place, format!("{what} {why}"))
+    };
+    for held in scenario.secrets().into_iter().filter(|held| !held.path.starts_with("notify.")) {
+        let path = &held.path;
+        let is_address =
+            path.ends_with(".url") || path.ends_with(".proxy") || path.contains(".env.");
+        let Some(old) = held.secret.reveal().filter(|_| is_address) else { continue };
+        let new = moves.follow(old).map_err(at(held.place, path))?;
+        match held.secret.reference() {
+            _ if new == old => {}
+            Some(_) => held.secret.resolve(new),
+            None => *held.secret = Secret::literal(new),
+        }
+    }
+    if let Some(client) = scenario.workload.as_mut().map(|workload| &mut workload.client)
+        && let ClientSpec::Exec(exec) = &mut client.value
+    {
+        // firedrill cannot see where a program of the user connects to.
+        if let Some(why) = moves.announced.clone() {
+            return Err((client.place, why));
+        }
+        command(&mut exec.command, moves).map_err(at(client.place, "this client"))?;
+        let env = exec.env.iter().filter_map(|(k, v)| Some(format!("{k}={}\n", v.reveal()?)));
+        moves.check(&env.collect::<String>()).map_err(at(client.place, "this client"))?;
+    }
+    for probe in &mut scenario.probes {
+        if let Some(tcp) = &mut probe.value.tcp {
+            tcp.value.address = moves.follow(&tcp.address).map_err(at(tcp.place, "this probe"))?;
+        }
+        if let Some(own) = &mut probe.value.command {
+            command(&mut own.value.run.value, moves).map_err(at(own.place, "this probe"))?;
+        }
+    }
+    for check in &mut scenario.checks {
+        if let Spec::Alert(alert) = &mut check.value
+            && let Some(url) = &mut alert.prometheus
+        {
+            *url = moves.follow(url).map_err(at(check.place, "this check"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether a command line runs a program in a container, where addresses have another meaning.
+fn is_in_container(line: &str) -> bool {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    words.iter().any(|word| word.starts_with("docker")) && words.contains(&"exec")
+}
+
+fn command(argv: &mut Argv, moves: &mut Moves) -> Result<(), String> {
+    if is_in_container(&argv.join(" ")) {
+        return Ok(());
+    }
+    let words: Vec<String> =
+        argv.iter().map(|word| moves.follow(word)).collect::<Result<_, _>>()?;
+    moves.check(&words.join(" "))?;
+    *argv = words.try_into()?;
+    Ok(())
+}
+
+/// Fails if the commands of a fault name a moved port. They are part of the plan, which must not depend on the ports.
+fn faults(input: &Input, moves: &mut Moves) -> Result<(), (Place, String)> {
+    for fault in input.plan.faults.iter().filter(|fault| fault.fault == "command") {
+        let effect = serde_json::to_value(&fault.effect).unwrap_or_default();
+        for line in command_lines(&effect).iter().filter(|line| !is_in_container(line)) {
+            let place = Place { line: fault.line, column: 1, width: 1, ..Place::default() };
+            moves.check(line).map_err(|why| (place, format!("this fault {why}")))?;
+        }
+    }
+    Ok(())
+}
+
+/// Joins each list of texts in a value.
+fn command_lines(value: &Value) -> Vec<String> {
+    match value {
+        Value::Array(items) if items.iter().all(Value::is_string) => {
+            vec![items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")]
+        }
+        Value::Array(items) => items.iter().flat_map(command_lines).collect(),
+        Value::Object(map) => map.values().flat_map(command_lines).collect(),
+        _ => vec![],
+    }
+}

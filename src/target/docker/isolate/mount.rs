@@ -1,0 +1,42 @@
+//! Parses the mounts of a service.
+
+use serde_json::Value;
+
+/// A mount of a volume or folder, in short or long syntax.
+pub(super) struct Mount {
+    pub source: String,
+    pub target: String,
+    pub is_folder: bool,
+    pub writable: bool,
+    /// Whether the engine creates the folder if it is missing.
+    pub creates: bool,
+}
+
+impl Mount {
+    pub fn of(value: &Value) -> Option<Mount> {
+        match value {
+            Value::String(short) => {
+                let mut parts = short.splitn(3, ':');
+                let (source, target) = (parts.next()?.to_string(), parts.next()?.to_string());
+                let writable = !parts.next().unwrap_or("").split(',').any(|mode| mode == "ro");
+                let is_folder = source.starts_with(['/', '.', '~']);
+                Some(Mount { source, target, is_folder, writable, creates: true })
+            }
+            Value::Object(long) => {
+                let text = |key: &str| long.get(key).and_then(Value::as_str);
+                let kind = text("type")?;
+                let creates = long.get("bind").and_then(|bind| bind.get("create_host_path"));
+                Some(Mount {
+                    source: text("source")?.to_string(),
+                    target: text("target")?.to_string(),
+                    is_folder: kind == "bind",
+                    writable: long.get("read_only") != Some(&Value::Bool(true)),
+                    // Current versions of Compose do not print the default, `true`.
+                    creates: creates != Some(&Value::Bool(false)),
+                })
+                .filter(|_| kind == "bind" || kind == "volume")
+            }
+            _ => None,
+        }
+    }
+}

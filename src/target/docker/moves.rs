@@ -1,0 +1,175 @@
+//! The ports and addresses of a Compose file that lead elsewhere than to the drill's copy of the project, and the
+//! addresses of a scenario that name them.
+//!
+//! Invariant: a port that the scenario names is pinned. The copy publishes the pinned port, or does not start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, TcpListener};
+use std::ops::{Range, RangeInclusive};
+
+use super::host::{self, Host};
+use super::mentions::{keyed_ports, mentions, words};
+use super::subnet::contains;
+
+/// The ports to choose from: below those that the kernel and Kubernetes assign.
+const SPARE: Range<u16> = 10_000..30_000;
+/// How to avoid each of these conflicts.
+const REMEDY: &str = "stop that project, or drill it (`project:`)";
+
+/// The port of the host that the drill's copy publishes in place of a port of the Compose file.
+pub type PinnedPorts = BTreeMap<u16, u16>;
+
+/// Ports of the host that a service publishes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Published {
+    pub service: String,
+    pub ports: RangeInclusive<u16>,
+    /// The container that uses one of them, so that the copy gets another port.
+    pub taken_by: Option<String>,
+}
+
+/// The differences between the addresses of a Compose file and those of the drill's copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Moves {
+    pub(super) host: Host,
+    pub(super) published: Vec<Published>,
+    /// The ports that containers of the engine use.
+    pub(super) used: BTreeSet<u16>,
+    /// Subnets and single addresses that the copy does not get, each with the name of its network.
+    pub(super) subnets: Vec<(String, String)>,
+    /// Explains that a service announces a moved port to its clients at the loopback address, if one does.
+    pub announced: Option<String>,
+    /// The ports that the scenario names.
+    pub pinned: PinnedPorts,
+}
+
+impl Moves {
+    /// Replaces the moved ports in the addresses of a text. Fails if an address cannot follow; the error is the rest
+    /// of a sentence about the text.
+    pub fn follow(&mut self, text: &str) -> Result<String, String> {
+        let mut followed = text.to_string();
+        for mention in mentions(text).into_iter().rev() {
+            let (Some(suffix), Some(published)) = (mention.suffix, self.find(mention.port)) else {
+                continue;
+            };
+            let is_moved = published.taken_by.is_some() && published.ports.len() == 1;
+            if is_moved && self.host.is_at(mention.host, true) {
+                followed.replace_range(suffix, &format!(":{}", self.replacement(mention.port)?));
+            }
+        }
+        self.check(&followed)?;
+        Ok(followed)
+    }
+
+    /// Fails if a text names a moved port or address; the error is the rest of a sentence about the text.
+    pub fn check(&mut self, text: &str) -> Result<(), String> {
+        let mentions = mentions(text);
+        let of_file = mentions.iter().filter(|mention| self.find(mention.port).is_some());
+        let named =
+            of_file.filter(|mention| self.host.is_in(mention, true)).map(|mention| mention.port);
+        // Without a host, a program connects to the loopback address.
+        let keyed = keyed_ports(text).into_iter().map(|(_, port)| port);
+        let has_host = |port: &u16| {
+            let mut mentions = mentions.iter().filter(|mention| mention.port == *port);
+            mentions.any(|m| !m.host.starts_with('-') && !m.host.to_lowercase().ends_with("port"))
+        };
+        let ports: Vec<u16> = named.chain(keyed.filter(|port| !has_host(port))).collect();
+        for port in ports {
+            if let Some(conflict) = self.conflict(port) {
+                return Err(format!("names {conflict}"));
+            }
+            if self.find(port).is_some() {
+                self.pinned.insert(port, port);
+            }
+        }
+        self.lost_address(text).map_or(Ok(()), |conflict| Err(format!("names {conflict}")))
+    }
+
+    /// Describes a port of the host, if it was moved.
+    pub(super) fn conflict(&self, port: u16) -> Option<String> {
+        let Published { service, taken_by, .. } = self.find(port)?;
+        let container = taken_by.as_ref()?;
+        Some(format!(
+            "port {port} of the host, which leads to the running container {container} and not to \
+             the drill's service `{service}`; {REMEDY}"
+        ))
+    }
+
+    /// Describes the first address in a text that the copy does not get.
+    pub(super) fn lost_address(&self, text: &str) -> Option<String> {
+        let addresses = words(text).into_iter().filter_map(|(_, word)| host::address(word));
+        addresses.filter(|address| !self.host.addresses.contains(address)).find_map(|address| {
+            let (_, network) = self.subnets.iter().find(|(subnet, _)| contains(subnet, address))?;
+            Some(format!(
+                "{address}, but the drill's copy of network {network} has other addresses; use the \
+                 service's name or a published port, or drill the running project (`project:`)"
+            ))
+        })
+    }
+
+    /// Finds the entry of a port. A moved one has priority.
+    fn find(&self, port: u16) -> Option<&Published> {
+        let all = self.published.iter().filter(|published| published.ports.contains(&port));
+        all.max_by_key(|published| published.taken_by.is_some())
+    }
+
+    /// Chooses the port that replaces a moved one. The engine cannot choose it: clients and probes need it before the
+    /// project starts, and it must survive a restart of the container.
+    fn replacement(&mut self, port: u16) -> Result<u16, String> {
+        let is_free = |spare: &u16| {
+            !self.used.contains(spare)
+                && self.find(*spare).is_none()
+                && !self.pinned.values().any(|pinned| pinned == spare)
+                && TcpListener::bind((Ipv4Addr::UNSPECIFIED, *spare)).is_ok()
+        };
+        let mut spare = SPARE.map(|_| rand::random_range(SPARE));
+        let chosen = self.pinned.get(&port).copied().or_else(|| spare.find(is_free));
+        let chosen = chosen.ok_or_else(|| format!("needs a free port in {SPARE:?}, found none"))?;
+        self.pinned.insert(port, chosen);
+        Ok(chosen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn moves() -> Moves {
+        let published = |ports, is_taken: bool| {
+            let taken_by = is_taken.then(|| "im-web-1".to_string());
+            Published { service: "web".into(), ports, taken_by }
+        };
+        let ports = [(80..=80, true), (81..=81, false), (90..=91, true)];
+        Moves {
+            host: Host { addresses: [[10, 9, 0, 1].into()].into(), ..Host::default() },
+            published: ports.map(|(ports, is_taken)| published(ports, is_taken)).into(),
+            subnets: vec![("10.9.0.0/24".into(), "back".into())],
+            ..Moves::default()
+        }
+    }
+
+    #[test]
+    fn addresses_of_the_host_follow_a_moved_port() {
+        let mut moves = moves();
+        let text = "http://localhost/a 10.9.0.1:80 [::1]:80 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82";
+        let followed = moves.follow(text).unwrap();
+        let new = moves.pinned[&80];
+        let expected = format!(
+            "http://localhost:{new}/a 10.9.0.1:{new} [::1]:{new} 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82"
+        );
+        assert_eq!((followed, SPARE.contains(&new)), (expected, true));
+        assert_eq!(moves.pinned, [(80, new), (81, 81)].into());
+    }
+
+    #[test]
+    fn address_that_cannot_follow_is_refused() {
+        for text in ["redis-cli -p 80", "nc 127.0.0.1 80", "localhost:91", "PORT=80"] {
+            let why = moves().follow(text).unwrap_err();
+            assert!(why.contains("im-web-1"), "{text}: {why}");
+        }
+        assert!(moves().follow("http://10.9.0.100:8000/").unwrap_err().contains("network back"));
+        for text in ["sleep 80", "redis-cli -h 192.0.2.7 -p 80"] {
+            assert_eq!(moves().follow(text).as_deref(), Ok(text));
+        }
+    }
+}
