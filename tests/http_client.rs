@@ -5,12 +5,13 @@ mod runner;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use firedrill::history::{Call, Outcome, Reply};
-use firedrill::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
+use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::client::http::{Http, Options, Request, Where};
 use firedrill::workload::client::{Client, Driver};
 use runner::Home;
@@ -234,6 +235,77 @@ async fn client_stays_with_its_node_until_a_failure() {
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
 }
 
+fn backend(name: &str, node: Option<&str>, at: SocketAddr) -> Backend {
+    Backend::new(name.into(), node.map(NodeId::new), [("client".into(), at.to_string())].into())
+}
+
+#[tokio::test]
+async fn clients_use_all_backends_even_if_one_fails() {
+    let [good, bad, added] = [
+        "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 404 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+    ]
+    .map(saying);
+    let book: AddressBook =
+        [("n1", good), ("n2", bad)].map(|(n, at)| (n.into(), at.to_string())).into_iter().collect();
+    let (n1, n2) = (backend("a", Some("n1"), good), backend("b", Some("n2"), bad));
+    book.route(vec![n1, n2, backend("c", None, added)]);
+    let driver = Http::new(&book, nodes("/")).unwrap().with_renewal(NonZeroU64::new(1));
+    let mut client = driver.client(0).unwrap();
+    for _ in 0..3 {
+        assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        assert_eq!(told(&mut client).await, Outcome::Fail("n2: status 503".into()));
+        assert_eq!(client.node(&Call::Read { key: 3 }), None);
+        assert_eq!(told(&mut client).await, Outcome::Fail("status 404; at c".into()));
+    }
+    book.route(vec![]);
+    assert_eq!(told(&mut client).await, Outcome::Fail("no ready endpoint".into()));
+}
+
+#[tokio::test]
+async fn every_nth_operation_closes_its_connection() {
+    for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
+        // Serves one connection until the client closes it.
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (at, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+        let counted = Arc::clone(&count);
+        std::thread::spawn(move || {
+            for stream in listener.incoming().map(Result::unwrap) {
+                counted.fetch_add(1, Ordering::SeqCst);
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                for _ in lines.filter(String::is_empty) {
+                    (&stream).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+                }
+            }
+        });
+        let url = options(Where::Url(format!("http://{at}/").into()), Request::get(""));
+        let url = Options { timeout: Duration::from_secs(30), ..url };
+        let mut client = driver(&[at], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
+        for _ in 0..6 {
+            assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        }
+        assert_eq!(count.load(Ordering::SeqCst), expected, "every {every}");
+    }
+}
+
+#[tokio::test]
+async fn health_check_sends_no_get_to_the_path_of_a_post() {
+    let (sender, mut seen) = tokio::sync::mpsc::unbounded_channel();
+    let (at, _) = server(move |stream, first| {
+        let _ = sender.send(first.to_string());
+        let answer = "HTTP/1.1 501 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        stream.write_all(answer.as_bytes()).unwrap();
+    });
+    let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
+    let driver = driver(&[at, at], options(Where::Nodes { port: None, is_https: false }, post));
+    driver.prepare().await.unwrap();
+    assert!(matches!(told(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
+    for method in ["OPTIONS", "POST", "OPTIONS"] {
+        assert_eq!(seen.recv().await.unwrap(), format!("{method} /orders HTTP/1.1"));
+    }
+}
+
 #[test]
 fn unknown_port_is_reported() {
     let inventory = Inventory::new(vec![]);
@@ -282,7 +354,11 @@ fn drill_of_web_servers_is_judged_by_their_responses() {
     let home = Home::new();
     let server = "busybox, httpd, -f, -p, '{listen.web}', -h";
     web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s}}");
-    home.at_work("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web"]);
+    let note = "firedrill acts as the load balancer";
+    home.run("plan s.yaml").expect(0, &[note]);
+    home.at_work("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
+    home.run(&format!("check {} --json j.json", home.the_run().display())).expect(0, &[note]);
+    assert!(home.read("j.json").contains(note));
     // One of three servers was down, so some clients must have noticed.
     std::fs::remove_dir_all(home.path("reports")).unwrap();
     web(&home, server, "{availability: {at_least: 100%}}");

@@ -96,11 +96,13 @@ fn command(local: &scenario::Local, binary: &Path) -> Result<Vec<Template>, CliE
 }
 
 /// Returns the factory for the workload's clients, to call when the nodes' addresses are known.
-pub fn driver(scenario: &Scenario, run: &str) -> MakeDriver {
-    let Some(workload) = scenario.workload.clone() else {
+pub fn driver(input: &Input, run: &str) -> MakeDriver {
+    let Some(workload) = input.scenario.workload.clone() else {
         return Box::new(|_| Ok(Arc::new(NoClients)));
     };
     let run = run.to_string();
+    #[cfg(feature = "http")]
+    let renewal = super::traffic::renewal(input);
     let salt = rand::random(); // distinguishes the writes of different runs
     Box::new(move |book: &AddressBook| {
         let timeout = workload.timeout.0;
@@ -149,7 +151,7 @@ pub fn driver(scenario: &Scenario, run: &str) -> MakeDriver {
             }
             #[cfg(feature = "http")]
             ClientSpec::Http(client) => {
-                Arc::new(Http::new(book, http::options(&client, timeout)?)?)
+                Arc::new(Http::new(book, http::options(&client, timeout)?)?.with_renewal(renewal))
             }
             ClientSpec::Exec(client) => {
                 let env = client.env.into_iter().map(|(name, secret)| (name, secret.value));

@@ -84,7 +84,8 @@ fn again(path: &Path, args: &CheckArgs) -> Result<RunReport, Refused> {
     let refusal = consent::refusal(&folder, own);
     let refuse = |spec: &Spec| if args.allow_commands { None } else { refusal(spec) };
     let judgement = check::judge_allowed(&record, &checks, args.budget(), &refuse);
-    let report = RunReport::judged(&record, &judgement, Some(places::shown(&folder)));
+    let mut report = RunReport::judged(&record, &judgement, Some(places::shown(&folder)));
+    report.notes = super::traffic::recorded(&folder);
     Ok(report.with_set(&overrides(&folder)))
 }
 

@@ -34,6 +34,7 @@ pub(super) fn after_drill(input: &Input, places: &Places, ended: &Ended) -> RunR
     if let Err(why) = explained::pages(&mut report, &places.folder) {
         tracing::warn!("{why}");
     }
+    report.notes = super::traffic::recorded(&places.folder);
     report.left_behind = ended.left_behind.clone();
     report.attachment = history_in(&places.folder).map(|history| shown(&history));
     report

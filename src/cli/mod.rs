@@ -67,6 +67,7 @@ mod secrets;
 mod shown;
 mod signals;
 pub mod terminal;
+mod traffic;
 mod view;
 mod watchdog;
 

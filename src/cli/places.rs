@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 /// The scenario's file in the run's folder.
 pub(super) const SCENARIO_FILE: &str = "scenario.yaml";
+/// The notes for the report, if there are any.
+pub(super) const NOTES_FILE: &str = "notes.json";
 /// The configuration file in the current folder, and its copy in the run's folder.
 pub(super) const CONFIG_FILE: &str = "firedrill.yaml";
 /// The overrides from the command line.

@@ -45,7 +45,7 @@ fn head(input: &Input) -> Head {
         digest: plan.digest(),
         nodes: nodes.map(|n| (n.id.to_string(), n.zone.clone())).collect(),
         shaping: input.shaping.clone(),
-        notes: input.notes.clone(),
+        notes: [input.notes.clone(), super::traffic::notes(input)].concat(),
         load: plan.load,
         real_traffic: scenario.workload.is_none(),
         probes: scenario.probes.iter().map(|probe| probe.name.to_string()).collect(),

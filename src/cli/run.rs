@@ -12,7 +12,7 @@ use super::exit::Exit;
 use super::inputs::{self, Input, Refused};
 use super::logs::Logs;
 use super::notify::Notifier;
-use super::places::{CONFIG_FILE, OVERRIDES_FILE, Places, SCENARIO_FILE};
+use super::places::{CONFIG_FILE, NOTES_FILE, OVERRIDES_FILE, Places, SCENARIO_FILE};
 use super::{
     CliError, assemble, cluster, confirm, judged, live, output, refusal, secrets, signals, terminal,
 };
@@ -197,7 +197,7 @@ async fn drill(
     let shown = live::spawn(told, terminal::show(verbosity), logs)
         .map_err(|e| CliError::Failed(format!("cannot start the thread for the live view: {e}")))?;
     let options = assemble::options(input, &places)?;
-    let driver = assemble::driver(&input.scenario, &places.run);
+    let driver = assemble::driver(input, &places.run);
     let ended =
         drill::run(options, target, driver, safety, stop.clone(), notifier.follow(events)).await;
     let _ = shown.join(); // a panic in the view was already printed
@@ -229,6 +229,10 @@ fn places(input: &Input, out: &Path, began: jiff::Timestamp) -> Result<Places, C
         value.map_err(|e| CliError::Failed(format!("{run}: {e}")))
     };
     write(OVERRIDES_FILE, &json(serde_json::to_string_pretty(&input.set))?)?;
+    let notes = super::traffic::notes(input);
+    if !notes.is_empty() {
+        write(NOTES_FILE, &json(serde_json::to_string_pretty(&notes))?)?;
+    }
     write(PLAN_FILE, &json(serde_json::to_string_pretty(&input.plan))?)?;
     let binary = super::own_binary();
     let data = std::env::temp_dir().join(format!("firedrill-{run}"));

@@ -72,6 +72,10 @@ pub struct Links {
     /// Ports whose traffic to each peer is cut.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ports_to: BTreeMap<Peer, BTreeSet<Port>>,
+    /// Whether the node is also cut off from all hosts that are neither nodes nor clients, except its machine. Only
+    /// the Kubernetes target applies this.
+    #[serde(default, skip_serializing_if = "super::is_false")]
+    pub confined: bool,
 }
 
 impl Links {
@@ -100,6 +104,7 @@ impl Links {
             to: join_links(self.to, other.to),
             ports_from: join_ports(self.ports_from, other.ports_from),
             ports_to: join_ports(self.ports_to, other.ports_to),
+            confined: self.confined || other.confined,
         }
     }
 }

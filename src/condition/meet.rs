@@ -35,6 +35,7 @@ impl Links {
             to: both(&a.to, &b.to),
             ports_from: both(&a.ports_from, &b.ports_from),
             ports_to: both(&a.ports_to, &b.ports_to),
+            confined: a.confined && b.confined,
         })
         .unwrap_or_default()
     }
@@ -47,6 +48,7 @@ impl Links {
             to: toward(&self.to, nodes, peer),
             ports_from: toward(&self.ports_from, nodes, peer),
             ports_to: toward(&self.ports_to, nodes, peer),
+            confined: false,
         }
     }
 }

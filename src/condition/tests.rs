@@ -103,8 +103,15 @@ fn condition() -> impl Strategy<Value = Condition> {
         heal: words("heal"),
     });
     let commands = prop::collection::btree_set(command, 0..3);
-    let links = (links(), links(), ports(), ports())
-        .prop_map(|(from, to, ports_from, ports_to)| Links { from, to, ports_from, ports_to });
+    let links = (links(), links(), ports(), ports(), any::<bool>()).prop_map(
+        |(from, to, ports_from, ports_to, confined)| Links {
+            from,
+            to,
+            ports_from,
+            ports_to,
+            confined,
+        },
+    );
     let clock = prop::sample::select(&["0s", "5s", "-5s", "-7s"][..])
         .prop_map(|skew| skew.parse::<ClockSkew>().unwrap());
     let resolution = prop_oneof![

@@ -31,7 +31,8 @@ pub enum Loss {
     /// machines of the datacenter.
     #[default]
     Kill,
-    /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients.
+    /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients. On
+    /// Kubernetes, they reach only each other and their machines.
     Cut,
     /// Freeze its nodes.
     Pause,
@@ -70,7 +71,11 @@ impl DatacenterLoss {
                 if scene.clients_in != Some(zone.as_str()) {
                     wiring.with_clients(&victims, Direction::Both, Link::CUT);
                 }
-                Effect { what, victims, conditions: wiring.conditions() }
+                let mut conditions = wiring.conditions();
+                for (node, condition) in &mut conditions {
+                    condition.links.confined = victims.contains(node);
+                }
+                Effect { what, victims, conditions }
             }
         })
     }

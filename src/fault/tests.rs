@@ -205,6 +205,8 @@ fn datacenter_loss_kills_freezes_or_isolates() {
     let cut = cuts(&lose("cut"));
     assert_eq!(cut.len(), 2 * 2 * 3 + 2 * 2, "{cut:?}");
     assert!(!cut.contains(&"n3>n4".to_string()), "inside, the datacenter is whole: {cut:?}");
+    let confined = lose("cut").conditions.into_iter().filter(|(_, own)| own.links.confined);
+    assert_eq!(confined.map(|(node, _)| node.to_string()).collect::<Vec<_>>(), ["n3", "n4"]);
 }
 
 #[test]

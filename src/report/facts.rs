@@ -77,6 +77,7 @@ fn of(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunRepo
             keys: workload.keys,
             timeout_ms: workload.timeout.0.as_secs_f64() * 1e3,
         }),
+        notes: vec![],
         operations: workload.and(load_began).map(|began| operations(record, began)),
         load_began_s: load_began.map(Time::as_secs_f64),
         faults: record

@@ -110,6 +110,9 @@ fn properties(run: &RunReport) -> Vec<(String, String)> {
     add("folder", run.folder.clone());
     add("client", run.workload.as_ref().map(|w| w.client.clone()));
     add("model", run.workload.as_ref().map(|w| w.model.clone()));
+    for note in &run.notes {
+        add("note", Some(note.clone()));
+    }
     add("nodes", Some(run.nodes.len()).filter(|n| *n > 0).map(|n| n.to_string()));
     add("aborted", run.aborted.clone());
     for left in &run.left_behind {

@@ -51,6 +51,9 @@ fn details(run: &RunReport, name: &str) -> String {
             fenced(&text::timeline(run))
         );
     }
+    for note in &run.notes {
+        out += &format!("\n:information_source: **{}**, {}\n", cell(name), cell(note));
+    }
     for left in &run.left_behind {
         out += &format!("\n:warning: **not restored**: {}\n", cell(left));
     }

@@ -101,6 +101,9 @@ pub struct RunReport {
     /// The workload. `None`: the users are the load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadReport>,
+    /// How the drill's traffic differs from that of users, which limits what the figures show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Statistics of the clients' operations during the load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations: Option<Operations>,
@@ -365,6 +368,7 @@ impl RunReport {
             labels: BTreeMap::new(),
             nodes: vec![],
             workload: None,
+            notes: vec![],
             operations: None,
             load_began_s: None,
             faults: vec![],

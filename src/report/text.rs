@@ -110,6 +110,7 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
         lines.extend(hang("", &facts.join(", ")));
     }
     lines.extend(run.workload.iter().flat_map(|w| hang("", &work(w))));
+    lines.extend(run.notes.iter().flat_map(|note| hang("note: ", &one_line(note))));
     lines
 }
 

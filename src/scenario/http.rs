@@ -17,8 +17,8 @@ use crate::secret::Secret;
 #[serde(deny_unknown_fields)]
 pub struct HttpClient {
     /// The common URL of the service, such as `http://web.shop/cart`. `{key}` is replaced with a number below `keys`.
-    /// With `http://{address}/` or `http://{address.PORT}/`, each client sends its requests to one of the nodes, and
-    /// switches to the next node after a failure. Default: the nodes.
+    /// With `http://{address}/` or `http://{address.PORT}/`, firedrill acts as the load balancer of the nodes.
+    /// Default: the nodes.
     #[serde(default, deserialize_with = "bounds::url")]
     pub url: Option<At<Secret>>,
     /// The path to request from the nodes, with `{key}` as in `url`. Default: /.
@@ -27,6 +27,10 @@ pub struct HttpClient {
     /// The name of the nodes' port. Default: `client`, or else the first port.
     #[serde(default)]
     pub port: Option<String>,
+    /// Whether each operation opens a new connection. Default: `new` with a common `url` and on Kubernetes, but at most
+    /// 250 connections a second, or 10 through the API server. Otherwise `keep`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connections: Option<Connections>,
     /// The headers of all requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, At<Secret>>,
@@ -44,6 +48,16 @@ pub struct HttpClient {
     /// How to verify the service and log in with a certificate. Without `url`, this also switches from http to https.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsOptions>,
+}
+
+/// When clients open a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Connections {
+    /// For each operation, like users who keep arriving.
+    New,
+    /// Only after their connection broke, like a connection pool.
+    Keep,
 }
 
 /// A request: a method with its path, and what to send and to expect. In all texts, `{id}` is replaced with a number

@@ -40,7 +40,7 @@ use serde::Deserialize;
 
 pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
-pub use http::{HttpClient, HttpRequest, ToNodes};
+pub use http::{Connections, HttpClient, HttpRequest, ToNodes};
 pub use json::Json;
 pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use node_commands::NodeCommands;

@@ -235,3 +235,26 @@ fn ports_support_only_cuts() {
     let refused = agent.order(Order::Hold(vec![held])).unwrap_err();
     assert!(refused.contains("support only cuts"), "{refused}");
 }
+
+#[test]
+fn confined_node_reaches_only_the_allowed_addresses() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent();
+    let mut confine = |allowed: Option<&str>| {
+        let allowed = allowed.map(|address| [address.parse().unwrap()].into());
+        agent.order(Order::Confine(allowed)).unwrap();
+    };
+    for family in [0, 1] {
+        let (near, far) = lab.udp_pair(family);
+        passes_at_last(&near, &far);
+        confine(Some(OTHER));
+        near.send(b"a loss is not an error for the sender").unwrap();
+        assert!(!passes(&near, &far) && !passes(&far, &near));
+        for allowed in [Some(FAR[family]), None] {
+            confine(Some(OTHER));
+            confine(allowed);
+            passes_at_last(&near, &far);
+            passes_at_last(&far, &near);
+        }
+    }
+}

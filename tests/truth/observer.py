@@ -4,8 +4,8 @@ observer.py PROTOCOL HOST:PORT [PAUSE_MS]
 observer.py PROTOCOL @FILE [PAUSE_MS]        # waits for a file that contains HOST:PORT
 
 Sends requests until its standard input closes. Then it prints the lower and upper bound of the longest outage, in ms,
-as JSON: `least` and `most`. It shares no code with firedrill and connects to the server directly, not through
-firedrill's link proxies.
+as JSON: `least` and `most`, and for a partial outage the time from its start to the last error: `errors_for`. It
+shares no code with firedrill and connects to the server directly, not through firedrill's link proxies.
 """
 import json
 import os
@@ -70,6 +70,7 @@ def main():
             sys.exit("there was never an address in " + address[1:])
     host, port = address.rsplit(":", 1)
     longest, down, served = (0, 0), None, None
+    started_at = failed_at = time.monotonic()
     while not select.select([sys.stdin], [], [], pause)[0]:
         began = time.monotonic()
         ok = asked(protocol, host, int(port), address.encode())
@@ -81,8 +82,10 @@ def main():
                 longest = max(longest, (down[1] - down[0], ended - served))
             down, served = None, began
         elif served is not None:
+            failed_at = began
             down = (down[0] if down else ended, began)
-    print(json.dumps({"least": max(longest[0], 0) * 1000, "most": longest[1] * 1000}))
+    errors_for = failed_at - started_at
+    print(json.dumps({"least": max(longest[0], 0) * 1000, "most": longest[1] * 1000, "errors_for": errors_for * 1000}))
 
 
 main()

@@ -14,6 +14,8 @@ use super::runner::{Home, Ran};
 pub struct Seen {
     pub least: f64,
     pub most: f64,
+    /// From its start to the last error, also if other requests succeeded in between.
+    pub errors_for: f64,
 }
 
 #[derive(Debug)]
@@ -47,7 +49,9 @@ impl Witness {
         self.output.read_to_string(&mut said).unwrap();
         self.process.wait().unwrap();
         let seen: Value = serde_json::from_str(&said).unwrap();
-        Seen { least: seen["least"].as_f64().unwrap(), most: seen["most"].as_f64().unwrap() }
+        let [least, most, errors_for] =
+            ["least", "most", "errors_for"].map(|name| seen[name].as_f64().unwrap());
+        Seen { least, most, errors_for }
     }
 }
 

@@ -19,6 +19,7 @@ pub async fn serve_client(manners: Manners) -> Result<Ended, AgentError> {
         probe_port: prober.port(),
         connect_port: 0,
         addresses: addresses().map_err(system("list the addresses of this network namespace"))?,
+        gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
     };
     converse(manners, &hello, &mut Client { prober }).await

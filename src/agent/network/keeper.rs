@@ -129,6 +129,11 @@ impl Keeper {
         }
     }
 
+    /// Drops the traffic with all addresses except these. `None` heals.
+    pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> Result<(), String> {
+        self.filter.confine(allowed).map_err(|why| format!("the kernel rejected the change: {why}"))
+    }
+
     /// Replaces the active DNS faults with exactly these. On an error the previous ones stay active.
     pub(super) fn resolve(&mut self, dns: Dns) -> Result<(), String> {
         self.resolvers.hold(dns, &mut self.filter)

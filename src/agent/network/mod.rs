@@ -12,6 +12,7 @@ pub mod connect;
 mod destroy;
 mod devices;
 mod dns;
+mod gateways;
 mod interfaces;
 mod keeper;
 mod netem;

@@ -29,6 +29,9 @@ pub struct Hello {
     pub connect_port: u16,
     /// Addresses of the namespace, without loopback.
     pub addresses: BTreeSet<IpAddr>,
+    /// Gateways of the namespace's routes. `None`: they are unknown.
+    #[serde(default)]
+    pub gateways: Option<BTreeSet<IpAddr>>,
     /// How the agent can shape traffic, given the kernel and the container.
     pub shaping: Shaping,
 }
@@ -54,6 +57,8 @@ pub enum Shaping {
 pub enum Order {
     /// Replaces the active link faults with this list. Idempotent; an empty list heals all links.
     Hold(Vec<HeldLink>),
+    /// Drops the traffic with all addresses except these. Idempotent; `None` heals. Independent of [`Order::Hold`].
+    Confine(Option<BTreeSet<IpAddr>>),
     /// Renews the lease, as every other order does.
     Beat,
     /// Sends datagrams to the probe port of another agent or of the runner, which echoes them.

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::callers::callers;
 use super::connect;
 use super::dns::look_up;
+use super::gateways::gateways;
 use super::interfaces::addresses;
 use super::keeper::Keeper;
 use super::netfilter::is_claimed;
@@ -52,6 +53,7 @@ impl Node {
             probe_port: self.prober.port(),
             connect_port: self.connect_port,
             addresses: addresses.map_err(system)?,
+            gateways: gateways().ok(),
             shaping: match &self.keeper {
                 Ok(keeper) => keeper.shaping().clone(),
                 Err(why) => Shaping::Unfiltered(why.clone()),
@@ -78,6 +80,9 @@ impl Obedient for Node {
         let result = match order {
             Order::Hold(links) => keeper.and_then(|k| k.hold(links)).map(|()| Done::Held),
             Order::Resolve(dns) => keeper.and_then(|k| k.resolve(dns)).map(|()| Done::Held),
+            Order::Confine(allowed) => {
+                keeper.and_then(|k| k.confine(allowed.as_ref())).map(|()| Done::Held)
+            }
             Order::Beat => keeper.map_or(Ok(()), Keeper::refresh).map(|()| Done::Beaten),
             Order::Count => keeper.and_then(Keeper::count).map(Done::Counted),
             Order::Watch(watched) => keeper.and_then(|k| k.watch(&watched)).map(Done::Watched),

@@ -63,6 +63,8 @@ pub struct NodeNetwork {
     pub dns: Dns,
     /// The link faults that the agent holds.
     held: Vec<HeldLink>,
+    /// The only addresses that the agent lets the node reach. `None`: all.
+    allowed: Option<BTreeSet<IpAddr>>,
     /// Whether the agent must receive the same link faults again.
     stale: bool,
     names: Names,
@@ -116,6 +118,7 @@ impl NodeNetwork {
     /// Takes over the agent of another node, with the faults that it holds.
     pub fn take_over(&mut self, other: NodeNetwork) {
         (self.agent, self.held, self.stale) = (other.agent, other.held, other.stale);
+        self.allowed = other.allowed;
         self.names.told = other.names.told;
     }
 
@@ -127,6 +130,7 @@ impl NodeNetwork {
 
     fn forget(&mut self) {
         (self.held, self.stale) = (vec![], false);
+        self.allowed = None;
         self.names.told = Dns::default();
     }
 
@@ -140,7 +144,8 @@ impl NodeNetwork {
         let links = self.held.len();
         let links = (links > 0).then(|| format!("{links} of its links"));
         let names = (!self.names.told.is_healthy()).then(|| "its DNS lookups".to_string());
-        links.into_iter().chain(names).collect()
+        let others = self.allowed.as_ref().map(|_| "its links to other hosts".to_string());
+        links.into_iter().chain(others).chain(names).collect()
     }
 
     /// Describes the faults that ended early because the agent lost its connection for longer than its lease.

@@ -120,7 +120,8 @@ impl Wiring<'_> {
 impl NodeNetwork {
     /// Returns true if there are link faults to apply or to heal.
     pub fn is_linked(&self, wiring: &Wiring<'_>) -> bool {
-        !self.held.is_empty() || !self.told(wiring).is_empty()
+        let is_confined = self.links.confined || self.allowed.is_some();
+        is_confined || !self.held.is_empty() || !self.told(wiring).is_empty()
     }
 
     /// Returns true if the node has or needs faults that only an agent can apply or heal.
@@ -139,6 +140,26 @@ impl NodeNetwork {
         let held = self.hold(agent, links).await;
         let resolved = self.resolve(agent).await;
         found.and(held).and(resolved)
+    }
+
+    /// Lets the node reach only these addresses; `None` stands for all. Idempotent.
+    pub async fn confine(
+        &mut self,
+        agent: &Agent,
+        allowed: Option<BTreeSet<IpAddr>>,
+    ) -> Result<(), String> {
+        if self.allowed == allowed {
+            return Ok(());
+        }
+        if agent.hello.gateways.is_none() {
+            let why = "its agent does not report the gateways that must stay reachable: push the \
+                       image of this firedrill again, with `firedrill image`";
+            return Err(why.into());
+        }
+        let held = agent.ask(Order::Confine(allowed.clone())).await;
+        held.map_err(|why| format!("cannot change its links to other hosts: {why}"))?;
+        self.allowed = allowed;
+        Ok(())
     }
 
     async fn resolve(&mut self, agent: &Agent) -> Result<(), String> {

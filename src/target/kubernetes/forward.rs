@@ -64,7 +64,7 @@ impl Drop for Forwards {
 
 impl Forwards {
     /// Opens a local port for each of a node's ports. `pod` is the watched state of its pod.
-    pub async fn open(
+    pub fn open(
         pods: &Api<Pod>,
         ports: &BTreeMap<String, u16>,
         pod: &watch::Sender<State>,
@@ -72,7 +72,9 @@ impl Forwards {
         let ending = CancellationToken::new();
         let mut forwards = Forwards { at: BTreeMap::new(), ending: ending.clone() };
         for (name, port) in ports {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+            let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+            listener.set_nonblocking(true)?;
+            let listener = TcpListener::from_std(listener)?;
             forwards.at.insert(name.clone(), listener.local_addr()?);
             let (pods, pod, ending) = (pods.clone(), pod.subscribe(), ending.clone());
             let carrier = Carrier { pods, port: *port, pod, queue: Mutex::default(), ending };

@@ -1,5 +1,5 @@
 //! Pods that a controller adds next to the nodes during a drill, after manual or automatic scaling. They are not
-//! nodes: no fault targets them, and clients do not use them. But a link fault that affects all nodes of a zone
+//! nodes: no fault targets them, and only HTTP clients use them. But a link fault that affects all nodes of a zone
 //! applies to them, too. Otherwise a partitioned zone could still communicate through them.
 //!
 //! Invariant: a pod that replaces a node becomes that node, and is not a guest any more. Its agent keeps running and

@@ -8,10 +8,12 @@
 
 mod admission;
 mod agent;
+mod backends;
 mod calls;
 mod chosen;
 mod cluster;
 mod concerned;
+mod confinement;
 mod connection;
 mod controller;
 mod discover;

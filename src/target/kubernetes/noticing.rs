@@ -65,7 +65,11 @@ pub(super) async fn endpoints(up: Arc<RunningTarget>, slices: Api<EndpointSlice>
     let mut complete = false;
     while let Some(event) = events.next().await {
         match event {
-            Ok(watcher::Event::Init) => listed.clear(),
+            Ok(watcher::Event::Init) => {
+                // Clients keep the last endpoints until the new list is complete.
+                complete = false;
+                listed.clear();
+            }
             Ok(watcher::Event::InitApply(slice) | watcher::Event::Apply(slice)) => {
                 let name = slice.metadata.name.clone().unwrap_or_default();
                 listed.insert(name, Slice::of(&slice));
@@ -94,9 +98,11 @@ pub(super) async fn endpoints(up: Arc<RunningTarget>, slices: Api<EndpointSlice>
                 tell(&up, member, Noticed::Listed(new.clone()));
             }
         }
+        up.publish_backends();
     }
     up.reach.forget();
     up.members.values().for_each(|member| up.publish(member));
+    up.publish_backends();
 }
 
 /// Records when the cluster reports the nodes' machines as not ready, and as ready again.

@@ -121,6 +121,10 @@ objects! {
         conditions: Option<Vec<Condition>>,
         container_statuses: Option<Vec<ContainerStatus>>,
         ephemeral_container_statuses: Option<Vec<ContainerStatus>>,
+        #[serde(rename = "hostIP")]
+        host_ip: Option<String>,
+        #[serde(rename = "hostIPs")]
+        host_ips: Option<Vec<PodIp>>,
         init_container_statuses: Option<Vec<ContainerStatus>>,
         message: Option<String>,
         phase: Option<String>,

@@ -26,6 +26,7 @@ pub(super) struct State {
     pub grace: Duration,
     /// The machine that the pod runs on. Empty until the pod is scheduled.
     pub machine: String,
+    pub machine_addresses: BTreeSet<IpAddr>,
     pub sandbox: Sandbox,
     pub addresses: BTreeSet<IpAddr>,
     /// The pod uses the machine's network, so that a network fault would affect the whole machine.
@@ -229,6 +230,7 @@ pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
     let others = others.map(|other| of_container(&other.name, other));
     let sidecars = others.filter(|other| other.running).collect();
     let ips = status.pod_ips.unwrap_or_default().into_iter().map(|ip| ip.ip);
+    let host_ips = status.host_ips.into_iter().flatten().map(|ip| ip.ip).chain(status.host_ip);
     let conditions = status.conditions.unwrap_or_default();
     let helpers = status.ephemeral_container_statuses.unwrap_or_default();
     let secrets = spec.image_pull_secrets.into_iter().flatten();
@@ -240,6 +242,7 @@ pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
         leaving: is_over(pod),
         grace: spec.termination_grace_period_seconds.map_or(GRACE, Duration::from_secs),
         machine: spec.node_name.unwrap_or_default(),
+        machine_addresses: host_ips.filter_map(|ip| ip.parse().ok()).collect(),
         sandbox: Sandbox {
             runtime_class: spec.runtime_class_name,
             host_users: spec.host_users,

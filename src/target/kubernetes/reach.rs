@@ -1,12 +1,14 @@
 //! Decides which nodes clients use, as the cluster's Services would route them.
 //!
 //! Invariant: clients use a node that a Service selects only while the Service routes to its pod. They use any other
-//! node only while its pod is ready; if endpoints cannot be watched, this applies to all nodes. Open connections are
-//! kept, as applications do.
+//! node only while its pod is ready; if endpoints cannot be watched, this applies to all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use tokio::sync::watch;
+
+use super::forward::Forwards;
 use super::objects::{Endpoint, EndpointSlice};
 use super::pod::State;
 use crate::inventory::NodeId;
@@ -65,7 +67,27 @@ impl Slice {
 
 /// Where the cluster routes clients.
 #[derive(Debug, Default)]
-pub(super) struct Reach(Mutex<Known>);
+pub(super) struct Reach {
+    known: Mutex<Known>,
+    /// The selected pods that have had an address, by uid.
+    pub candidates: Mutex<BTreeMap<String, Candidate>>,
+}
+
+/// A pod that may be a backend.
+#[derive(Debug)]
+pub(super) struct Candidate {
+    /// The last known state.
+    pub state: State,
+    /// The current state, for the forwarded connections. It has no uid after the pod is gone.
+    pub current: watch::Sender<State>,
+    pub forwards: Option<Forwards>,
+}
+
+impl Candidate {
+    pub fn is_gone(&self) -> bool {
+        self.current.borrow().uid.is_empty()
+    }
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -75,6 +97,15 @@ struct Known {
     selected: BTreeSet<NodeId>,
     /// The pod of each node that clients used last. Before the first one, the drill itself waits for the node.
     used: BTreeMap<NodeId, String>,
+}
+
+impl Known {
+    fn routes_to(&self, pod: &State, node: Option<&NodeId>) -> bool {
+        // A Service that selects nodes will also select the pods that are added next to them.
+        let is_selected =
+            node.map_or(!self.selected.is_empty(), |node| self.selected.contains(node));
+        self.pods.get(&pod.uid).copied().unwrap_or(pod.ready && !pod.leaving && !is_selected)
+    }
 }
 
 /// Where clients of a node connect.
@@ -89,7 +120,7 @@ pub(super) enum Way {
 
 impl Reach {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Replaces the state with that of all current slices.
@@ -122,15 +153,23 @@ impl Reach {
         *known = Known { used: std::mem::take(&mut known.used), ..Known::default() };
     }
 
+    /// Whether a Service lists the pod, ready or not.
+    pub fn is_listed(&self, uid: &str) -> bool {
+        self.known().pods.contains_key(uid)
+    }
+
+    /// Whether new connections go to a pod. `node` is the node that it is, if any.
+    pub fn routes_to(&self, pod: &State, node: Option<&NodeId>) -> bool {
+        self.known().routes_to(pod, node)
+    }
+
     /// Decides where clients of a node connect, given its current pod.
     pub fn way(&self, node: &NodeId, now: &State) -> Way {
         let known = &mut *self.known();
-        let sent = known.pods.get(&now.uid).copied();
-        if sent.is_some() {
+        if known.pods.contains_key(&now.uid) {
             known.selected.insert(node.clone());
         }
-        let ready = now.ready && !now.leaving && !known.selected.contains(node);
-        if !now.uid.is_empty() && sent.unwrap_or(ready) {
+        if !now.uid.is_empty() && known.routes_to(now, Some(node)) {
             known.used.insert(node.clone(), now.uid.clone());
             return Way::There;
         }

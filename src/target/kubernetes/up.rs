@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::cluster::{Cluster, Which};
+use super::confinement::{self, without_covered};
 use super::controller::Steered;
 use super::discover::label;
 use super::forward::Forwards;
@@ -127,7 +128,7 @@ impl RunningTarget {
     pub(super) async fn inventory(&self) -> Result<Inventory, TargetError> {
         let mut nodes = vec![];
         for member in self.members.values().filter(|_| self.with.options.forwarded) {
-            let open = Forwards::open(&self.with.pods, &self.with.options.ports, &member.now).await;
+            let open = Forwards::open(&self.with.pods, &self.with.options.ports, &member.now);
             let open = open.map_err(|e| member.failed(format!("no port for it here: {e}")))?;
             let mut forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
             forwards.insert(member.id.clone(), open);
@@ -140,6 +141,7 @@ impl RunningTarget {
             let (id, zone) = (member.id.clone(), member.zone());
             nodes.push(Node { id, zone, endpoints });
         }
+        self.publish_backends();
         Ok(Inventory::new(nodes))
     }
 
@@ -232,7 +234,7 @@ impl RunningTarget {
 
     fn wiring(&self, known: &NodeState) -> Wiring<'_> {
         let asked = &known.node_network.links;
-        let links = asked.clone().join(self.toward_guests(asked));
+        let links = without_covered(asked.clone().join(self.toward_guests(asked)), known);
         let (place, ports) = (known.place(), &self.with.options.ports);
         Wiring { links, place, addresses: &self.addresses, ports }
     }
@@ -250,8 +252,12 @@ impl RunningTarget {
             return Ok(());
         }
         let agent = member.agent(&self.with, known).await?;
+        let (zone, guests) = (member.zone(), self.with.guests.all());
+        let pods = self.members.values().chain(guests.iter().map(Arc::as_ref));
+        let allowed = confinement::allowed(known, pods.filter(|pod| pod.zone() == zone));
+        let confined = known.node_network.confine(&agent, allowed).await;
         let wired = known.node_network.wire(&agent, &self.wiring(known)).await;
-        wired.map_err(|why| member.failed(why))
+        confined.and(wired).map_err(|why| member.failed(why))
     }
 
     /// Updates the node's addresses for clients, or withdraws them.
@@ -277,6 +283,11 @@ impl RunningTarget {
         if let Some(forwards) = forwards.get(node) {
             return forwards.endpoints();
         }
+        self.pod_endpoints(now)
+    }
+
+    /// The addresses of a pod's ports.
+    pub(super) fn pod_endpoints(&self, now: &State) -> Endpoints {
         let at =
             |(name, port): (&String, &u16)| Some((name.clone(), Member::endpoint(now, *port)?));
         self.with.options.ports.iter().filter_map(at).collect()

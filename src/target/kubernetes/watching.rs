@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Duration, Instant, sleep};
 
 use super::cluster::{WatchPauses, watch_words};
-use super::discover::deployment;
+use super::discover::{deployment, is_member};
 use super::member::Member;
 use super::noticing;
 use super::objects::Pod;
@@ -111,6 +111,7 @@ impl Seen {
                 // Forget pods that were deleted while the watch was interrupted.
                 self.spare.retain(|uid, _| self.listed.contains(uid));
                 let up = self.up.clone();
+                up.remove_backends(|uid| !self.listed.contains(uid));
                 let gone = |guest: &Arc<Member>| !self.listed.contains(&guest.now.borrow().uid);
                 for guest in up.with.guests.all().into_iter().filter(gone) {
                     let uid = guest.now.borrow().uid.clone();
@@ -128,6 +129,7 @@ impl Seen {
                 let uid = pod.metadata.uid.unwrap_or_default();
                 self.spare.remove(&uid);
                 self.up.drop_guest(&uid);
+                self.up.remove_backends(|other| other == uid);
                 let (up, of) = (self.up.clone(), |member: &&Member| member.now.borrow().uid == uid);
                 if let Some(member) = up.members.values().find(of) {
                     self.is_now(member, State::default());
@@ -176,6 +178,8 @@ impl Seen {
         if member.is_none() {
             up.note_guest(&pod, now.clone());
         }
+        let is_selected = member.is_some() || is_member(&up.with.options.pods.chosen, &pod);
+        let backend = is_selected.then(|| now.clone());
         match member {
             Some(member) if now.leaving && self.hand_over(member, &pod) => {}
             Some(member) => {
@@ -196,6 +200,9 @@ impl Seen {
                 let arrival = before.unwrap_or_default().updated(&now);
                 self.spare.insert(now.uid, Spare { pod, arrival });
             }
+        }
+        if let Some(state) = backend {
+            up.update_backend(state);
         }
     }
 }

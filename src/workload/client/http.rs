@@ -8,26 +8,28 @@
 //! replicas.
 
 mod alias;
+mod balancer;
 mod connection;
 mod request;
 mod session;
 
+use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use reqwest::Url;
+use reqwest::{Method, Url};
 use rustls::ClientConfig;
 use tokio::time::timeout;
 
 use super::failure::{Failure as Unready, retry};
-use super::health::Health;
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, innermost};
 use crate::history::{Call, Outcome, Process, Reply};
-use crate::inventory::{AddressBook, NodeId};
+use crate::inventory::{AddressBook, Endpoints, NodeId};
 use crate::secret::Secret;
+use balancer::{Balancer, Position, Server};
 use connection::{Connection, Failure};
 use request::{Numbers, Requests};
 use session::Session;
@@ -46,7 +48,8 @@ const PROXIES: &[&str] =
 pub enum Where {
     /// To this URL, whichever server answers: `http://web.shop/cart/{key}`.
     Url(Secret),
-    /// To the nodes themselves. The clients are distributed over the nodes that answer.
+    /// To the nodes themselves. The clients are distributed over the platform's backends, or else over the nodes that
+    /// answer.
     Nodes {
         /// The name of the port. `None`: the port `client`, or else the first port by name.
         port: Option<String>,
@@ -74,8 +77,9 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Http {
     service: Arc<Service>,
-    /// The health of the nodes, shared by all clients. Created with the first client.
-    health: OnceLock<Arc<Health>>,
+    /// Created with the first client.
+    balancer: OnceLock<Arc<Balancer>>,
+    renewal: Option<NonZeroU64>,
     /// The sessions whose client was replaced, for the next client.
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
 }
@@ -88,7 +92,8 @@ struct Service {
     place: Where,
     requests: Requests,
     login: Option<Request>,
-    /// A request that changes nothing and needs no login.
+    /// The health check of an avoided node: the first request that changes nothing, without a login. If all requests
+    /// may change something, it is an OPTIONS request, for which services run no handler of their own.
     probe: Request,
     /// Whether a node is unhealthy if it answers with an unexpected status, and not only after a status from 500. This
     /// is so if clients send only the probe.
@@ -124,9 +129,11 @@ impl Http {
             true => first.clone(),
             false => Request {
                 name: first.name.as_ref().map(|_| "probe".into()),
+                method: if first.is_safe() { first.method.clone() } else { Method::OPTIONS },
                 headers: first.headers.clone(),
                 path: first.path.clone(),
-                status: vec![100..=499],
+                // 501: the server does not know the method.
+                status: vec![100..=499, 501..=501],
                 ..Request::get("")
             },
         };
@@ -136,20 +143,29 @@ impl Http {
         let (book, requests) = (book.clone(), Requests::new(requests));
         let service =
             Service { book, nodes, place, requests, login, probe, is_strict, timeout, tls, name };
-        Ok(Http { service: Arc::new(service), health: OnceLock::new(), idle: Arc::default() })
+        let (service, balancer) = (Arc::new(service), OnceLock::new());
+        Ok(Http { service, balancer, renewal: None, idle: Arc::default() })
+    }
+
+    /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
+    /// a connection until it breaks.
+    #[must_use]
+    pub fn with_renewal(self, renewal: Option<NonZeroU64>) -> Http {
+        Http { renewal, ..self }
     }
 
     fn visitor(&self, process: Process) -> Result<Visitor, ClientError> {
         let service = &self.service;
         let home = usize::try_from(process).unwrap_or(0) % service.nodes.len();
-        let health = self.health.get_or_init(|| Arc::clone(service).health());
+        let balancer = self.balancer.get_or_init(|| Arc::new(Balancer::new(service, self.renewal)));
         let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
         let session = idle.unwrap_or_else(|| Arc::new(Session::at(home)));
         Ok(Visitor {
             connection: Connection::new(service, session)?,
             chosen: None,
             service: Arc::clone(service),
-            health: Arc::clone(health),
+            position: balancer.next_position(),
+            balancer: Arc::clone(balancer),
             idle: Arc::clone(&self.idle),
         })
     }
@@ -161,14 +177,23 @@ impl Service {
     }
 
     /// Where a node is, if clients are sent there.
-    fn address(&self, node: usize) -> Option<String> {
-        let Where::Nodes { port, .. } = &self.place else { return None };
-        let mut endpoints = self.book.endpoints(&self.nodes[node]);
-        let named = endpoints.remove(port.as_deref().unwrap_or("client"));
-        named.or_else(|| endpoints.into_values().next().filter(|_| port.is_none()))
+    fn node_address(&self, node: usize) -> Option<String> {
+        self.address(&self.book.endpoints(&self.nodes[node]))
     }
 
-    fn url(&self, node: usize, request: &Request, numbers: Numbers) -> Result<String, String> {
+    /// The address of the service among those of a server.
+    fn address(&self, endpoints: &Endpoints) -> Option<String> {
+        let Where::Nodes { port, .. } = &self.place else { return None };
+        let named = endpoints.get(port.as_deref().unwrap_or("client"));
+        named.or_else(|| endpoints.values().next().filter(|_| port.is_none())).cloned()
+    }
+
+    fn url(
+        &self,
+        server: Option<&str>,
+        request: &Request,
+        numbers: Numbers,
+    ) -> Result<String, String> {
         let path = request.path.fill(numbers);
         match &self.place {
             Where::Url(url) => {
@@ -176,7 +201,10 @@ impl Service {
                 Ok(Template::from(url).fill(numbers) + &path)
             }
             Where::Nodes { is_https, .. } => {
-                let address = self.address(node).ok_or("its address is unknown")?;
+                let address = server.ok_or_else(|| match self.book.backends() {
+                    Some(_) => "no ready endpoint",
+                    None => "its address is unknown",
+                })?;
                 let scheme = if *is_https { "https" } else { "http" };
                 Ok(format!("{scheme}://{address}{path}"))
             }
@@ -184,7 +212,7 @@ impl Service {
     }
 
     /// Finds out why no request has succeeded, and whether another attempt is worthwhile.
-    async fn explain(&self, node: usize, why: &str) -> Unready {
+    async fn explain(&self, server: &Server, why: &str) -> Unready {
         if why.contains(tls::REJECTED) {
             return Unready::tls(why.into());
         }
@@ -194,11 +222,12 @@ impl Service {
         // Servers with TLS answer other requests with status 400, or not at all.
         let is_clear = why.ends_with("time-out") || why.contains("status ");
         if !is_clear || why.ends_with("status 400") {
-            let url = self.url(node, &self.probe, self.requests.numbers(0)).ok();
+            let url =
+                self.url(server.address.as_deref(), &self.probe, self.requests.numbers(0)).ok();
             if let Some(wrong) = tls::wrong_scheme(url.as_deref()).await {
-                return match &self.place {
-                    Where::Url(_) => Unready::tls(wrong.into()),
-                    Where::Nodes { .. } => Unready::tls(wrong.into()).at(&self.nodes[node]),
+                return match &server.node {
+                    None => Unready::tls(wrong.into()),
+                    Some(node) => Unready::tls(wrong.into()).at(node),
                 };
             }
         }
@@ -206,23 +235,9 @@ impl Service {
     }
 
     /// Whether this URL is that of the login. Many services redirect to it when a session has ended.
-    fn is_login_page(&self, url: &Url, node: usize, numbers: Numbers) -> bool {
-        let login = self.login.as_ref().and_then(|login| self.url(node, login, numbers).ok());
+    fn is_login_page(&self, url: &Url, server: Option<&str>, numbers: Numbers) -> bool {
+        let login = self.login.as_ref().and_then(|login| self.url(server, login, numbers).ok());
         login.and_then(|login| Url::parse(&login).ok()).is_some_and(|own| own.path() == url.path())
-    }
-
-    fn health(self: Arc<Self>) -> Arc<Health> {
-        let nodes = self.nodes.len();
-        let probe = move |node| -> BoxFuture<'static, bool> {
-            let service = Arc::clone(&self);
-            Box::pin(async move {
-                let connection = Connection::new(&service, Arc::new(Session::at(node)));
-                let Ok(mut connection) = connection else { return false };
-                let numbers = service.requests.numbers(0);
-                connection.send(node, &service.probe, numbers).await.is_ok()
-            })
-        };
-        Health::new(nodes, Box::new(probe))
     }
 }
 
@@ -236,37 +251,43 @@ struct Visitor {
     /// The index of the request for the next call.
     chosen: Option<usize>,
     service: Arc<Service>,
-    health: Arc<Health>,
+    balancer: Arc<Balancer>,
+    position: Position,
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
 }
 
 impl Visitor {
-    /// The node that it asks next.
-    fn at(&self) -> usize {
-        let home = self.connection.session.home;
-        self.health.choose(home, |node| self.service.address(node).is_some())
+    /// The server that it asks next.
+    fn server(&self) -> Server {
+        self.balancer.choose(self.connection.session.home, &self.position)
     }
 
     async fn ask(&mut self, request: &Request, key: u32) -> Outcome {
         let (service, numbers) = (Arc::clone(&self.service), self.service.requests.numbers(key));
-        let at = if service.is_at_nodes() { self.at() } else { 0 };
-        let asked = timeout(service.timeout, self.connection.perform(at, request, numbers));
+        let server = self.server();
+        let asked = self.connection.perform(server.address.as_deref(), request, numbers);
+        let asked = timeout(service.timeout, asked);
         let asked = async { asked.await.unwrap_or_else(|_| Err(Failure::lost("time-out".into()))) };
         let is_healthy = |asked: &Result<u16, Failure>| match asked {
             Ok(_) => true,
             Err(failure) => !service.is_strict && failure.status.is_some_and(|code| code < 500),
         };
-        let (node, asked) = match service.is_at_nodes() {
-            true => (service.nodes.get(at), self.health.observe(at, asked, is_healthy).await),
-            false => (None, asked.await),
+        let asked = match server.index {
+            Some(index) => self.balancer.health.observe(index, asked, is_healthy).await,
+            None => asked.await,
         };
+        let answered = !matches!(asked, Err(Failure { status: None, .. }));
+        if self.balancer.finish(&mut self.position, &server, answered) {
+            self.connection.close();
+        }
         let failure = match asked {
             Ok(status) => return Outcome::Ok(Reply::Value(Some(status.into()))),
             Err(failure) => failure,
         };
-        let parts = [node.map(ToString::to_string), self.connection.current.clone()];
+        let parts = [server.node.map(|node| node.to_string()), self.connection.current.clone()];
         let parts = parts.into_iter().flatten().chain([failure.why]);
-        let why = parts.collect::<Vec<_>>().join(": ").into();
+        let guest = server.guest.map(|name| format!("; at {name}")).unwrap_or_default();
+        let why = (parts.collect::<Vec<_>>().join(": ") + &guest).into();
         match failure.is_lost && self.connection.may_change {
             true => Outcome::Unknown(why),
             false => Outcome::Fail(why),
@@ -300,8 +321,7 @@ impl Client for Visitor {
         u32::try_from(index).unwrap_or(u32::MAX)
     }
     fn node(&self, _: &Call) -> Option<NodeId> {
-        let at = self.service.is_at_nodes().then(|| self.at())?;
-        self.service.nodes.get(at).cloned()
+        self.server().node
     }
 }
 
@@ -333,11 +353,11 @@ impl Driver for Http {
             let attempt = || async {
                 let request = safe[next.fetch_add(1, Ordering::Relaxed) % safe.len()];
                 let mut visitor = self.visitor(0).map_err(|e| e.why)?;
-                let node = visitor.at();
+                let server = visitor.server();
                 match visitor.ask(request, 0).await {
                     Outcome::Ok(_) => Ok(()),
                     Outcome::Fail(why) | Outcome::Unknown(why) => {
-                        Err(self.service.explain(node, &why).await)
+                        Err(self.service.explain(&server, &why).await)
                     }
                 }
             };

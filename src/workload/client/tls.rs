@@ -318,7 +318,7 @@ async fn speaks(url: &str) -> bool {
         .build();
     let Ok(http) = http else { return false };
     let is_secure = url.starts_with("https:");
-    match http.get(url).send().await {
+    match http.request(reqwest::Method::OPTIONS, url).send().await {
         // Many servers answer requests without TLS by this status, or redirect them.
         Ok(answer) => is_secure || !(answer.status() == 400 || answer.status().is_redirection()),
         // The server understood the handshake, and refused it.

@@ -44,6 +44,25 @@ impl Location {
     }
 }
 
+/// A server that the platform's load balancer sends new connections to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Backend {
+    /// Its name on the platform, such as that of a pod.
+    pub name: String,
+    /// The node that it is. `None`: it is not a node, such as a pod that was added during the drill.
+    pub node: Option<NodeId>,
+    /// Its addresses.
+    pub endpoints: Endpoints,
+}
+
+impl Backend {
+    /// Creates a backend.
+    pub fn new(name: String, node: Option<NodeId>, endpoints: Endpoints) -> Backend {
+        Backend { name, node, endpoints }
+    }
+}
+
 /// The addresses of all nodes. Clones share the same data.
 #[derive(Debug, Clone, Default)]
 pub struct AddressBook(Arc<RwLock<Pages>>);
@@ -57,6 +76,7 @@ struct Pages {
     /// The nodes whose addresses are hidden from clients.
     withdrawn: BTreeSet<NodeId>,
     locations: BTreeMap<NodeId, Location>,
+    backends: Option<Arc<[Backend]>>,
 }
 
 impl AddressBook {
@@ -84,6 +104,16 @@ impl AddressBook {
     pub fn withdraw(&self, node: &NodeId) {
         let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
         pages.withdrawn.insert(node.clone());
+    }
+
+    /// Sets the servers that the platform's load balancer sends new connections to.
+    pub fn route(&self, backends: Vec<Backend>) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).backends = Some(backends.into());
+    }
+
+    /// Returns the servers of the last [`AddressBook::route`]. `None`: the platform has no load balancer.
+    pub fn backends(&self) -> Option<Arc<[Backend]>> {
+        self.pages().backends.clone()
     }
 
     /// Adds the nodes of the inventory that are missing.

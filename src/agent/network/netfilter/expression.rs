@@ -39,6 +39,8 @@ enum Meta {
     /// The EtherType.
     Protocol = 1,
     Mark = 3,
+    /// Index of the device that the packet arrived by.
+    InputDevice = 4,
     /// Index of the device that the packet leaves by.
     OutputDevice = 5,
     /// IPv4 or IPv6, in a table that sees both.
@@ -347,6 +349,12 @@ impl Expressions<'_> {
     /// Matches packets that stay in this network namespace.
     pub(super) fn on_loopback(&mut self) {
         self.meta(Meta::OutputDevice);
+        self.compare(Compare::Equal, &LOOPBACK.to_ne_bytes());
+    }
+
+    /// Matches packets that come from this network namespace.
+    pub(super) fn arrived_on_loopback(&mut self) {
+        self.meta(Meta::InputDevice);
         self.compare(Compare::Equal, &LOOPBACK.to_ne_bytes());
     }
 

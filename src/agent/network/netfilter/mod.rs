@@ -11,13 +11,16 @@
 //! counter. There are few peers, so sets are not needed.
 
 mod batch;
+mod confine;
 mod expression;
 mod redirect;
 mod rules;
 mod selector;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::io;
+use std::net::IpAddr;
 
 use rustix::io::Errno;
 
@@ -73,6 +76,13 @@ impl Netfilter {
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         rules::write(&mut batch, links, wires, lanes, self.egress);
+        self.socket.tell(batch.end())
+    }
+
+    /// Replaces the only addresses whose traffic passes; `None` stands for all. The link rules stay unchanged.
+    pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        confine::write(&mut batch, allowed);
         self.socket.tell(batch.end())
     }
 

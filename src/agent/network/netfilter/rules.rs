@@ -16,7 +16,7 @@ use crate::condition::Delivery;
 const MARK: u32 = 0x6669_7265;
 
 /// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
-const LOST: u32 = 0x6669_7263;
+pub(super) const LOST: u32 = 0x6669_7263;
 
 /// The comment of a link's rule, before the index of the link.
 pub(super) const NOTE: &str = "firedrill link ";
@@ -192,7 +192,7 @@ fn announcements(batch: &mut Batch, links: &[HeldLink], way: Way) {
 }
 
 /// Drops an outgoing packet to this peer without an error for the sender: the packet goes to the loopback device.
-fn lose(e: &mut Expressions, peer: IpAddr) {
+pub(super) fn lose(e: &mut Expressions, peer: IpAddr) {
     let here = match peer {
         IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),

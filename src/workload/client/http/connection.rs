@@ -1,4 +1,4 @@
-//! Sends requests over a persistent connection, as a browser does, and logs in when that is necessary.
+//! Sends requests over one connection at a time, and logs in when that is necessary.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -69,6 +69,14 @@ impl Connection {
         Ok(Connection { http, alias, session, service, follows, current: None, may_change: false })
     }
 
+    /// Closes the connection, so that the next request opens a new one.
+    pub(super) fn close(&mut self) {
+        // The same settings have worked before.
+        if let Ok(http) = client(&self.service, &self.session, &self.follows, self.alias.clone()) {
+            self.http = http;
+        }
+    }
+
     /// If only the address of the server is known, returns the URL with the name that its certificate should have, and
     /// connects to the server under this name.
     fn use_name(&mut self, url: Url) -> Result<Url, String> {
@@ -88,31 +96,31 @@ impl Connection {
     /// the request once more.
     pub(super) async fn perform(
         &mut self,
-        node: usize,
+        server: Option<&str>,
         request: &Request,
         numbers: Numbers,
     ) -> Result<u16, Failure> {
         let was_logged_in = self.session.is_logged_in.load(Ordering::Relaxed);
         if !was_logged_in {
-            self.log_in(node, numbers).await?;
+            self.log_in(server, numbers).await?;
         }
-        match self.send(node, request, numbers).await {
+        match self.send(server, request, numbers).await {
             Err(failure) if failure.status == Some(UNAUTHORIZED) => {
                 self.session.is_logged_in.store(false, Ordering::Relaxed);
                 if !was_logged_in || self.service.login.is_none() {
                     return Err(failure);
                 }
-                self.log_in(node, numbers).await?;
-                self.send(node, request, numbers).await
+                self.log_in(server, numbers).await?;
+                self.send(server, request, numbers).await
             }
             answer => answer,
         }
     }
 
-    async fn log_in(&mut self, node: usize, numbers: Numbers) -> Result<(), Failure> {
+    async fn log_in(&mut self, server: Option<&str>, numbers: Numbers) -> Result<(), Failure> {
         let service = Arc::clone(&self.service);
         if let Some(login) = &service.login {
-            self.send(node, login, numbers).await?;
+            self.send(server, login, numbers).await?;
         }
         self.session.is_logged_in.store(true, Ordering::Relaxed);
         Ok(())
@@ -121,14 +129,14 @@ impl Connection {
     /// Sends a request without a login.
     pub(super) async fn send(
         &mut self,
-        node: usize,
+        server: Option<&str>,
         request: &Request,
         numbers: Numbers,
     ) -> Result<u16, Failure> {
         self.current.clone_from(&request.name);
         self.may_change = false;
         self.follows.store(!request.accepts_redirects(), Ordering::Relaxed);
-        let url = self.service.url(node, request, numbers).map_err(Failure::unsent)?;
+        let url = self.service.url(server, request, numbers).map_err(Failure::unsent)?;
         let url = Url::parse(&url).map_err(|e| Failure::unsent(format!("invalid URL: {e}")))?;
         let url = self.use_name(url).map_err(Failure::unsent)?;
         if self.service.is_at_nodes() {
@@ -152,7 +160,7 @@ impl Connection {
         // A request is complete when the whole body has arrived.
         let content = answer.bytes().await.map_err(|e| Failure::lost(innermost(&e)))?;
         let is_moved = !is_login && last.path() != url.path();
-        if is_moved && self.service.is_login_page(&last, node, numbers) {
+        if is_moved && self.service.is_login_page(&last, server, numbers) {
             return Err(Failure::answered(UNAUTHORIZED, "redirect to the login".into()));
         }
         if !request.accepts(status) {
