@@ -255,7 +255,8 @@ fn free_all_but_end(file: &File) -> u64 {
 fn end(file: File) -> String {
     let mut text = [0; TAIL_BYTES];
     let from = free_all_but_end(&file).saturating_sub(TAIL_BYTES as u64);
-    let length = file.read_at(&mut text, from).unwrap_or(0); // if the output cannot be read, nothing is shown
+    // If the output cannot be read, nothing is shown.
+    let length = file.read_at(&mut text, from).unwrap_or(0);
     String::from_utf8_lossy(&text[..length]).trim().to_string()
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::probes::access;
+use super::access::access;
 use crate::check::{Spec, spec};
 use crate::drill::observation::Awaited;
 use crate::drill::probing::{Probing, Receiver};

@@ -2,6 +2,8 @@
 //! defines their arguments.
 
 mod abilities;
+#[cfg(feature = "http")]
+mod access;
 #[cfg(feature = "agents")]
 mod agents;
 #[cfg(feature = "http")]

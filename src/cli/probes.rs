@@ -1,11 +1,11 @@
 //! Creates the probes of a scenario, and the guards and conditions that refer to them.
 
-#[cfg(feature = "http")]
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(feature = "http")]
+use super::access::access;
 use super::places::Places;
 use crate::check::Spec;
 use crate::check::spec::{self, When};
@@ -17,14 +17,8 @@ use crate::fault::At;
 use crate::plan::Plan;
 use crate::probe::{Port, Probe, Program};
 #[cfg(feature = "http")]
-use crate::probe::{page, prometheus, web};
-#[cfg(feature = "http")]
-use crate::quantity::Span;
-#[cfg(feature = "http")]
-use crate::scenario::{Auth, TlsOptions};
+use crate::probe::{page, prometheus};
 use crate::scenario::{OnNoData, ProbeSpec, Scenario};
-#[cfg(feature = "http")]
-use crate::secret::Secret;
 
 /// The default time between two samples.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -109,35 +103,6 @@ fn over_http(spec: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
 #[cfg(not(feature = "http"))]
 fn over_http(_: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
     Err("this firedrill was built without it".into())
-}
-
-/// The credentials for a client. `None`: the fields do not fit together, which planning refuses.
-#[cfg(feature = "http")]
-pub(super) fn auth(auth: &Auth) -> Option<web::Auth> {
-    match auth {
-        Auth { token: Some(token), .. } => Some(web::Auth::Token(token.value.clone())),
-        Auth { username: Some(name), password: Some(password), .. } => {
-            Some(web::Auth::Basic(name.clone(), password.value.clone()))
-        }
-        _ => None,
-    }
-}
-
-#[cfg(feature = "http")]
-pub(super) fn access(
-    auth: &Option<At<Auth>>,
-    headers: &BTreeMap<String, At<Secret>>,
-    tls: &Option<TlsOptions>,
-    proxy: &Option<At<Secret>>,
-    timeout: Span,
-) -> web::Access {
-    web::Access {
-        auth: auth.as_ref().and_then(|auth| self::auth(&auth.value)),
-        headers: headers.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect(),
-        tls: tls.clone().map(Into::into),
-        proxy: proxy.as_ref().map(|proxy| proxy.value.clone()),
-        timeout: timeout.0,
-    }
 }
 
 /// The guards that refer to probes.

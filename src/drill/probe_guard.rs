@@ -42,7 +42,8 @@ impl ProbeGuard {
             0 => format!("guard: probe {name} was beyond its limits for {length}: {value}"),
             _ if unknown < counted.len() => {
                 format!(
-                    "guard: probe {name} was beyond its limits or had no result for {length}: {value}"
+                    "guard: probe {name} was beyond its limits or had no result for {length}: \
+                     {value}"
                 )
             }
             _ => format!(

@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, OnceCell};
 use super::api::{Api, Failure};
 use super::diagnosis;
 use super::instances::{Instances, Selector};
-use super::server::{Config, Labels};
+use super::server::{Alert, Config};
 use super::web::Access;
 use super::{Probe, Reading};
 use crate::history::SampleValue;
@@ -49,21 +49,6 @@ struct Data {
     /// Thanos sends `null` if no alert is active.
     #[serde(deserialize_with = "Option::deserialize")]
     alerts: Option<Vec<Alert>>,
-}
-
-/// An instance of an alert.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Alert {
-    pub labels: Labels,
-    state: String,
-    active_at: Option<String>,
-}
-
-impl Alert {
-    pub fn is_firing(&self) -> bool {
-        self.state == "firing"
-    }
 }
 
 impl Alerts {

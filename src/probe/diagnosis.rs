@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::alerts::Alert;
 use super::api::Api;
 use super::instances::Selector;
-use super::server::Labels;
+use super::server::{Alert, Labels};
 use super::web::{self, Access};
 use crate::secret::Secret;
 

@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::api::{Api, Failure};
-use super::prometheus::Data;
 use super::promql::{self, Selection};
-use super::server::Rule;
+use super::server::{Data, Rule};
 use crate::history::Timing;
 
 /// The scrape interval of a server that does not report one.

@@ -1,10 +1,9 @@
 //! Instant queries to Prometheus' HTTP API, which Thanos, Mimir and VictoriaMetrics have as well.
 
 use futures::future::BoxFuture;
-use serde::Deserialize;
 
 use super::api::Api;
-use super::server::Labels;
+use super::server::Data;
 use super::web::Access;
 use super::{Probe, Reading, lag};
 use crate::history::{SampleValue, Timing};
@@ -21,26 +20,6 @@ const NO_RATIO: &str = "no data; a counter has no series before it has counted a
 pub struct Query {
     api: Api,
     query: String,
-}
-
-/// The result of a query.
-#[derive(Debug, Deserialize)]
-#[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
-pub(super) enum Data {
-    Scalar(Value),
-    Vector(Vec<Series>),
-    Matrix(serde::de::IgnoredAny),
-    String(serde::de::IgnoredAny),
-}
-
-/// A time, and a figure as text, because JSON has neither NaN nor infinity.
-type Value = (f64, String);
-
-#[derive(Debug, Deserialize)]
-pub(super) struct Series {
-    #[serde(default)]
-    pub metric: Labels,
-    value: Option<Value>,
 }
 
 impl Query {

@@ -88,7 +88,8 @@ async fn answer(
     let read = body.ok().map(|body| serde_json::from_slice::<Notification>(&body.to_bytes()));
     let mut response = Response::new(String::new());
     match read {
-        Some(Ok(notification)) => drop(sender.send(notification)), // fails only if the drill has ended
+        // This fails only if the drill has ended.
+        Some(Ok(notification)) => drop(sender.send(notification)),
         _ => {
             *response.status_mut() = StatusCode::BAD_REQUEST;
             *response.body_mut() = "expected a notification of Alertmanager, version 4\n".into();

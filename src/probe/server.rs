@@ -1,5 +1,5 @@
-//! What a Prometheus server reports about itself: its configuration and its rules. Other servers with the same API lack
-//! some of this, so only a server that is unavailable is an error.
+//! What a Prometheus server reports: results of queries, alerts, its configuration and its rules. Other servers with
+//! the same API may lack the last two, so there only a server that is unavailable is an error.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,41 @@ use super::api::{Api, Failure};
 
 /// The labels of a series or an alert.
 pub type Labels = BTreeMap<String, String>;
+
+/// The result of a query.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
+pub(super) enum Data {
+    Scalar(Value),
+    Vector(Vec<Series>),
+    Matrix(serde::de::IgnoredAny),
+    String(serde::de::IgnoredAny),
+}
+
+/// A time, and a figure as text, because JSON has neither NaN nor infinity.
+pub(super) type Value = (f64, String);
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Series {
+    #[serde(default)]
+    pub metric: Labels,
+    pub value: Option<Value>,
+}
+
+/// An instance of an alert.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Alert {
+    pub labels: Labels,
+    state: String,
+    pub active_at: Option<String>,
+}
+
+impl Alert {
+    pub fn is_firing(&self) -> bool {
+        self.state == "firing"
+    }
+}
 
 /// The parts of Prometheus' configuration that probes need.
 #[derive(Debug, Default, Deserialize)]

@@ -106,13 +106,15 @@ fn last_instant(record: &Record) -> Time {
     operations.chain(nodes).chain(faults.map(|c| c.measured)).chain(end).max().unwrap_or_default()
 }
 
-/// Counts the operations after the warm-up, as the checks do.
+/// Counts the operations from the warm-up to the end of the plan, as the checks do.
 fn operations(record: &Record, began: Time) -> Operations {
     let all = || record.operations.iter().filter(|o| o.stage == Stage::Load);
-    let load = || all().filter(|o| o.invoked >= began);
-    let dropped = record.dropped.iter().filter(|due| **due >= began).count();
+    let end = record.end_of_plan().unwrap_or(Time(u64::MAX));
+    let load = || all().filter(|o| o.invoked >= began && o.intended <= end);
+    let dropped = record.dropped.iter().filter(|due| (began..=end).contains(due)).count();
     // If the warm-up never ended, its errors show why.
     let is_steady = record.steady.is_none_or(|steady| steady.held);
+    let warm_up = all().map(|o| o.invoked).chain(record.dropped.iter().copied());
     let count = |is: fn(&Outcome) -> bool| load().filter(|o| is(&o.outcome)).count() as u64;
     Operations {
         invoked: load().count() as u64,
@@ -120,7 +122,7 @@ fn operations(record: &Record, began: Time) -> Operations {
         failed: count(|o| matches!(o, Outcome::Fail(_))),
         unknown: count(|o| matches!(o, Outcome::Unknown(_))),
         dropped: dropped as u64,
-        warm_up: (all().count() - load().count() + record.dropped.len() - dropped) as u64,
+        warm_up: warm_up.filter(|at| *at < began).count() as u64,
         latency_ms: latency(load()),
         reasons: reasons(record, all().filter(|o| o.invoked >= began || !is_steady)),
     }

@@ -39,10 +39,12 @@ impl Check for Latency {
             return Finding::inconclusive(words::NO_HISTOGRAM);
         };
         let mut left_out = 0;
+        let end_of_plan = record.end_of_plan();
         let of_phase = record
             .operations
             .iter()
             .filter(|o| o.stage == Stage::Load && o.invoked >= load.began)
+            .filter(|o| end_of_plan.is_none_or(|end| o.intended <= end))
             .filter(|o| timeline.belongs(o.invoked, self.0.when));
         for o in of_phase {
             match (o.outcome.is_ok(), o.returned) {
