@@ -172,6 +172,18 @@ async fn member_states_come_from_the_child_or_are_unknown() {
 }
 
 #[tokio::test]
+async fn control_child_survives_callers_that_give_up_during_its_start() {
+    let script = r#"sleep 2; read -r hello; read -r line; echo '{"id":1,"leader":"n1"}'; cat"#;
+    let driver = driver(&["sh", "-c", script], Inventory::default());
+    for _ in 0..30 {
+        if let Ok(leader) = tokio::time::timeout(Duration::from_secs(1), driver.leader()).await {
+            return assert_eq!(leader, Some("n1".into()));
+        }
+    }
+    panic!("each caller started a new child");
+}
+
+#[tokio::test]
 async fn failed_control_child_is_replaced() {
     let once = r#"test $i = 1 && echo '{"id":1,"leader":"n1"}' || exit 1"#;
     let driver = shell(once);

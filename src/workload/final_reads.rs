@@ -77,7 +77,7 @@ pub async fn run(
         summary: Mutex::new(Summary::default()),
     });
     // Read the replicas only after the final reads, because a final read may still cause changes.
-    Arc::clone(&reader).work_off().await;
+    Arc::clone(&reader).work_off(Session::open).await;
     let said = std::mem::take(&mut *reader.said.lock().unwrap_or_else(|p| p.into_inner()));
     let caught_up = deadline.min(clock.now() + CATCHING_UP);
     // Reading from a queue changes it, so the replicas of queues are not read.
@@ -87,7 +87,7 @@ pub async fn run(
     });
     *reader.jobs.lock().unwrap_or_else(|p| p.into_inner()) =
         replicas.map(|(node, said)| Job::Replica { node, said, caught_up }).collect();
-    Arc::clone(&reader).work_off().await;
+    Arc::clone(&reader).work_off(Session::without_client).await;
     let summary = reader.summary.lock().unwrap_or_else(|p| p.into_inner()).clone();
     Summary { next_process: reader.sessions.next_process(), ..summary }
 }
@@ -124,13 +124,13 @@ impl Reader {
         self.clock.now() < self.deadline
     }
 
-    async fn work_off(self: Arc<Self>) {
+    async fn work_off(self: Arc<Self>, open: fn(&Arc<Sessions>) -> Session) {
         let jobs = self.jobs.lock().unwrap_or_else(|p| p.into_inner()).len();
         let mut tasks = JoinSet::new();
         for _ in 0..jobs.min(AT_ONCE) {
             let reader = Arc::clone(&self);
             tasks.spawn(async move {
-                let mut session = Session::open(&reader.sessions);
+                let mut session = open(&reader.sessions);
                 while let Some(job) = reader.next_job() {
                     match job {
                         Job::Final(call) => reader.read(&mut session, call).await,

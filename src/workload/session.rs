@@ -137,6 +137,11 @@ impl Session {
         let (process, client) = next;
         Session { all: Arc::clone(all), process, client }
     }
+    /// Takes only a process number, for operations that the driver carries out itself.
+    pub(super) fn without_client(all: &Arc<Sessions>) -> Session {
+        let process = all.next.fetch_add(1, Ordering::Relaxed);
+        Session { all: Arc::clone(all), process, client: Err("there is no client".into()) }
+    }
     pub(super) fn process(&self) -> Process {
         self.process
     }

@@ -122,6 +122,8 @@ impl Exec {
             Some(child) => desk.insert(child),
             None => desk.insert(self.start(None).map_err(|why| Lost { why, asked: false })?),
         };
+        // A caller that gives up during the start leaves the child intact for the next one.
+        let _ = tokio::time::timeout(PREPARE, child.started()).await; // the question reports a hanging child
         child.ask(question, patience).await
     }
 }
