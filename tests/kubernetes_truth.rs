@@ -141,18 +141,24 @@ recover: 12s
 ";
     scenario(&members, "web", rest);
     let service = format!("{}:8000", at(&members.get("services/web"), "/spec/clusterIP"));
-    let mut drill = members.home.start_command(members.command("run s.yaml --json j.json"));
+    let mut drill = members.home.start_command(members.command("run s.yaml"));
     drill.wait_for("fault 1: injected");
     let machine = first_process("n1");
     let witness = Witness::start(&["nsenter", "--target", &machine, "--net"], "http", &service);
     let ran = drill.end();
     let seen = witness.end();
     assert!(seen.errors_for > 1_000.0, "the witness saw no errors: {seen:?}\n{}", ran.out);
-    let recovery = figure(&members.home, "recovery", "recovery_ms");
-    println!("recovery {recovery} ms, and the witness saw {seen:?}");
+    // Not the recovery time, which has two parts if the new pod starts after the heal.
+    let history = members.home.the_run().join("history.jsonl.zst");
+    let record = firedrill::history::file::read(&history).unwrap();
+    let failed = record.operations.iter().filter(|operation| !operation.outcome.is_ok());
+    let last = failed.map(|operation| operation.invoked).max().unwrap();
+    let injected = record.faults[0].injected.as_ref().unwrap().effective;
+    let errors_for = last.since(injected).as_secs_f64() * 1e3;
+    println!("errors for {errors_for} ms, and the witness saw {seen:?}");
     // kube-proxy and firedrill learn of a change of the endpoints at different times.
-    let close = recovery * 2.0 >= seen.errors_for && recovery <= seen.errors_for * 3.0;
-    assert!(close, "{recovery}, and the witness saw {seen:?}\n{}", ran.out);
+    let close = errors_for * 2.0 >= seen.errors_for && errors_for <= seen.errors_for * 3.0;
+    assert!(close, "{errors_for}, and the witness saw {seen:?}\n{}", ran.out);
     ran.expect(1, &["FAIL  availability", "firedrill acts as the load balancer"]);
 }
 
