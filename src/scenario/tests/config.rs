@@ -39,7 +39,10 @@ notify: [{slack: {url: 'http://shared'}}, {grafana: {url: 'http://grafana', tls:
     assert_eq!(scenario.sources.label(place), "shared/all.yaml:1");
 
     let scenario = parse(config, &[("probes.1.every", "9s"), ("notify", "[]")]).unwrap();
-    assert_eq!((scenario.probes[1].every.to_string(), scenario.notify.len()), ("9s".into(), 0));
+    assert_eq!(
+        (scenario.probes[1].every.unwrap().to_string(), scenario.notify.len()),
+        ("9s".into(), 0)
+    );
     assert_eq!(scenario.sources.overrides().len(), 2);
 }
 
