@@ -123,7 +123,7 @@ impl Exec {
             None => desk.insert(self.start(None).map_err(|why| Lost { why, asked: false })?),
         };
         // A caller that gives up during the start leaves the child intact for the next one.
-        let _ = tokio::time::timeout(PREPARE, child.started()).await; // the question reports a hanging child
+        let _ = tokio::time::timeout(PREPARE, child.started()).await;
         child.ask(question, patience).await
     }
 }
