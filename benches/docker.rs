@@ -82,7 +82,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
         ports: BTreeMap::new(),
         ready_port: "client".into(),
         ready_timeout: Duration::from_secs(60),
-        stop_timeout: Duration::from_secs(2),
+        stop_timeout: Some(Duration::from_secs(2)),
         lease: Duration::from_secs(10),
         binary: env!("CARGO_BIN_EXE_firedrill").into(),
     });

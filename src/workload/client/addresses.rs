@@ -120,8 +120,8 @@ mod tests {
     /// `db` publishes its ports 6379 and 6380, `proxy` publishes 6379, and `worker` has no port.
     fn book() -> AddressBook {
         let book = AddressBook::default();
-        let nodes: [(&str, u8, &[(u16, u16)]); 3] = [
-            ("db", 1, &[(6379, 7001), (6380, 7003)]),
+        let nodes = [
+            ("db", 1, &[(6379_u16, 7001_u16), (6380, 7003)][..]),
             ("proxy", 2, &[(6379, 7002)]),
             ("worker", 3, &[]),
         ];
