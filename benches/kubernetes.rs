@@ -98,6 +98,7 @@ fn pods(chosen: Chosen) -> Pods {
     Pods {
         chosen,
         container: None,
+        ports: vec![],
         zone_label: "topology.kubernetes.io/zone".into(),
         zones: BTreeMap::new(),
     }

@@ -2,8 +2,8 @@
 //!
 //! Recovery starts at the confirmed injection (`Change::effective`) or at the start of the heal (`Change::issued`, so
 //! that a slow restart counts). It ends when service is back and stays back, as `service` defines it. If service was
-//! back before the heal, a disturbance caused by the heal is measured from the heal. It has the same limit and is
-//! reported separately.
+//! back before the heal, a disturbance caused by the heal is measured from the end of the heal, or from the first
+//! failure during it. It has the same limit and is reported separately.
 //!
 //! The resolution is the time between the last operation that shows an outage and the first answer that shows
 //! service, plus the duration of the injection (`issued` to `effective`). If the limit lies within the resolution,
@@ -182,7 +182,11 @@ impl Recovery {
         let (origin, width) = self.origin(change);
         let next = service.load.next_fault(origin);
         let heal = fault.healed.as_ref().filter(|h| h.issued > origin && h.issued < next);
-        let before_heal = heal.map(|heal| (heal.effective, service.back(origin, heal.issued)));
+        let disturbed = |heal: &Change| {
+            let failed = service.load.between(heal.issued, heal.effective).iter().find(|p| !p.ok());
+            failed.map_or(heal.effective, |point| point.at())
+        };
+        let before_heal = heal.map(|heal| (disturbed(heal), service.back(origin, heal.issued)));
         let before_heal = before_heal.filter(|(_, own)| matches!(own.found, Return::Back { .. }));
         let status = before_heal.map_or_else(|| service.back(origin, next), |(_, own)| own);
         let (code, course) = self.judge(service, origin, next, status, width);
@@ -297,7 +301,8 @@ impl Recovery {
         let within = self.0.within;
         let worst = all.iter().max_by_key(|one| one.recovery());
         let blamed = all.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
-        let summary = words::summary(blamed, worst, within);
+        let after_heal = all.iter().filter_map(One::after_heal).max();
+        let summary = words::summary(blamed, worst, after_heal, within);
         let code = blamed.map_or(Code::Ok, |one| one.code);
         let mut finding = Finding::new(code, summary).during(blamed.map(|one| one.fault));
         if let Some((took, resolution)) = worst.and_then(One::recovery) {
@@ -305,7 +310,7 @@ impl Recovery {
                 .with_figure("recovery_ms", millis(took))
                 .with_figure("recovery_resolution_ms", millis(resolution));
         }
-        if let Some(worst) = all.iter().filter_map(One::after_heal).max() {
+        if let Some(worst) = after_heal {
             finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
         }
         // The longest outage need not belong to the fault with the largest total.

@@ -115,3 +115,12 @@ fn longest_outage_counts_from_each_injection() {
     let seconds = |name: &str| (finding.figures[name] / 100.0).round() / 10.0;
     assert_eq!(["recovery_ms", "longest_outage_ms", "outage_ms"].map(seconds), [0.0, 4.5, 6.0]);
 }
+
+#[test]
+fn outage_during_a_slow_heal_counts() {
+    let mut record = drill("register", &Call::Write { key: 0, value: 1 }, 2, 16_500.0..22_000.0);
+    record.faults[0].healed.as_mut().unwrap().effective = ms(22_000.0);
+    assert_eq!(judge(&record, 2).code, Code::RecoveryTooSlow);
+    let summary = judge(&record, 8).summary;
+    assert!(summary.contains("after a heal 5."), "{summary}");
+}

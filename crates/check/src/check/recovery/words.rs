@@ -6,6 +6,9 @@ use super::{AfterHeal, Course, Doubt, One, millis};
 use crate::check::describe;
 use crate::quantity::Span;
 
+/// Shorter times are often only the wait for the next operation.
+const NOTICEABLE: Duration = Duration::from_millis(250);
+
 pub const NO_OPERATION: &str = "the clients invoked no operation: no figure";
 
 /// Says that the plan has no fault, or not this one.
@@ -27,15 +30,24 @@ pub fn kind(model: &str, kind: u32) -> String {
     }
 }
 
-/// Summarizes all faults. `blamed`: the one that decides; `worst`: the one with the longest recovery time.
-pub fn summary(blamed: Option<&One>, worst: Option<&One>, within: Span) -> String {
+/// Summarizes all faults. `blamed`: the one that decides; `worst`: the one with the longest recovery time;
+/// `after_heal`: the longest disturbance by a heal, which is named if it is the larger figure.
+pub fn summary(
+    blamed: Option<&One>,
+    worst: Option<&One>,
+    after_heal: Option<Duration>,
+    within: Span,
+) -> String {
     match (blamed, worst.map(|one| &one.course)) {
         (Some(one), _) => format!("{}, allowed {within}", line(one)),
         (None, Some(Course::AtMost { took, .. })) => {
             format!("recovery at most {}, allowed {within}", ms(*took))
         }
         (None, Some(Course::Back { took, resolution, .. })) => {
-            format!("recovery {} \u{b1} {}, allowed {within}", ms(*took), ms(*resolution))
+            let after = after_heal.filter(|after| *after > *took + *resolution + NOTICEABLE);
+            let after = after.map(|after| format!(", after a heal {}", ms(after)));
+            let (took, resolution, after) = (ms(*took), ms(*resolution), after.unwrap_or_default());
+            format!("recovery {took} \u{b1} {resolution}{after}, allowed {within}")
         }
         (None, _) => format!("recovery within {within}"),
     }
