@@ -73,8 +73,9 @@ struct Applied {
     healed: Vec<UserCommand>,
     /// The active custom faults that were proven.
     proven: BTreeSet<UserCommand>,
-    /// Messages about custom faults that ended before their heal, for the next proof.
-    lapses: Vec<String>,
+    /// Messages about custom faults that ended before their heal, for the next proof. They do not invalidate it: a
+    /// command may kill a process to test its supervisor.
+    ended_early: Vec<String>,
 }
 
 impl Reconciler {
@@ -240,7 +241,7 @@ impl Reconciler {
             if at.proven.remove(&gone) {
                 let last = command::run(gone.prove.clone(), LAST_PROOF, self.unmarked.clone());
                 if let Err(e @ CommandError::Failed { .. }) = last.await {
-                    at.lapses.push(format!("the fault ended early: before its heal, {e}"));
+                    at.ended_early.push(format!("the fault ended early: before its heal, {e}"));
                 }
             }
             match self.unmarked(&gone.heal).await {
@@ -310,7 +311,7 @@ impl Reconciler {
             let mut state = state.lock().await;
             let in_effect: Vec<UserCommand> = state.commands.keys().cloned().collect();
             let healed = std::mem::take(&mut state.healed);
-            (state.condition.clone(), in_effect, healed, std::mem::take(&mut state.lapses))
+            (state.condition.clone(), in_effect, healed, std::mem::take(&mut state.ended_early))
         };
         // A service that the command had stopped may need time to accept connections again.
         let until = Instant::now() + LISTENS_AGAIN;
@@ -318,8 +319,8 @@ impl Reconciler {
             sleep(PROVE_AGAIN).await;
             proof = self.prove_target(node).await;
         }
-        let Proof { mut measured, unproven: mut why, mut lapses } = proof;
-        lapses.extend(ended_early);
+        let Proof { mut measured, unproven: mut why, lapses } = proof;
+        measured.extend(ended_early);
         for own in healed {
             let shown = command::shown(&own.prove);
             match self.unmarked(&own.prove).await {

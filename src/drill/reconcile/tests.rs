@@ -95,7 +95,12 @@ async fn custom_fault_that_ends_before_its_heal_is_reported() {
     assert_eq!(own.heal(0).await.unproven, None);
     assert_eq!(own.inject(1, effect).await.unproven, None);
     std::fs::remove_file(&file).unwrap();
-    assert!(own.heal(1).await.unproven.unwrap().starts_with("a: the fault ended early"));
+    let healed = own.heal(1).await;
+    assert!(
+        healed.evidence.iter().any(|line| line.measured.contains("the fault ended early")),
+        "{healed:?}"
+    );
+    assert_eq!(healed.unproven, None);
 }
 
 #[tokio::test]
