@@ -172,3 +172,12 @@ fn broken_service_fails_and_missing_alerts_are_explained() {
         ["probe-too-slow", "probe-failed", "alert-missing", "alert-missing", "alert-missing"]
     );
 }
+
+#[test]
+fn guard_aborts_while_the_service_cannot_be_scraped() {
+    let Some(shop) = Shop::start() else { return };
+    let guard = "  - probe: {name: errors, at_most: 1%}\nguards: [{abort_when: {probe: errors, above: 20%, for: 1s}}]";
+    shop.home.write("crashes", "");
+    shop.drill("rm, -f, broken, injected", guard)
+        .expect(3, &["ABORTING", "no target of its metrics can be scraped"]);
+}

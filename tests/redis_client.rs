@@ -18,6 +18,22 @@ use redis_client_group::{Group, SECOND, ok, standings};
 use rustix::process::Signal;
 
 #[tokio::test(flavor = "multi_thread")]
+async fn unrelated_primaries_are_refused() {
+    let (Some(cache), Some(sessions)) = (Group::start(1, 0), Group::start(1, 0)) else { return };
+    let address = |group: &Group| {
+        let book = AddressBook::from(&group.inventory());
+        book.endpoint(&book.nodes()[0], "client").unwrap()
+    };
+    let book: AddressBook =
+        [(NodeId::new("cache"), address(&cache)), (NodeId::new("sessions"), address(&sessions))]
+            .into_iter()
+            .collect();
+    let driver = Redis::new(&book, Options::default(), SECOND, "run").unwrap();
+    let why = driver.prepare().await.unwrap_err().to_string();
+    assert!(why.contains("cache and sessions are separate primaries"), "{why}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn every_model_works_with_a_real_redis() {
     let Some(group) = Group::start(1, 0) else { return };
     let driver = group.driver(SECOND);

@@ -35,6 +35,8 @@ pub(super) struct Found<'a> {
     pub notes: Vec<String>,
     /// The cluster's survey, if the nodes are pods.
     pub survey: Option<Survey>,
+    /// Whether the system's data outlives the drill.
+    pub keeps_data: bool,
 }
 
 /// Local processes. Inspecting them needs no external query.
@@ -44,6 +46,7 @@ pub(super) fn of_processes(spec: &scenario::Local) -> Found<'_> {
         abilities: Box::new(OfProcesses),
         notes: vec![],
         survey: None,
+        keeps_data: false,
     }
 }
 

@@ -274,18 +274,13 @@ pub fn options(input: &Input, places: &Places) -> Result<drill::Options, CliErro
         redundancy: redundancy(scenario),
         recovery: recovery(scenario),
         live_checker: fail_fast.then(|| Box::<Followed>::default() as Box<dyn LiveChecker>),
-        cleanup: cleanup(scenario),
+        cleanup: cleanup(scenario).filter(|_| input.keeps_data),
     })
 }
 
-/// The removal of the clients' data, if the nodes ran before the drill and the scenario does not keep the data.
+/// The removal of the clients' data, unless the scenario keeps it.
 fn cleanup(scenario: &Scenario) -> Option<Cleanup> {
-    let is_foreign = match &scenario.target.value {
-        scenario::Target::Local(_) => false,
-        scenario::Target::Docker(docker) => docker.compose.is_none(),
-        scenario::Target::Kubernetes(_) => true,
-    };
-    if !is_foreign || scenario.workload.as_ref()?.keep {
+    if scenario.workload.as_ref()?.keep {
         return None;
     }
     let checks = checks(scenario);

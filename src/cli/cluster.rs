@@ -38,7 +38,7 @@ pub(super) fn look<'a>(
     let survey = survey(spec, file, programs)?;
     let abilities = Box::new(OfPods { spec, shaping: BTreeMap::new() });
     let inventory = inventory(&survey);
-    Ok(Found { inventory, abilities, notes: vec![], survey: Some(survey) })
+    Ok(Found { inventory, abilities, notes: vec![], survey: Some(survey), keeps_data: true })
 }
 
 /// Checks that the cluster permits the planned faults. With `first`, also checks the permissions for all faults that

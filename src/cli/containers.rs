@@ -34,8 +34,10 @@ pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<
     let (nodes, mut notes) = runtime.block_on(asked)?;
     // These notes may explain why a service with a port is not a node.
     let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
+    let mut keeps_data = true;
     if let Some(compose) = &compose {
         notes.extend(runtime.block_on(compose.notes())?);
+        keeps_data = runtime.block_on(compose.writes_to_host())?;
     }
     let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
     let inventory = Inventory::new(nodes.into_iter().map(node).collect());
@@ -47,7 +49,7 @@ pub(super) fn look<'a>(spec: &'a scenario::Docker, file: &Path) -> Result<Found<
         old: OnceCell::new(),
         containers: OnceCell::new(),
     });
-    Ok(Found { inventory, abilities, notes, survey: None })
+    Ok(Found { inventory, abilities, notes, survey: None, keeps_data })
 }
 
 /// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the

@@ -133,7 +133,7 @@ fn planned(
         Target::Docker(docker) => containers::look(docker, file),
         Target::Kubernetes(pods) => cluster::look(pods, file, programs),
     };
-    let Found { inventory, abilities, mut notes, survey } =
+    let Found { inventory, abilities, mut notes, survey, keeps_data } =
         found.map_err(|refused| at_target(&name, &scenario, refused))?;
     let seed = seed.or(variation.seed).or(scenario.seed).unwrap_or_else(new_seed);
     let matched = scenario.match_names(&inventory);
@@ -141,7 +141,17 @@ fn planned(
     let plan = plan::build(&matched, &inventory, seed, &cannot).map_err(render)?;
     let shaping = abilities.shaping();
     notes.extend(abilities.notes(&plan));
-    Ok(Input { file: name, source, set, scenario: matched, plan, shaping, notes, survey })
+    Ok(Input {
+        file: name,
+        source,
+        set,
+        scenario: matched,
+        plan,
+        shaping,
+        notes,
+        survey,
+        keeps_data,
+    })
 }
 
 #[cfg(test)]

@@ -28,6 +28,8 @@ pub struct Input {
     pub notes: Vec<String>,
     /// The survey of the pods, for a Kubernetes target.
     pub survey: Option<Survey>,
+    /// Whether the system's data outlives the drill.
+    pub keeps_data: bool,
 }
 
 impl Input {

@@ -18,6 +18,8 @@ const DEPTH_MAX: usize = 4;
 struct Sources {
     /// The metrics that are scraped.
     metrics: BTreeSet<String>,
+    /// Their selectors.
+    selectors: BTreeSet<String>,
     shortest_range: Duration,
     longest_range: Duration,
 }
@@ -25,19 +27,23 @@ struct Sources {
 impl Sources {
     fn of(query: &str, rules: &[Rule], depth: usize) -> Sources {
         let selection = Selection::of(query);
-        let mut metrics = BTreeSet::new();
+        let (mut metrics, mut selectors) = (BTreeSet::new(), BTreeSet::new());
         let mut ranges = vec![];
-        for metric in selection.metrics.iter().collect::<BTreeSet<_>>() {
+        for (metric, selector) in
+            BTreeSet::from_iter(selection.metrics.iter().zip(&selection.selectors))
+        {
             let rule = rules.iter().find(|rule| rule.name == *metric && depth < DEPTH_MAX);
             ranges.push(match rule {
                 Some(rule) => {
                     let inner = Sources::of(&rule.query, rules, depth + 1);
                     metrics.extend(inner.metrics);
+                    selectors.extend(inner.selectors);
                     let interval = Duration::try_from_secs_f64(rule.interval).unwrap_or_default();
                     (inner.shortest_range, inner.longest_range.saturating_add(interval))
                 }
                 None => {
                     metrics.insert(metric.clone());
+                    selectors.insert(selector.clone());
                     let named = promql::range_in_name(metric);
                     let longest = named.map(|range| range.saturating_add(ASSUMED_INTERVAL));
                     (named.unwrap_or_default(), longest.unwrap_or_default())
@@ -48,6 +54,7 @@ impl Sources {
         let longest = ranges.iter().map(|range| range.1).max().unwrap_or_default();
         Sources {
             metrics,
+            selectors,
             shortest_range: selection.shortest_range().max(shortest),
             longest_range: selection.longest_range().saturating_add(longest),
         }
@@ -75,10 +82,13 @@ pub(super) fn estimate(query: &str) -> Timing {
 }
 
 /// Derives the timing with the server's rules and configuration. The scrape interval is the longest one of the jobs
-/// that have the query's metrics.
-pub(super) async fn discover(api: &Api, query: &str) -> Result<Timing, Failure> {
+/// that have the query's metrics. Also returns the selectors of these metrics if the query has a range.
+pub(super) async fn discover(
+    api: &Api,
+    query: &str,
+) -> Result<(Timing, BTreeSet<String>), Failure> {
     if Selection::of(query).metrics.is_empty() {
-        return Ok(Timing::default());
+        return Ok(Default::default());
     }
     let sources = Sources::of(query, &api.rules("record").await?.unwrap_or_default(), 0);
     let jobs = api.config().await?.unwrap_or_default().scrape_configs;
@@ -94,7 +104,10 @@ pub(super) async fn discover(api: &Api, query: &str) -> Result<Timing, Failure> 
     let are_known = scraping.iter().all(|name| jobs.iter().any(|job| job.job_name == *name));
     let is_relevant = |name| scraping.is_empty() || !are_known || scraping.contains(name);
     let relevant = jobs.iter().filter(|job| is_relevant(&job.job_name));
-    Ok(sources.timing(relevant.filter_map(|job| promql::duration(&job.scrape_interval)).max()))
+    let timing =
+        sources.timing(relevant.filter_map(|job| promql::duration(&job.scrape_interval)).max());
+    let has_range = !sources.longest_range.is_zero();
+    Ok((timing, if has_range { sources.selectors } else { BTreeSet::new() }))
 }
 
 #[cfg(test)]

@@ -59,6 +59,9 @@ pub trait Probe: Debug + Send + Sync {
     /// for example because the query is invalid or the login is refused.
     fn sample(&self) -> BoxFuture<'_, Result<Reading, String>>;
 
+    /// Marks the end of the time in which samples show the system without faults.
+    fn faults_begin(&self) {}
+
     /// Returns how the samples follow the system, as far as that is known without asking a server.
     fn estimated_timing(&self) -> Timing {
         Timing::default()

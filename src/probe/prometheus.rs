@@ -1,8 +1,11 @@
 //! Instant queries to Prometheus' HTTP API, which Thanos, Mimir and VictoriaMetrics have as well.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
 use futures::future::BoxFuture;
 
-use super::api::Api;
+use super::api::{Api, Failure};
 use super::server::Data;
 use super::web::Access;
 use super::{Probe, Reading, lag};
@@ -20,23 +23,77 @@ const NO_RATIO: &str = "no data; a counter has no series before it has counted a
 pub struct Query {
     api: Api,
     query: String,
+    /// A query that has no result once the metrics in this query's ranges are not scraped any more.
+    scraped: OnceLock<String>,
+    /// The coverage of the last sample before the first fault.
+    usual: Mutex<Coverage>,
+    has_faults: AtomicBool,
+}
+
+/// How much of the system a result describes.
+#[derive(Debug, Clone, Copy, Default)]
+struct Coverage {
+    series: usize,
+    /// `None`: unknown.
+    is_scraped: Option<bool>,
+}
+
+impl Coverage {
+    /// Returns why a result that looks good may hide an outage.
+    fn gap(self, usual: Coverage) -> Option<String> {
+        let Coverage { series, is_scraped } = self;
+        if series > 0 && usual.is_scraped == Some(true) && is_scraped == Some(false) {
+            return Some(
+                "no target of its metrics can be scraped: its range has older data".into(),
+            );
+        }
+        (1..usual.series).contains(&series).then(|| {
+            let usual = usual.series;
+            format!("only {series} of {usual} series are left; if that is fine, aggregate them, as max(...)")
+        })
+    }
 }
 
 impl Query {
     /// Creates a probe for the server with this URL.
     pub fn new(access: &Access, url: Secret, query: String) -> Result<Query, String> {
-        Ok(Query { api: Api::new(access, url)?, query })
+        let (scraped, usual, has_faults) = Default::default();
+        Ok(Query { api: Api::new(access, url)?, query, scraped, usual, has_faults })
+    }
+
+    async fn ask(&self, query: &str) -> Result<Data, Failure> {
+        self.api.get("query", &[("query", query), FRESH[0], FRESH[1]]).await
+    }
+
+    /// Asks whether a metric is current. After a failed scrape, Prometheus omits the target's series from instant
+    /// queries at once, but not from ranges.
+    async fn is_scraped(&self) -> Option<bool> {
+        Some(series_in(&self.ask(self.scraped.get()?).await.ok()?) > 0)
     }
 }
 
 impl Probe for Query {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
         Box::pin(async {
-            match self.api.get("query", &[("query", &self.query), FRESH[0], FRESH[1]]).await {
-                Ok(data) => read(&self.query, data),
-                Err(failure) => failure.into_reading(),
+            let is_before_faults = !self.has_faults.load(Ordering::Relaxed);
+            let (data, is_scraped) = futures::join!(self.ask(&self.query), self.is_scraped());
+            let data = match data {
+                Ok(data) => data,
+                Err(failure) => return failure.into_reading(),
+            };
+            let coverage = Coverage { series: series_in(&data), is_scraped };
+            let mut usual = self.usual.lock().unwrap_or_else(PoisonError::into_inner);
+            if is_before_faults {
+                *usual = Coverage { is_scraped: is_scraped.max(usual.is_scraped), ..coverage };
             }
+            let mut reading = read(&self.query, data)?;
+            reading.values.extend(coverage.gap(*usual).map(SampleValue::Unknown));
+            Ok(reading)
         })
+    }
+
+    fn faults_begin(&self) {
+        self.has_faults.store(true, Ordering::Relaxed);
     }
 
     fn estimated_timing(&self) -> Timing {
@@ -44,7 +101,24 @@ impl Probe for Query {
     }
 
     fn timing(&self) -> BoxFuture<'_, Option<Timing>> {
-        Box::pin(async { lag::discover(&self.api, &self.query).await.ok() })
+        Box::pin(async {
+            let (timing, selectors) = lag::discover(&self.api, &self.query).await.ok()?;
+            let counts: Vec<_> =
+                selectors.iter().map(|selector| format!("count({selector})")).collect();
+            if !counts.is_empty() {
+                self.scraped.get_or_init(|| counts.join(" or "));
+                let is_scraped = self.is_scraped().await;
+                self.usual.lock().unwrap_or_else(PoisonError::into_inner).is_scraped = is_scraped;
+            }
+            Some(timing)
+        })
+    }
+}
+
+fn series_in(data: &Data) -> usize {
+    match data {
+        Data::Vector(series) => series.len(),
+        _ => 1,
     }
 }
 
@@ -108,6 +182,15 @@ mod tests {
         );
         assert_eq!(of("3", "scalar", r#"[1,"3"]"#), Ok(vec![Number(3.0)]));
         assert!(of("up[1m]", "matrix", "[]").is_err());
+    }
+
+    #[test]
+    fn lost_series_and_failing_scrapes_are_no_result() {
+        let of = |series, is_scraped| Coverage { series, is_scraped: Some(is_scraped) };
+        assert_eq!(of(3, true).gap(of(2, true)), None);
+        assert!(of(1, true).gap(of(2, true)).unwrap().contains("only 1 of 2 series"));
+        assert!(of(1, false).gap(of(1, true)).unwrap().contains("older data"));
+        assert_eq!(of(1, false).gap(of(1, false)), None, "no error was ever counted");
     }
 
     #[test]

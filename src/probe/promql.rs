@@ -13,6 +13,8 @@ const KEYWORDS: [&str; 7] = ["and", "or", "unless", "bool", "atan2", "inf", "nan
 pub(super) struct Selection {
     /// The name of each selector's metric; empty if it has only labels.
     pub metrics: Vec<String>,
+    /// Each selector with its labels, without a range.
+    pub selectors: Vec<String>,
     /// The ranges of selectors: `[1m]`.
     ranges: Vec<Duration>,
     /// The sum of the ranges of subqueries: `[5m:10s]`.
@@ -35,6 +37,8 @@ impl Selection {
                 _ if is_name(first) => rest.find(|c| !is_name(c)).unwrap_or(rest.len()),
                 _ => first.len_utf8(),
             };
+            let start = text.len() - rest.len();
+            let original = query.get(start..start + length).unwrap_or_default();
             let (token, after) = rest.split_at(length);
             rest = after.trim_start();
             let next = rest.split(|c| !is_name(c)).next().unwrap_or_default();
@@ -46,9 +50,16 @@ impl Selection {
             match token.strip_prefix('[').map(|range| range.trim_end_matches(']')) {
                 Some(range) => found.add_range(range),
                 None if is_among(previous, &["offset"]) => found.offsets.extend(duration(token)),
-                None if first == '{' && !is_metric(previous) => found.metrics.push(String::new()),
+                None if first == '{' && is_metric(previous) => {
+                    found.selectors.last_mut().into_iter().for_each(|name| name.push_str(original));
+                }
+                None if first == '{' => {
+                    found.metrics.push(String::new());
+                    found.selectors.push(original.into());
+                }
                 None if is_metric(token) && !is_call && !is_among(token, &["offset"]) => {
                     found.metrics.push(token.into());
+                    found.selectors.push(token.into());
                 }
                 None => {}
             }
@@ -86,24 +97,22 @@ fn is_among(word: &str, words: &[&str]) -> bool {
     words.iter().any(|known| word.eq_ignore_ascii_case(known))
 }
 
-/// Removes quoted text and comments.
+/// Replaces quoted text and comments by as many spaces as they have bytes.
 fn without_strings(query: &str) -> String {
-    let (mut text, mut chars) = (String::new(), query.chars());
-    while let Some(c) = chars.next() {
-        let end = match c {
-            '"' | '\'' | '`' => c,
-            '#' => '\n',
-            _ => {
+    let (mut text, mut end, mut is_escaped) = (String::new(), None, false);
+    for c in query.chars() {
+        match (end, c) {
+            (None, '"' | '\'' | '`') => end = Some(c),
+            (None, '#') => end = Some('\n'),
+            (None, _) => {
                 text.push(c);
                 continue;
             }
-        };
-        while let Some(inner) = chars.next().filter(|inner| *inner != end) {
-            if inner == '\\' && matches!(end, '"' | '\'') {
-                chars.next();
-            }
+            _ if is_escaped => is_escaped = false,
+            (Some('"' | '\''), '\\') => is_escaped = true,
+            _ => end = end.filter(|end| *end != c),
         }
-        text.push(' ');
+        text.extend(std::iter::repeat_n(' ', c.len_utf8()));
     }
     text
 }
@@ -155,6 +164,12 @@ mod tests {
                 "{query}"
             );
         }
+    }
+
+    #[test]
+    fn selectors_keep_their_labels() {
+        let found = Selection::of(r#"rate(a {path="/é\"}"}[1m]) / {job='b'} + c"#);
+        assert_eq!(found.selectors, [r#"a{path="/é\"}"}"#, "{job='b'}", "c"]);
     }
 
     #[test]

@@ -242,7 +242,7 @@ fn override_errors_point_to_the_override() {
   |
 1 | workload.rte=1/s
   |          ^^^
-  = did you mean `rate`? known: client, model, workers, rate, keys, clients_in, timeout
+  = did you mean `rate`? known: client, model, workers, rate, keys, clients_in, timeout, keep
 
 --set:1:15: expected a whole number, found `many`
   |

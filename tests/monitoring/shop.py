@@ -1,6 +1,6 @@
 """A service with Prometheus metrics, and its users, who log each status as an independent observer.
 
-Requests fail while the file `broken` exists.
+Requests fail while the file `broken` exists. With the file `crashes`, the service exits instead.
 """
 
 import http.server
@@ -18,6 +18,8 @@ counts = {200: 0, 500: 0}
 class Shop(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         status, body = 200, ""
+        if os.path.exists("broken") and os.path.exists("crashes"):
+            os._exit(1)
         if self.path == "/metrics":
             body = "".join(f'requests_total{{code="{code}"}} {count}\n' for code, count in counts.items())
         else:

@@ -29,7 +29,8 @@ pub(super) fn has_addresses(input: &Input) -> bool {
 
 /// Rewrites the addresses, and pins their ports. Fails if an address cannot follow its port.
 pub(super) fn follow(input: &mut Input, mut moves: Moves) -> Result<(), Refused> {
-    let followed = addresses(&mut input.scenario, &mut moves);
+    let followed = monitoring(&input.scenario, &moves);
+    let followed = followed.and_then(|()| addresses(&mut input.scenario, &mut moves));
     let followed = followed.and_then(|()| faults(input, &mut moves));
     followed.map_err(|(place, why)| {
         let found = input.scenario.sources.diagnose(place, why, None);
@@ -39,6 +40,29 @@ pub(super) fn follow(input: &mut Input, mut moves: Moves) -> Result<(), Refused>
         spec.pinned_ports = moves.pinned;
     }
     Ok(())
+}
+
+/// Fails if a verdict or a guard would depend on metrics of the user's running project.
+fn monitoring(scenario: &Scenario, moves: &Moves) -> Result<(), (Place, String)> {
+    let guards = scenario.guards.iter().filter_map(|guard| guard.abort_when.probe.as_ref());
+    let steady = scenario.steady_state.probes.iter().map(|steady| &steady.probe);
+    let mut used: Vec<&String> = guards.chain(steady).map(|name| &name.value).collect();
+    let mut servers = vec![];
+    for check in &scenario.checks {
+        match &check.value {
+            Spec::Probe(probe) => used.push(&probe.name),
+            Spec::Alert(alert) => {
+                servers.extend(alert.prometheus.as_deref().map(|url| (check.place, "check", url)))
+            }
+            _ => {}
+        }
+    }
+    let probes = scenario.probes.iter().filter(|probe| used.contains(&&probe.name.value));
+    let probes = probes.filter_map(|probe| probe.prometheus.as_ref());
+    servers.extend(probes.filter_map(|probe| Some((probe.place, "probe", probe.url.reveal()?))));
+    servers.into_iter().try_for_each(|(place, what, url)| {
+        moves.check_monitoring(url).map_err(|why| (place, format!("this {what} {why}")))
+    })
 }
 
 fn addresses(scenario: &mut Scenario, moves: &mut Moves) -> Result<(), (Place, String)> {
@@ -94,6 +118,7 @@ fn is_in_container(line: &str) -> bool {
 }
 
 fn command(argv: &mut Argv, moves: &mut Moves) -> Result<(), String> {
+    moves.check_docker_command(&argv.join(" "))?;
     if is_in_container(&argv.join(" ")) {
         return Ok(());
     }
@@ -108,9 +133,13 @@ fn command(argv: &mut Argv, moves: &mut Moves) -> Result<(), String> {
 fn faults(input: &Input, moves: &mut Moves) -> Result<(), (Place, String)> {
     for fault in input.plan.faults.iter().filter(|fault| fault.fault == "command") {
         let effect = serde_json::to_value(&fault.effect).unwrap_or_default();
-        for line in command_lines(&effect).iter().filter(|line| !is_in_container(line)) {
+        for line in command_lines(&effect) {
             let place = Place { line: fault.line, column: 1, width: 1, ..Place::default() };
-            moves.check(line).map_err(|why| (place, format!("this fault {why}")))?;
+            let refused = |why| (place, format!("this fault {why}"));
+            moves.check_docker_command(&line).map_err(refused)?;
+            if !is_in_container(&line) {
+                moves.check(&line).map_err(refused)?;
+            }
         }
     }
     Ok(())

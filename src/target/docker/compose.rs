@@ -226,6 +226,11 @@ impl Compose {
         Ok(self.isolated().await?.moves)
     }
 
+    /// Whether a service can write to a folder of the host, where its data outlives the drill.
+    pub async fn writes_to_host(&self) -> Result<bool, TargetError> {
+        Ok(self.isolated().await?.writes_to_host)
+    }
+
     /// Returns notes for the user before the project starts: the folders that it writes to, and differences from the
     /// file. Fails if the project cannot run without affecting other containers.
     pub async fn notes(&self) -> Result<Vec<String>, TargetError> {

@@ -31,6 +31,8 @@ pub(super) struct Isolated {
     pub notes: Vec<String>,
     /// The ports and addresses that differ from those in the file.
     pub moves: Moves,
+    /// Whether a service can write to a folder of the host.
+    pub writes_to_host: bool,
 }
 
 /// Rewrites a model. `local`: the engine runs on this machine, so the folders that it mounts can be inspected. Fails
@@ -45,7 +47,7 @@ pub(super) fn isolate(
     let (host, used) = (occupied.host.clone(), occupied.ports.keys().copied().collect());
     let moves = Moves { host, used, pinned: pinned.clone(), ..Moves::default() };
     let (notes, folders) = Default::default();
-    let mut rewriting = Rewriting { occupied, local, notes, folders, moves };
+    let mut rewriting = Rewriting { occupied, local, notes, folders, moves, writes_to_host: false };
     let Some(root) = model.as_object_mut() else { return Err("expected a mapping".into()) };
     root.remove("name");
     let mut services = taken(root, "services");
@@ -79,7 +81,8 @@ pub(super) fn isolate(
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    let Rewriting { mut notes, mut moves, .. } = rewriting;
+    let Rewriting { mut notes, mut moves, writes_to_host, .. } = rewriting;
+    moves.container_names = containers.into_keys().collect();
     for name in &names {
         configuration::check_ports(name, &model, &mut moves)?;
         if !dropped.subnets.is_empty() {
@@ -89,7 +92,7 @@ pub(super) fn isolate(
     moves.subnets.append(&mut dropped.subnets);
     notes.sort();
     notes.dedup();
-    Ok(Isolated { model, notes, moves })
+    Ok(Isolated { model, notes, moves, writes_to_host })
 }
 
 fn taken(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
@@ -225,6 +228,7 @@ struct Rewriting<'a> {
     notes: Vec<String>,
     /// Host folders that do not exist, with the volumes that replace them.
     folders: BTreeMap<PathBuf, String>,
+    writes_to_host: bool,
     moves: Moves,
 }
 
@@ -294,22 +298,23 @@ impl Rewriting<'_> {
         Ok(())
     }
 
-    /// Checks a host folder that the drill will write to. Fails if a running container writes to it too.
+    /// Checks a folder or file of the host that the drill will write to. Fails if a running container writes to it too.
     fn writes(&mut self, what: &str, path: &Path) -> Result<(), String> {
         let folder = if self.local { Folder::of(path) } else { Folder::Unseen };
-        if folder == Folder::None {
-            return Ok(()); // a file, socket or device
+        if folder == Folder::None && !path.is_file() {
+            return Ok(()); // a socket or device
         }
         if let Some(writer) = self.occupied.writer(path, self.local) {
             return Err(format!(
                 "{what} would write to {}, and so does the running container {}; stop that \
-                 container, mount the folder with `:ro`, or drill the running containers (`{}`)",
+                 container, mount it with `:ro`, or drill the running containers (`{}`)",
                 path.display(),
                 writer.container,
                 writer.remedy()
             ));
         }
-        if folder != Folder::Empty {
+        self.writes_to_host |= folder != Folder::None;
+        if !matches!(folder, Folder::Empty | Folder::None) {
             self.notes.push(format!("{what} writes to {}, which contains data", path.display()));
         }
         Ok(())

@@ -37,6 +37,8 @@ pub struct Moves {
     pub(super) used: BTreeSet<u16>,
     /// Subnets and single addresses that the copy does not get, each with the name of its network.
     pub(super) subnets: Vec<(String, String)>,
+    /// The names that the file gives to containers. Those of the copy have others.
+    pub(super) container_names: Vec<String>,
     /// Explains that a service announces a moved port to its clients at the loopback address, if one does.
     pub announced: Option<String>,
     /// The ports that the scenario names.
@@ -83,6 +85,51 @@ impl Moves {
             }
         }
         self.lost_address(text).map_or(Ok(()), |conflict| Err(format!("names {conflict}")))
+    }
+
+    /// Fails if a Prometheus server outside the copy would watch a running container in its place. The error is the
+    /// rest of a sentence about the server's URL.
+    pub fn check_monitoring(&self, url: &str) -> Result<(), String> {
+        let mentions = mentions(url);
+        let mut local = mentions.iter().filter(|mention| self.host.is_at(mention.host, true));
+        let is_in_copy = local.any(|mention| self.find(mention.port).is_some());
+        let conflict = self.published.iter().find_map(|one| self.conflict(*one.ports.start()));
+        conflict.filter(|_| !is_in_copy).map_or(Ok(()), |conflict| {
+            Err(format!("asks a Prometheus outside the Compose file, which may scrape {conflict}"))
+        })
+    }
+
+    /// Fails if a command line of Docker addresses the user's own project. The error is the rest of a sentence about
+    /// it.
+    pub fn check_docker_command(&self, line: &str) -> Result<(), String> {
+        let words: Vec<&str> =
+            line.split(|c: char| c.is_whitespace() || "'\";".contains(c)).collect();
+        let is_program = |word: &str, name| word.rsplit('/').next() == Some(name);
+        let Some(first) =
+            words.iter().position(|w| is_program(w, "docker") || is_program(w, "docker-compose"))
+        else {
+            return Ok(());
+        };
+        let remedy =
+            "select the container by its labels, or drill the running project (`project:`)";
+        let is_compose =
+            is_program(words[first], "docker-compose") || words.get(first + 1) == Some(&"compose");
+        let names_project = |word: &&str| {
+            *word == "-p" || word.to_lowercase().replace('_', "-").contains("project-name")
+        };
+        if is_compose && !words.iter().any(names_project) {
+            return Err(format!(
+                "runs Compose on your own project, not on the drill's copy; {remedy}"
+            ));
+        }
+        let running = self.published.iter().filter_map(|published| published.taken_by.as_ref());
+        let mut names = self.container_names.iter().chain(running);
+        match names.find(|name| !is_compose && words[first..].contains(&name.as_str())) {
+            Some(name) => Err(format!(
+                "names the container {name}, which is not in the drill's copy; {remedy}"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Describes a port of the host, if it was moved.
@@ -159,6 +206,27 @@ mod tests {
         );
         assert_eq!((followed, SPARE.contains(&new)), (expected, true));
         assert_eq!(moves.pinned, [(80, new), (81, 81)].into());
+    }
+
+    #[test]
+    fn observers_of_the_running_project_are_refused() {
+        let moves = Moves { container_names: vec!["im-db".into()], ..moves() };
+        assert!(moves.check_monitoring("http://localhost:9090").unwrap_err().contains("im-web-1"));
+        assert_eq!(moves.check_monitoring("http://localhost:81"), Ok(()));
+        assert_eq!(Moves::default().check_monitoring("http://localhost:9090"), Ok(()));
+        for line in [
+            "docker exec im-db redis-cli ping",
+            "sh -c 'docker pause im-web-1'",
+            "docker compose exec db true",
+            "docker-compose kill db",
+        ] {
+            assert!(moves.check_docker_command(line).is_err(), "{line}");
+        }
+        for line in
+            ["ping im-db", "docker exec other true", "docker compose -p other exec im-db true"]
+        {
+            assert_eq!(moves.check_docker_command(line), Ok(()), "{line}");
+        }
     }
 
     #[test]

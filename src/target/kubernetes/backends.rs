@@ -50,6 +50,16 @@ impl RunningTarget {
     pub(super) fn publish_backends(&self) {
         let mut candidates = self.candidates();
         candidates.retain(|uid, candidate| !candidate.is_gone() || self.reach.is_listed(uid));
+        let has_ports = !self.with.options.ports.is_empty();
+        if self.reach.note_pods(candidates.keys())
+            && has_ports
+            && self.reach.warning.set(()).is_ok()
+        {
+            tracing::warn!(
+                "no Service of the pods forwards to a port in `ports`, so users may not reach them \
+                 as the clients do: check its `targetPort`, or set the client's `url`"
+            );
+        }
         let nodes = self.members.values();
         let nodes: BTreeMap<String, &NodeId> =
             nodes.map(|member| (member.now.borrow().uid.clone(), &member.id)).collect();
@@ -105,7 +115,7 @@ mod tests {
         let list = |pods: &[(&str, bool)]| {
             let endpoint = |(uid, ready): &(&str, bool)| json!({"targetRef": {"uid": uid}, "conditions": {"ready": ready}});
             let slice = json!({"endpoints": pods.iter().map(endpoint).collect::<Vec<_>>()});
-            up.reach.update([Slice::of(&serde_json::from_value(slice).unwrap())].iter());
+            up.reach.update([Slice::of(&serde_json::from_value(slice).unwrap())].iter(), &[]);
             up.members.values().for_each(|member| up.publish(member));
             up.publish_backends();
         };

@@ -84,7 +84,7 @@ pub(super) async fn endpoints(up: Arc<RunningTarget>, slices: Api<EndpointSlice>
         if !complete {
             continue;
         }
-        up.reach.update(listed.values());
+        up.reach.update(listed.values(), &Vec::from_iter(up.with.options.ports.values().copied()));
         for member in up.members.values() {
             let uid = member.now.borrow().uid.clone();
             up.publish(member);

@@ -103,12 +103,20 @@ objects! {
     Container {
         name: String,
         liveness_probe: Option<Probe>,
+        readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
     }
     ContainerPort {
         container_port: u16,
     }
-    Probe {}
+    Probe {
+        http_get: Option<ProbeAction>,
+        tcp_socket: Option<ProbeAction>,
+    }
+    ProbeAction {
+        /// A number, or the name of a declared port.
+        port: serde_json::Value,
+    }
     Ephemeral {
         name: String,
         env: Option<Vec<Variable>>,
@@ -234,6 +242,10 @@ objects! {
         metadata: ObjectMeta,
         /// The API uses `null` for an empty list.
         endpoints: Option<Vec<Endpoint>>,
+        ports: Option<Vec<EndpointPort>>,
+    }
+    EndpointPort {
+        port: Option<u16>,
     }
     Endpoint {
         conditions: Option<EndpointConditions>,

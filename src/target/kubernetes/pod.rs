@@ -157,7 +157,7 @@ pub(super) fn is_the_machines(state: &State) -> Option<String> {
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 
 /// The container that runs the node's process: the one that the scenario names, else the pod's default container,
-/// else the one that declares the earliest of `ports`, else the first.
+/// else the one that declares the earliest of `ports`, else one whose readiness probe asks it, else the first.
 pub(super) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let annotated = || pod.metadata.annotations.as_ref()?.get(DEFAULT_CONTAINER).cloned();
@@ -166,7 +166,13 @@ pub(super) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> O
         let mut containers = spec.containers.iter();
         containers.find(|c| c.ports.iter().flatten().any(|own| own.container_port == *port))
     });
-    let otherwise = || Some(declaring.or(spec.containers.first())?.name.clone());
+    let probing = ports.iter().find_map(|port| {
+        spec.containers.iter().find(|c| {
+            let actions = c.readiness_probe.iter().flat_map(|p| [&p.http_get, &p.tcp_socket]);
+            actions.flatten().any(|action| action.port == *port)
+        })
+    });
+    let otherwise = || Some(declaring.or(probing).or(spec.containers.first())?.name.clone());
     match named {
         Some(name) => Some(name.to_string()).filter(there),
         None => annotated().filter(there).or_else(otherwise),
@@ -413,6 +419,15 @@ mod tests {
         let named = [(DEFAULT_CONTAINER.to_string(), "etcd".to_string())];
         pod.metadata.annotations = Some(named.into());
         assert_eq!(main_container(&pod, None, &[]).as_deref(), Some("etcd"));
+    }
+
+    #[test]
+    fn readiness_probe_reveals_the_container_of_a_port() {
+        let app = json!({"name": "app", "readinessProbe": {"httpGet": {"port": 8080}}});
+        let pod: Pod =
+            serde_json::from_value(json!({"spec": {"containers": [{"name": "logs"}, app]}}))
+                .unwrap();
+        assert_eq!(main_container(&pod, None, &[8080]).as_deref(), Some("app"));
     }
 
     #[test]

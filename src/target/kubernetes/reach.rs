@@ -4,7 +4,7 @@
 //! node only while its pod is ready; if endpoints cannot be watched, this applies to all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use tokio::sync::watch;
 
@@ -23,6 +23,8 @@ const HEADLESS: &str = "service.kubernetes.io/headless";
 pub(super) struct Slice {
     pub service: String,
     headless: bool,
+    /// The ports of the pods to which the Service forwards.
+    ports: Vec<u16>,
     /// By pod uid.
     pods: BTreeMap<String, Standing>,
 }
@@ -56,6 +58,7 @@ impl Slice {
         Slice {
             service: label(SERVICE).unwrap_or_default(),
             headless: label(HEADLESS).is_some(),
+            ports: slice.ports.iter().flatten().filter_map(|port| port.port).collect(),
             pods: slice.endpoints.iter().flatten().filter_map(pod).collect(),
         }
     }
@@ -69,6 +72,8 @@ impl Slice {
 #[derive(Debug, Default)]
 pub(super) struct Reach {
     known: Mutex<Known>,
+    /// The warning that no Service forwards to a port of the nodes.
+    pub warning: OnceLock<()>,
     /// The selected pods that have had an address, by uid.
     pub candidates: Mutex<BTreeMap<String, Candidate>>,
 }
@@ -93,6 +98,10 @@ impl Candidate {
 struct Known {
     /// Pods that Services select, by uid, and whether clients are routed to them.
     pods: BTreeMap<String, bool>,
+    /// Like `pods`, for the Services that forward to a port of the nodes.
+    serving: BTreeMap<String, bool>,
+    /// Whether such a Service has listed a selected pod. Then its endpoints are the only backends.
+    has_service: bool,
     /// Nodes that a Service selects.
     selected: BTreeSet<NodeId>,
     /// The pod of each node that clients used last. Before the first one, the drill itself waits for the node.
@@ -118,33 +127,49 @@ pub(super) enum Way {
     Nowhere,
 }
 
+/// Returns the pods in these slices, by uid, and whether clients are routed to them.
+fn routes<'a>(slices: impl Iterator<Item = &'a Slice> + Clone) -> BTreeMap<String, bool> {
+    let ready = |slice: &&Slice| slice.pods.values().any(|pod| *pod == Standing::Ready);
+    let ready: BTreeSet<&str> =
+        slices.clone().filter(ready).map(|slice| slice.service.as_str()).collect();
+    let of = |headless: bool| {
+        let mut pods = BTreeMap::new();
+        for slice in slices.clone().filter(|slice| slice.headless == headless) {
+            let ending = !headless && !ready.contains(slice.service.as_str());
+            for (uid, standing) in &slice.pods {
+                let used = *standing == Standing::Ready || *standing == Standing::Ending && ending;
+                *pods.entry(uid.clone()).or_insert(true) &= used;
+            }
+        }
+        pods
+    };
+    // If a pod belongs to both kinds, the other Service decides: the headless one is for peers, which find the
+    // pod before it is ready.
+    let mut pods = of(true);
+    pods.extend(of(false));
+    pods
+}
+
 impl Reach {
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the state with that of all current slices.
-    pub fn update<'a>(&self, slices: impl Iterator<Item = &'a Slice> + Clone) {
-        let ready = |slice: &&Slice| slice.pods.values().any(|pod| *pod == Standing::Ready);
-        let ready: BTreeSet<&str> =
-            slices.clone().filter(ready).map(|slice| slice.service.as_str()).collect();
-        let of = |headless: bool| {
-            let mut pods = BTreeMap::new();
-            for slice in slices.clone().filter(|slice| slice.headless == headless) {
-                let ending = !headless && !ready.contains(slice.service.as_str());
-                for (uid, standing) in &slice.pods {
-                    let used =
-                        *standing == Standing::Ready || *standing == Standing::Ending && ending;
-                    *pods.entry(uid.clone()).or_insert(true) &= used;
-                }
-            }
-            pods
+    /// Replaces the state with that of all current slices. `ports`: those of the nodes.
+    pub fn update<'a>(&self, slices: impl Iterator<Item = &'a Slice> + Clone, ports: &[u16]) {
+        let serves = |slice: &&Slice| {
+            slice.ports.is_empty() || slice.ports.iter().any(|port| ports.contains(port))
         };
-        // If a pod belongs to both kinds, the other Service decides: the headless one is for peers, which find the
-        // pod before it is ready.
-        let mut pods = of(true);
-        pods.extend(of(false));
-        self.known().pods = pods;
+        let mut known = self.known();
+        (known.serving, known.pods) = (routes(slices.clone().filter(serves)), routes(slices));
+    }
+
+    /// Notes the selected pods, by uid. Returns whether Services list some of them, but none forwards to a port of the
+    /// nodes.
+    pub fn note_pods<'a>(&self, mut uids: impl Iterator<Item = &'a String> + Clone) -> bool {
+        let known = &mut *self.known();
+        known.has_service |= uids.clone().any(|uid| known.serving.contains_key(uid));
+        !known.has_service && uids.any(|uid| known.pods.contains_key(uid))
     }
 
     /// Call this when slices cannot be watched any more.
@@ -160,7 +185,11 @@ impl Reach {
 
     /// Whether new connections go to a pod. `node` is the node that it is, if any.
     pub fn routes_to(&self, pod: &State, node: Option<&NodeId>) -> bool {
-        self.known().routes_to(pod, node)
+        let known = self.known();
+        match known.has_service {
+            true => known.serving.get(&pod.uid) == Some(&true),
+            false => known.routes_to(pod, node),
+        }
     }
 
     /// Decides where clients of a node connect, given its current pod.
@@ -206,12 +235,33 @@ mod tests {
     }
 
     #[test]
+    fn only_the_service_of_the_port_decides_on_backends() {
+        let reach = Reach::default();
+        let with_port =
+            |port, pods: &[(&str, Value)]| Slice { ports: vec![port], ..slice("web", pods) };
+        let metrics = with_port(9090, &[("active", Value::Null), ("standby", Value::Null)]);
+        let uids = ["active", "standby"].map(String::from);
+        reach.update([metrics.clone()].iter(), &[8080]);
+        assert!(reach.note_pods(uids.iter()), "no Service forwards to the port");
+        for (web, expected) in
+            [(&[("active", Value::Null)][..], [true, false]), (&[], [false, false])]
+        {
+            reach.update([metrics.clone(), with_port(8080, web)].iter(), &[8080]);
+            assert!(!reach.note_pods(uids.iter()));
+            assert_eq!(
+                uids.each_ref().map(|uid| reach.routes_to(&state(uid, true), None)),
+                expected
+            );
+        }
+    }
+
+    #[test]
     fn clients_follow_ready_endpoints() {
         let (reach, node) = (Reach::default(), NodeId::new("web-1"));
         let way = |uid: &str, ready| reach.way(&node, &state(uid, ready));
         let [ready, not] = [true, false].map(|ready| json!({"ready": ready}));
         let ending = json!({"ready": false, "serving": true, "terminating": true});
-        let web = |endpoints: &[(&str, Value)]| reach.update([slice("web", endpoints)].iter());
+        let web = |endpoints: &[(&str, Value)]| reach.update([slice("web", endpoints)].iter(), &[]);
 
         assert_eq!(way("a", false), Way::AsBefore, "the drill waits for it");
         assert_eq!(way("a", true), Way::There, "no Service selects it");
@@ -231,11 +281,11 @@ mod tests {
         assert_eq!(way("", false), Way::Nowhere, "it has no pod");
 
         let both = [slice("headless", &[("c", ready)]), slice("web", &[("c", not)])];
-        reach.update(both.iter());
+        reach.update(both.iter(), &[]);
         assert_eq!(way("c", false), Way::Nowhere, "its peers may find it, and clients not");
-        reach.update(both[..1].iter());
+        reach.update(both[..1].iter(), &[]);
         assert_eq!(way("c", false), Way::There);
-        reach.update([slice("headless", &[("c", ending)])].iter());
+        reach.update([slice("headless", &[("c", ending)])].iter(), &[]);
         assert_eq!(way("c", false), Way::Nowhere);
         reach.forget();
         assert_eq!([way("c", true), way("c", false)], [Way::There, Way::Nowhere]);

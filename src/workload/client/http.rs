@@ -277,7 +277,8 @@ impl Visitor {
             None => asked.await,
         };
         let answered = !matches!(asked, Err(Failure { status: None, .. }));
-        if self.balancer.finish(&mut self.position, &server, answered) {
+        let is_open = answered && !self.connection.is_closed;
+        if self.balancer.finish(&mut self.position, &server, is_open) {
             self.connection.close();
         }
         let failure = match asked {

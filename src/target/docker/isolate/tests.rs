@@ -123,6 +123,17 @@ fn folder_that_a_running_container_writes_is_refused() {
 }
 
 #[test]
+fn file_that_a_running_container_writes_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().canonicalize().unwrap().join("app.db");
+    std::fs::write(&file, "rows").unwrap();
+    let model = |path: &Path| json!({"services": {"db": {"volumes": [format!("{}:/data", path.display())]}}});
+    assert!(isolated(model(&file), &writer(&file)).unwrap_err().contains("im-db-1"));
+    let writes_to_host = |path| isolated(model(path), &Occupied::default()).unwrap().writes_to_host;
+    assert!(writes_to_host(folder.path()) && !writes_to_host(&file));
+}
+
+#[test]
 fn volume_keeps_no_driver_that_could_write_to_existing_storage() {
     let nfs = json!({"driver_opts": {"type": "nfs", "o": "addr=192.0.2.1", "device": ":/a"}});
     let memory = json!({"driver": "local", "driver_opts": {"type": "tmpfs", "device": "tmpfs"}});

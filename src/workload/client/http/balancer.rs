@@ -85,10 +85,10 @@ impl Balancer {
     }
 
     /// Updates a client's position after an operation. Returns whether the client must close its connection.
-    pub(super) fn finish(&self, position: &mut Position, server: &Server, answered: bool) -> bool {
+    pub(super) fn finish(&self, position: &mut Position, server: &Server, is_open: bool) -> bool {
         let count = self.operations.fetch_add(1, Ordering::Relaxed);
         let closes = self.renewal.is_some_and(|every| count % every == 0);
-        match closes || !answered {
+        match closes || !is_open {
             true => *position = self.next_position(),
             false => position.connected.clone_from(&server.address),
         }

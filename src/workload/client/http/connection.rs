@@ -34,6 +34,8 @@ pub(super) struct Connection {
     pub(super) current: Option<String>,
     /// Whether the current request may change the state of the service.
     pub(super) may_change: bool,
+    /// Whether the server closed the connection with its last answer.
+    pub(super) is_closed: bool,
 }
 
 /// Why a request did not succeed.
@@ -66,7 +68,16 @@ impl Connection {
         let follows = Arc::new(AtomicBool::new(true));
         let http = client(service, &session, &follows, None).map_err(error)?;
         let (service, alias) = (Arc::clone(service), None);
-        Ok(Connection { http, alias, session, service, follows, current: None, may_change: false })
+        Ok(Connection {
+            http,
+            alias,
+            session,
+            service,
+            follows,
+            current: None,
+            may_change: false,
+            is_closed: false,
+        })
     }
 
     /// Closes the connection, so that the next request opens a new one.
@@ -157,6 +168,7 @@ impl Connection {
             Failure { is_lost, ..Failure::unsent(tls::explained(&e)) }
         })?;
         let (status, last) = (answer.status().as_u16(), answer.url().clone());
+        self.is_closed = closes(answer.version(), answer.headers());
         // A request is complete when the whole body has arrived.
         let content = answer.bytes().await.map_err(|e| Failure::lost(innermost(&e)))?;
         let is_moved = !is_login && last.path() != url.path();
@@ -174,6 +186,15 @@ impl Connection {
             None => Ok(status),
         }
     }
+}
+
+/// Whether an answer ends its connection (RFC 9112, section 9.3).
+fn closes(version: reqwest::Version, headers: &reqwest::header::HeaderMap) -> bool {
+    let values = headers.get_all(reqwest::header::CONNECTION).into_iter();
+    let options: Vec<&str> =
+        values.filter_map(|v| v.to_str().ok()).flat_map(|v| v.split(',')).collect();
+    let has = |name| options.iter().any(|option| option.trim().eq_ignore_ascii_case(name));
+    has("close") || version < reqwest::Version::HTTP_11 && !has("keep-alive")
 }
 
 fn client(
@@ -233,4 +254,20 @@ fn redirects(follows: Arc<AtomicBool>, book: AddressBook) -> Policy {
         }
         attempt.follow()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use reqwest::Version;
+    use reqwest::header::{CONNECTION, HeaderValue};
+
+    #[test]
+    fn server_can_close_the_connection() {
+        let closes = |version, value: Option<&'static str>| {
+            let headers = value.map(|value| (CONNECTION, HeaderValue::from_static(value)));
+            super::closes(version, &headers.into_iter().collect())
+        };
+        assert!(closes(Version::HTTP_11, Some("Close")) && closes(Version::HTTP_10, None));
+        assert!(!closes(Version::HTTP_11, None) && !closes(Version::HTTP_10, Some("Keep-Alive")));
+    }
 }

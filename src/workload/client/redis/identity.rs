@@ -1,6 +1,7 @@
 //! Tells servers, Sentinels and proxies apart. A proxy passes on the role of its server, so the server is asked at
 //! which address it received the connection.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ::redis::{cmd, from_redis_value};
@@ -41,6 +42,24 @@ impl Directory {
         };
         let listener = info.split_whitespace().find_map(|field| field.strip_prefix("laddr="));
         Ok(server_behind(&self.book, node, listener.and_then(|at| at.parse().ok())))
+    }
+
+    /// Fails if several servers are primaries, although they are not a cluster. Clients would take one of these
+    /// unrelated databases for the replacement of another.
+    pub(super) async fn check_single_primary(&self, limit: Duration) -> Result<(), Failure> {
+        let primaries = self.at(SERVER).into_iter().map(async |(node, address)| {
+            let (role, server) = timeout(limit, self.identify(node, &address)).await.ok()?.ok()?;
+            server.filter(|_| matches!(role, Role::Primary(_))).map(|node| node.to_string())
+        });
+        let primaries: BTreeSet<String> = join_all(primaries).await.into_iter().flatten().collect();
+        if primaries.len() < 2 || self.cluster.is_known() {
+            return Ok(());
+        }
+        Err(Failure::settings(format!(
+            "{} are separate primaries; give the port `client` only to the servers of one \
+             database: `ports: {{client: {{NODE: 6379}}}}`",
+            Vec::from_iter(primaries).join(" and ")
+        )))
     }
 
     /// Returns the membership of the nodes. Each has `limit` to answer. `sentinels`: the nodes that run

@@ -178,6 +178,7 @@ impl Redis {
                 slots => return Err(format!("no node serves {slots} slots of the cluster").into()),
             }
             self.directory.check_primaries().await?;
+            self.directory.check_single_primary(2 * STATUS).await?;
         }
         let read = async {
             let mut link = self.primary(slot(0)).await?;

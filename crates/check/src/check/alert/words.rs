@@ -2,8 +2,8 @@
 
 use super::Measured;
 use super::step::{Outcome, Step};
-use crate::check::describe;
 use crate::check::spec::Alert;
+use crate::check::{Code, describe};
 use crate::history::{Record, Sample, SampleValue, Time};
 use crate::quantity::Span;
 
@@ -87,7 +87,12 @@ fn outcome(one: &Measured) -> String {
                 Step::Delivered => "did not arrive",
                 Step::Resolves => "was not resolved",
             };
-            format!("{not} within {} of the {origin}, allowed {limit}", ms(*waited))
+            let end = match one.step {
+                _ if one.code != Code::TooShort => "",
+                Step::Resolves => ", when the next fault began or the drill ended",
+                _ => ", when the fault ended",
+            };
+            format!("{not} within {} of the {origin}{end}, allowed {limit}", ms(*waited))
         }
     }
 }

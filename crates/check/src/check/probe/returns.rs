@@ -8,8 +8,11 @@ use std::time::Duration;
 use super::readings::{FINE, Reading, Readings};
 use crate::check::spec::{self, Since};
 use crate::check::{Code, Finding, Verdict};
-use crate::history::{FaultSpan, Record, Time};
+use crate::history::{FaultSpan, Record, SampleValue, Time, Timing};
 use crate::quantity::Level;
+
+/// The part of its rise that an average may still have when it counts as back at its usual level.
+const REMAINDER: f64 = 0.02;
 
 /// How a probe developed after each fault.
 pub struct Returns<'a>(pub Vec<Return<'a>>);
@@ -46,6 +49,8 @@ struct Window<'a> {
     /// The heal, the next fault, or the end of the observation.
     end: Time,
     within: Duration,
+    /// The worst figure before the first fault, see [`badness`].
+    usual: Option<f64>,
     /// The readings from the origin to the next fault.
     readings: Vec<Reading<'a>>,
 }
@@ -57,6 +62,9 @@ pub fn measure<'a>(
     within: Duration,
 ) -> Returns<'a> {
     let (from, all) = (spec.from.unwrap_or_default(), readings.all());
+    let first = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+    let steady = all.iter().filter(|r| Some(r.returned) < first && r.is_good == Some(true));
+    let usual = steady.filter_map(|reading| badness(spec, reading)).reduce(f64::max);
     let after = |fault: &'a FaultSpan| {
         let (change, missing, what) = match from {
             Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
@@ -72,13 +80,23 @@ pub fn measure<'a>(
         let heal = fault.healed.as_ref().filter(|_| from == Since::Injection);
         let end = heal.map_or(next, |heal| heal.issued.min(next));
         let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));
-        Window { origin, end, within, readings: until_next.collect() }.judge(spec, readings)
+        Window { origin, end, within, usual, readings: until_next.collect() }.judge(spec, readings)
     };
     let returns = record.faults.iter().map(|fault| {
         let (code, outcome) = after(fault);
         Return { fault, code, outcome }
     });
     Returns(returns.collect())
+}
+
+/// Returns the worst figure of a reading, with a sign that makes higher values worse.
+fn badness(spec: &spec::Probe, reading: &Reading) -> Option<f64> {
+    let sign = if spec.at_least.is_some() { -1.0 } else { 1.0 };
+    let figures = reading.samples.iter().filter_map(|sample| match sample.value {
+        SampleValue::Number(figure) => Some(sign * figure),
+        _ => None,
+    });
+    figures.reduce(f64::max)
 }
 
 impl<'a> Window<'a> {
@@ -95,12 +113,8 @@ impl<'a> Window<'a> {
         let Some(first_good) = good.first() else {
             return self.not_back(inside, later, timing.lag);
         };
-        // A good average of errors says that its whole range was good. A minimum throughput may be reached as soon as
-        // the range contains a few good seconds.
-        let covers_range =
-            timing.is_exact() || matches!(spec.at_least, None | Some(Level::Fraction(_)));
-        let known_lag = if covers_range { timing.min_lag } else { Duration::ZERO };
-        let most = first_good.returned.since(origin).saturating_sub(known_lag);
+        let most = first_good.returned.since(origin);
+        let most = self.without_lag(spec, timing, inside, good).map_or(most, |less| less.min(most));
         let least =
             bad.map_or(Duration::ZERO, |bad| bad.at.since(origin).saturating_sub(timing.lag));
         let back = |last: &Reading<'a>| Outcome::Back(most, most.saturating_sub(least), *last);
@@ -123,6 +137,31 @@ impl<'a> Window<'a> {
             coarse if coarse > within.max(FINE) => (Code::TooUncertain, Outcome::Coarse(coarse)),
             _ => (Code::Ok, doubtful.map_or(Outcome::Never, back)),
         }
+    }
+
+    /// Returns when the system was back at the latest, if the probe's lag accounts for a part of its time. `good`: the
+    /// readings since the probe is within its limits.
+    ///
+    /// An average falls below a limit while its range still contains a part of the outage. Only its return to the level
+    /// before the faults shows that the whole range was good. A throughput or a maximum can return even earlier.
+    fn without_lag(
+        &self,
+        spec: &spec::Probe,
+        timing: Timing,
+        all: &[Reading],
+        good: &[Reading],
+    ) -> Option<Duration> {
+        let back = match spec.at_least {
+            _ if timing.is_exact() => good.first()?,
+            None | Some(Level::Fraction(_)) => {
+                let usual = self.usual?;
+                let peak = all.iter().filter_map(|r| badness(spec, r)).fold(usual, f64::max);
+                let level = usual + (peak - usual) * REMAINDER;
+                good.iter().find(|r| badness(spec, r).is_some_and(|value| value <= level))?
+            }
+            Some(_) => return None,
+        };
+        Some(back.returned.since(self.origin).saturating_sub(timing.min_lag))
     }
 
     /// Judges a window whose last reading is not good.

@@ -232,6 +232,18 @@ fn return_is_judged_with_the_lag() {
     assert_eq!(code(within(1, Since::Injection), &average(0, 0)), Code::Ok);
     assert_eq!(code(within(1, Since::Injection), &average(5100, 7000)), Code::TooShort);
     assert_eq!(code(within(1, Since::Heal), &lagging(raised(0, 0), [5000, 0, 0])), Code::TooShort);
+    // The average is below its limit after 2 s, but the outage leaves its range only after 3.5 s.
+    let fading = drill(|at| {
+        SampleValue::Number(match at {
+            3200..7000 => 0.3,
+            7000..8500 => 0.09,
+            _ => 0.01,
+        })
+    });
+    assert_eq!(
+        code(within(1, Since::Heal), &lagging(fading, [2200, 1800, 200])),
+        Code::TooUncertain
+    );
     // A throughput reaches a low minimum long before its range contains only good seconds.
     let throughput =
         drill(|at| SampleValue::Number(if (3200..7000).contains(&at) { 0.0 } else { 50.0 }));
