@@ -75,6 +75,20 @@ fn addresses_of_the_scenario_follow_a_moved_port() {
     assert!(!own.contains("GET"), "{own}");
     assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
 
+    // These would reach the running project, or its metrics.
+    let scenario = team.home.read("s.yaml");
+    for (check, cause) in [
+        (format!("exec: {{command: [curl, 'http://localhost:{port}/']}}"), team.name.as_str()),
+        ("exec: {command: [docker, compose, exec, web, ls]}".into(), "your own project"),
+        (
+            "alert: {name: Down, prometheus: 'http://127.0.0.1:1', fires: 1s}".into(),
+            "a Prometheus outside",
+        ),
+    ] {
+        team.home.write("other.yaml", &scenario.replace("availability: {at_least: 50%}", &check));
+        team.home.run("plan other.yaml").expect(2, &[cause]);
+    }
+
     let url = format!("environment: {{URL: 'http://host.docker.internal:{port}'}}");
     team.home.write("compose.yaml", &format!("{web}  app: {{{PYTHON}, {url}}}\n"));
     team.home.run("run s.yaml").expect(2, &["`environment` of service `app`", &team.name]);

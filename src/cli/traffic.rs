@@ -22,6 +22,10 @@ const HEALTH_CHECKED: &str = "firedrill acts as the load balancer: clients avoid
      fails or is silent for 250 ms, until a health check succeeds; without such a load balancer, \
      users see more errors";
 
+const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use any node with the \
+     port `client` that accepts writes, so they may bypass a proxy; to drill the proxy, give that \
+     port only to it";
+
 const CONFINED: &str = "the nodes of a datacenter that is cut off reach only each other and their \
      kubelet; readiness probes and the zone's other pods are not affected, so Services may keep \
      sending requests to these nodes";
@@ -81,6 +85,7 @@ pub(super) fn notes(input: &Input) -> Vec<String> {
             }
         }
         Some(ClientSpec::Etcd(_)) if has_choice => notes.push(HEALTH_CHECKED.into()),
+        Some(ClientSpec::Postgres(_)) if has_choice => notes.push(FINDS_PRIMARY.into()),
         _ => {}
     }
     if is_kubernetes(input) && input.plan.upcoming().values().any(|own| own.links.confined) {

@@ -22,13 +22,15 @@ struct Sources {
     selectors: BTreeSet<String>,
     shortest_range: Duration,
     longest_range: Duration,
+    /// The longest time between two evaluations of a recording rule.
+    evaluation: Duration,
 }
 
 impl Sources {
     fn of(query: &str, rules: &[Rule], depth: usize) -> Sources {
         let selection = Selection::of(query);
         let (mut metrics, mut selectors) = (BTreeSet::new(), BTreeSet::new());
-        let mut ranges = vec![];
+        let (mut ranges, mut evaluation) = (vec![], Duration::ZERO);
         for (metric, selector) in
             BTreeSet::from_iter(selection.metrics.iter().zip(&selection.selectors))
         {
@@ -39,6 +41,7 @@ impl Sources {
                     metrics.extend(inner.metrics);
                     selectors.extend(inner.selectors);
                     let interval = Duration::try_from_secs_f64(rule.interval).unwrap_or_default();
+                    evaluation = evaluation.max(interval).max(inner.evaluation);
                     (inner.shortest_range, inner.longest_range.saturating_add(interval))
                 }
                 None => {
@@ -55,6 +58,7 @@ impl Sources {
         Sources {
             metrics,
             selectors,
+            evaluation,
             shortest_range: selection.shortest_range().max(shortest),
             longest_range: selection.longest_range().saturating_add(longest),
         }
@@ -71,7 +75,7 @@ impl Sources {
         Timing::new(
             self.longest_range.saturating_add(scrape),
             min_lag,
-            interval.unwrap_or_default(),
+            interval.unwrap_or_default().max(self.evaluation),
         )
     }
 }
@@ -137,7 +141,7 @@ mod tests {
         let rules = [rule("errors", "rate(requests[30s])"), rule("cycle", "cycle")];
         let of =
             |query| seconds(Sources::of(query, &rules, 0).timing(Some(Duration::from_secs(5))));
-        assert_eq!(of("sum(errors)"), [45, 25, 5]);
-        assert_eq!(of("cycle"), [45, 0, 5]);
+        assert_eq!(of("sum(errors)"), [45, 25, 10]);
+        assert_eq!(of("cycle"), [45, 0, 10]);
     }
 }

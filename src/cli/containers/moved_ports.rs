@@ -16,14 +16,19 @@ use crate::target::docker::Moves;
 /// Whether a scenario can name addresses. If not, Compose need not read the project again.
 pub(super) fn has_addresses(input: &Input) -> bool {
     let scenario = &input.scenario;
-    let of_client = match scenario.client().map(|client| &client.value) {
-        Some(ClientSpec::Http(http)) => http.to_nodes().is_none(),
-        Some(ClientSpec::Exec(_)) => true,
-        _ => false,
-    };
-    of_client
+    let client = scenario.client().map(|client| &client.value);
+    matches!(client, Some(ClientSpec::Http(http)) if http.to_nodes().is_none())
+        || runs_programs(input)
         || !scenario.probes.is_empty()
         || scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)))
+}
+
+/// Whether the scenario has programs of the user that may connect to the system.
+fn runs_programs(input: &Input) -> bool {
+    let scenario = &input.scenario;
+    matches!(scenario.client().map(|client| &client.value), Some(ClientSpec::Exec(_)))
+        || scenario.probes.iter().any(|probe| probe.command.is_some())
+        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Exec(_)))
         || input.plan.faults.iter().any(|fault| fault.fault == "command")
 }
 
@@ -36,6 +41,12 @@ pub(super) fn follow(input: &mut Input, mut moves: Moves) -> Result<(), Refused>
         let found = input.scenario.sources.diagnose(place, why, None);
         Refused::by(Path::new(&input.file), &[found])
     })?;
+    if let Some(conflict) = moves.first_conflict().filter(|_| runs_programs(input)) {
+        input.notes.push(format!(
+            "firedrill cannot see addresses in scripts and variables: the scenario's programs must \
+             not use {conflict}"
+        ));
+    }
     if let Target::Docker(spec) = &mut input.scenario.target.value {
         spec.pinned_ports = moves.pinned;
     }
@@ -102,6 +113,12 @@ fn addresses(scenario: &mut Scenario, moves: &mut Moves) -> Result<(), (Place, S
         }
     }
     for check in &mut scenario.checks {
+        // This program runs after the copy is removed, so its addresses cannot follow.
+        if let Spec::Exec(exec) = &check.value {
+            let line = exec.command.join(" ");
+            let checked = moves.check_docker_command(&line).and_then(|()| moves.check(&line));
+            checked.map_err(at(check.place, "this check"))?;
+        }
         if let Spec::Alert(alert) = &mut check.value
             && let Some(url) = &mut alert.prometheus
         {

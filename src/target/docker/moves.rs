@@ -93,8 +93,7 @@ impl Moves {
         let mentions = mentions(url);
         let mut local = mentions.iter().filter(|mention| self.host.is_at(mention.host, true));
         let is_in_copy = local.any(|mention| self.find(mention.port).is_some());
-        let conflict = self.published.iter().find_map(|one| self.conflict(*one.ports.start()));
-        conflict.filter(|_| !is_in_copy).map_or(Ok(()), |conflict| {
+        self.first_conflict().filter(|_| !is_in_copy).map_or(Ok(()), |conflict| {
             Err(format!("asks a Prometheus outside the Compose file, which may scrape {conflict}"))
         })
     }
@@ -130,6 +129,11 @@ impl Moves {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Describes the first port that was moved.
+    pub fn first_conflict(&self) -> Option<String> {
+        self.published.iter().find_map(|one| self.conflict(*one.ports.start()))
     }
 
     /// Describes a port of the host, if it was moved.

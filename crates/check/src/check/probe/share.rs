@@ -49,8 +49,14 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     let phase = Timeline::of_record(record).spans(when, readings.began, end_of_phase);
     let windows = windows(&phase, when, lag, end_of_phase, readings.ended);
     let all = readings.all();
-    let shows_phase = |at: Time| windows.iter().any(|(from, to)| (*from..*to).contains(&at));
-    let inside: Vec<_> = all.iter().copied().filter(|reading| shows_phase(reading.at)).collect();
+    // A sample that is still in flight when a fault begins may show that fault.
+    let excludes_faults = matches!(when, When::Steady | When::Recovered);
+    let shows_phase = |Reading { at, returned, .. }: &Reading| {
+        windows
+            .iter()
+            .any(|(from, to)| (from..to).contains(&at) && (returned <= to || !excludes_faults))
+    };
+    let inside: Vec<_> = all.iter().copied().filter(shows_phase).collect();
     let times = Times::of(&all, &windows, readings);
     let resolution = readings.timing.resolution(times.longest_gap);
     let bad = inside.iter().rev().filter(|reading| reading.is_good == Some(false));
@@ -94,7 +100,7 @@ fn is_regular(end: &crate::history::End) -> bool {
 }
 
 /// Returns the times of the readings that show a phase. A fault shows until `lag` after its end, and the recovered
-/// system only from then on.
+/// system only after that.
 fn windows(
     phase: &[(Time, Time)],
     when: When,

@@ -170,6 +170,14 @@ fn hanging_sample_counts_for_its_whole_time() {
 }
 
 #[test]
+fn sample_that_overlaps_the_fault_is_not_steady() {
+    let mut record = raised(2900, 3000);
+    record.samples[29].returned = ms(3050.0);
+    assert_eq!(code(spec::Probe { when: Some(When::Steady), ..below() }, &record), Code::Ok);
+    assert_eq!(code(below(), &record), Code::ProbeFailed);
+}
+
+#[test]
 fn limit_within_the_resolution_is_inconclusive() {
     let record = sparse(raised(4100, 7900), 40);
     assert_eq!(code(holds(0.9), &record), Code::TooUncertain);

@@ -145,7 +145,7 @@ fn after_fault(spec: &Probe, one: &Return) -> String {
             ms(*observed)
         ),
         Outcome::Coarse(resolution) => format!(
-            "can miss an outage of {}: sample (`every`) or scrape more often",
+            "can miss an outage of {}: lower `every`, `timeout` or the scrape interval",
             ms(*resolution)
         ),
         Outcome::Never => "always within its limits".into(),
