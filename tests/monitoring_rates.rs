@@ -10,6 +10,49 @@ use runner::{Home, Ran, eventually};
 
 const RATIO: &str = r#"sum(rate(requests_total{code="500"}[5s])) / sum(rate(requests_total[5s]))"#;
 
+/// A service with metrics, and its users, who print each status. Requests fail while the file `broken` exists. With the
+/// file `crashes`, the service exits instead.
+const SHOP: &str = r#"
+import http.server
+import os
+import sys
+import threading
+import time
+import urllib.error
+import urllib.request
+
+port = int(sys.argv[1])
+counts = {200: 0, 500: 0}
+
+
+class Shop(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        status, body = 200, ""
+        if os.path.exists("broken") and os.path.exists("crashes"):
+            os._exit(1)
+        if self.path == "/metrics":
+            body = "".join(f'requests_total{{code="{code}"}} {count}\n' for code, count in counts.items())
+        else:
+            status = 500 if os.path.exists("broken") else 200
+            counts[status] += 1
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+    def log_message(self, *_):
+        pass
+
+
+server = http.server.ThreadingHTTPServer(("127.0.0.1", port), Shop)
+threading.Thread(target=server.serve_forever, daemon=True).start()
+while True:
+    try:
+        print(urllib.request.urlopen(f"http://127.0.0.1:{port}/").status, flush=True)
+    except urllib.error.HTTPError as error:
+        print(error.code, flush=True)
+    time.sleep(0.1)
+"#;
+
 /// The service and its monitoring.
 struct Shop {
     servers: Vec<Child>,
@@ -41,7 +84,7 @@ impl Shop {
         let [service, prometheus, alertmanager, receiver] = [(); 4].map(|()| ports::one());
         let mut shop =
             Shop { servers: vec![], home: Home::new(), prometheus, alertmanager, receiver };
-        shop.home.write("shop.py", include_str!("monitoring/shop.py"));
+        shop.home.write("shop.py", SHOP);
         shop.home.write(
             "prometheus.yml",
             &format!(

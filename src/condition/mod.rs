@@ -23,7 +23,9 @@ pub use clock::ClockSkew;
 pub use dns::{Dns, NamePattern, NotAPattern, Resolution};
 pub use links::{Delivery, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
-pub(crate) use replaced::{Replaced, Revision};
+pub(crate) use replaced::Replaced;
+#[cfg(feature = "agents")]
+pub(crate) use replaced::Revision;
 pub use resources::{Disk, Limit, Resources};
 
 /// All faults of a node at one point in time. The default is healthy.
