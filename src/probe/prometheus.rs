@@ -49,7 +49,10 @@ impl Coverage {
         }
         (1..usual.series).contains(&series).then(|| {
             let usual = usual.series;
-            format!("only {series} of {usual} series are left; if that is fine, aggregate them, as max(...)")
+            format!(
+                "only {series} of {usual} series are left; if that is fine, aggregate them, \
+                 as max(...)"
+            )
         })
     }
 }
