@@ -136,7 +136,7 @@ fn drill_in_cluster_on_real_traffic_gets_its_configuration() {
     let is_kept = |line: &&str| !of_clients.iter().any(|field| line.starts_with(field));
     let kept = text.lines().filter(is_kept).map(|line| format!("{line}\n")).collect::<String>();
     let health = "steady_state: {probes: [{probe: health}], wait: 5m}
-checks: [{probe: {name: health, within: 5m, from: heal}}]
+checks: [{probe: {name: health, within: 30s, from: heal}}]
 ";
     members.home.write("s.yaml", &(kept + health));
     let pods = members.get("pods");
