@@ -27,7 +27,7 @@ impl Selector {
     }
 }
 
-/// The instances that are pending or firing, by their labels, of which Alertmanager's fingerprint is a hash.
+/// The instances that are pending or firing, by their labels. Alertmanager's fingerprint is a hash of these.
 #[derive(Debug, Default)]
 pub struct Instances(BTreeMap<Labels, Instance>);
 

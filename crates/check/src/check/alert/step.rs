@@ -1,7 +1,7 @@
 //! Measures when an alert fired, arrived or was resolved after a fault.
 //!
 //! An instance of the alert counts only if it became active after the injection began. If Prometheus did not answer
-//! while the alert had time, a missing alert is no failure.
+//! while the alert had time, a missing alert does not fail the check.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::history::{Change, Detail, FaultSpan, Record, Sample, SampleValue, Tim
 /// How long before the limit the last answer of Prometheus may be, which firedrill asks each second.
 const TOLERANCE: Duration = Duration::from_secs(2);
 
-/// What has to happen to the alert.
+/// A required change of the alert.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     Fires,
