@@ -71,9 +71,9 @@ fn devices_of_a_killed_agent_are_removed() {
     let note = Restore { engine: None, pin: None, what };
     leave();
     assert!(left() > 0);
-    let said = note.restore().unwrap().unwrap();
+    let said = firedrill::target::docker::revert(&note).unwrap().unwrap();
     assert!(said.ends_with("removed 2 network devices"), "{said}");
-    assert_eq!((left(), note.restore()), (0, Ok(None)));
+    assert_eq!((left(), firedrill::target::docker::revert(&note)), (0, Ok(None)));
     leave();
     let by_hand = Command::new("sh").arg("-c").arg(note.by_hand()).output().unwrap();
     assert!(by_hand.status.success(), "{}", String::from_utf8_lossy(&by_hand.stderr));
@@ -83,7 +83,7 @@ fn devices_of_a_killed_agent_are_removed() {
     docker(&format!("stop --time 0 {container}"));
     let what = What::Devices { container, name, run, image };
     assert_eq!(
-        Restore { engine: None, pin: None, what }.restore(),
+        firedrill::target::docker::revert(&Restore { engine: None, pin: None, what }),
         Ok(None),
         "it has no namespace"
     );

@@ -1,13 +1,13 @@
 //! Which faults a scenario's target supports. The planner queries this.
 
-use crate::condition::{Condition, Port};
-use crate::inventory::{Inventory, NodeId};
-use crate::plan::Plan;
-use crate::scenario;
-use crate::target::local;
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_core::condition::{Condition, Port};
+use firedrill_local as local;
+use firedrill_scenario as scenario;
+use firedrill_scenario::plan::Plan;
 
 #[cfg(feature = "kubernetes")]
-pub(super) use crate::target::kubernetes::Survey;
+pub(super) use firedrill_kubernetes::Survey;
 /// A survey never exists in a build without Kubernetes.
 #[cfg(not(feature = "kubernetes"))]
 pub(super) type Survey = std::convert::Infallible;

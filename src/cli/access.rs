@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::fault::At;
-use crate::probe::web;
-use crate::quantity::Span;
-use crate::scenario::{Auth, TlsOptions};
-use crate::secret::Secret;
+use firedrill_check::quantity::Span;
+use firedrill_core::secret::Secret;
+use firedrill_http::client as web;
+use firedrill_scenario::fault::At;
+use firedrill_scenario::{Auth, TlsOptions};
 
 /// The credentials for a client. `None`: the fields do not fit together, which planning refuses.
 fn credentials(auth: &Auth) -> Option<web::Auth> {

@@ -11,11 +11,11 @@ use super::exit::Exit;
 use super::inner::with_name;
 use super::inner_args::OfAgent;
 use super::{CliError, terminal};
-use crate::agent::conversation::{Ended, Manners};
-use crate::agent::network::protocol::Shaping;
-use crate::agent::{self, AgentError};
-use crate::quantity::Span;
-use crate::runtime::Runtime;
+use firedrill_agent::conversation::{Ended, Manners};
+use firedrill_agent::network::protocol::Shaping;
+use firedrill_agent::{self as agent, AgentError};
+use firedrill_check::quantity::Span;
+use firedrill_core::runtime::Runtime;
 
 /// How an agent can shape links, or why this could not be determined.
 pub(super) type Said = Result<Shaping, String>;

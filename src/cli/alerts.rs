@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::access::access;
-use crate::check::{Spec, spec};
-use crate::drill::observation::Awaited;
-use crate::drill::probing::{Probing, Receiver};
-use crate::history::Detail;
-use crate::probe::alerts::{Alerts, Subject};
-use crate::probe::instances::Selector;
-use crate::probe::web::Access;
-use crate::scenario::Scenario;
-use crate::secret::Secret;
+use firedrill_check::check::{Spec, spec};
+use firedrill_check::history::Detail;
+use firedrill_core::secret::Secret;
+use firedrill_http::client::Access;
+use firedrill_probe::alerts::{Alerts, Subject};
+use firedrill_probe::instances::Selector;
+use firedrill_runner::drill::observation::Awaited;
+use firedrill_runner::drill::probing::{Probing, Receiver};
+use firedrill_scenario::Scenario;
 
 /// How often the state of an alert is asked for.
 const PERIOD: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use super::check_args::CheckArgs;
 use super::inner_args::Passed;
-use crate::image::Reference;
+use firedrill_docker::image::Reference;
 
 /// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
 #[derive(Debug, Parser)]
@@ -200,7 +200,7 @@ pub enum TargetKind {
     Kubernetes,
 }
 
-impl From<TargetKind> for crate::scenario::TargetKind {
+impl From<TargetKind> for firedrill_scenario::TargetKind {
     fn from(kind: TargetKind) -> Self {
         match kind {
             TargetKind::Local => Self::Local,

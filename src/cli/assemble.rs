@@ -10,30 +10,32 @@ use std::time::Duration;
 use super::places::Places;
 use super::prepared::Input;
 use super::{CliError, cluster, containers, probes};
-use crate::check::streaming::Streaming;
-use crate::check::{self, Spec, Verdict, spec};
-use crate::drill::cleanup::Cleanup;
-use crate::drill::guard::Guard;
-use crate::drill::live_checker::LiveChecker;
-use crate::drill::{self, Command, MakeDriver, SteadyState};
-use crate::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
-use crate::inventory::AddressBook;
-use crate::scenario::{self, ClientSpec, EnvValue, Hook, Scenario, Template, TemplateError};
-use crate::target::{Target, local};
+use firedrill_check::check::streaming::Streaming;
+use firedrill_check::check::{self, Spec, Verdict, spec};
+use firedrill_check::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
+use firedrill_check::inventory::AddressBook;
+use firedrill_http::tls::Tls;
+use firedrill_local as local;
+use firedrill_runner::drill::cleanup::Cleanup;
+use firedrill_runner::drill::guard::Guard;
+use firedrill_runner::drill::live_checker::LiveChecker;
+use firedrill_runner::drill::{self, Command, MakeDriver, SteadyState};
+use firedrill_scenario::{
+    self as scenario, ClientSpec, EnvValue, Hook, Scenario, Template, TemplateError,
+};
+use firedrill_target::Target;
 #[cfg(feature = "etcd")]
-use crate::workload::client::etcd;
+use firedrill_workload::client::etcd;
 #[cfg(feature = "http")]
-use crate::workload::client::http::Http;
-use crate::workload::client::none::NoClients;
+use firedrill_workload::client::http::Http;
+use firedrill_workload::client::none::NoClients;
 #[cfg(feature = "postgres")]
-use crate::workload::client::postgres;
+use firedrill_workload::client::postgres;
 #[cfg(feature = "redis")]
-use crate::workload::client::redis;
-#[cfg(feature = "tls")]
-use crate::workload::client::tls::Tls;
-use crate::workload::client::{ClientError, Driver, exec, store};
-use crate::workload::generate::Mix;
-use crate::workload::{Model, engine};
+use firedrill_workload::client::redis;
+use firedrill_workload::client::{ClientError, Driver, exec, store};
+use firedrill_workload::generate::Mix;
+use firedrill_workload::{Model, engine};
 
 /// Pause before the final reads, in which the healed system settles.
 const SETTLE: Duration = Duration::from_secs(2);
@@ -185,7 +187,6 @@ pub(super) fn tls(client: &scenario::HttpClient) -> Option<Tls> {
 }
 
 /// What is wrong with the TLS options of a client, and with the files that they name.
-#[cfg(feature = "tls")]
 pub(super) fn wrong_tls(client: &ClientSpec) -> Option<String> {
     let (options, tls) = match client {
         #[cfg(feature = "http")]
@@ -201,7 +202,6 @@ pub(super) fn wrong_tls(client: &ClientSpec) -> Option<String> {
     options.and_then(scenario::TlsOptions::wrong).or_else(|| tls?.config().err())
 }
 
-#[cfg(feature = "tls")]
 fn tls_of(options: scenario::TlsOptions) -> Tls {
     let scenario::TlsOptions { ca, cert, key, server_name } = options;
     Tls { ca, identity: cert.zip(key), server_name }
@@ -252,7 +252,6 @@ pub fn options(input: &Input, places: &Places) -> Result<drill::Options, CliErro
         },
         guards: scenario.guards.iter().filter_map(guard).collect(),
         probes,
-        #[cfg(feature = "http")]
         receivers: super::alerts::receivers(scenario),
         probe_guards: probes::guards(scenario),
         steady_probes: probes::steady(scenario),
@@ -326,7 +325,19 @@ fn hook(hook: &Hook) -> Command {
 
 /// The scenario's checks, each with its line.
 pub fn checks(scenario: &Scenario) -> Vec<(Spec, Option<u32>)> {
-    let line =
-        |place: crate::fault::Place| (place.is_known() && place.source == 0).then_some(place.line);
+    let line = |place: firedrill_scenario::fault::Place| {
+        (place.is_known() && place.source == 0).then_some(place.line)
+    };
     scenario.checks.iter().map(|check| (check.value.clone(), line(check.place))).collect()
+}
+
+/// Whether this build of firedrill contains the client.
+pub(super) fn is_built(client: &ClientSpec) -> bool {
+    match client {
+        ClientSpec::Store | ClientSpec::Exec(_) => true,
+        ClientSpec::Etcd(_) => cfg!(feature = "etcd"),
+        ClientSpec::Redis(_) => cfg!(feature = "redis"),
+        ClientSpec::Postgres(_) => cfg!(feature = "postgres"),
+        ClientSpec::Http(_) => cfg!(feature = "http"),
+    }
 }

@@ -11,8 +11,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, panic};
 
-use crate::parallel;
-use crate::quantity::Bytes;
+use firedrill_check::parallel;
+use firedrill_check::quantity::Bytes;
 
 /// The limits.
 #[derive(Debug, Clone, Copy)]

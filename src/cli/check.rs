@@ -11,10 +11,10 @@ use super::inputs::Refused;
 use super::judged::history_in;
 use super::places::{self, OVERRIDES_FILE, SCENARIO_FILE};
 use super::{CliError, assemble, config, consent, explained, histories, output, terminal};
-use crate::check::{self, Code, Finding, Spec};
-use crate::history::{encoding, file};
-use crate::report::RunReport;
-use crate::scenario::Scenario;
+use firedrill_check::check::{self, Code, Finding, Spec};
+use firedrill_check::history::{encoding, file};
+use firedrill_report::RunReport;
+use firedrill_scenario::Scenario;
 
 /// Checks all records, prints the results and writes the requested reports. An unreadable record does not stop the
 /// others.

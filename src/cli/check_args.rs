@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use super::bounded::{self, Bounds};
-use crate::check::Budget;
-use crate::parallel;
-use crate::quantity::{Bytes, Span};
+use firedrill_check::check::Budget;
+use firedrill_check::parallel;
+use firedrill_check::quantity::{Bytes, Span};
 
 /// Arguments of `check`.
 #[derive(Debug, Clone, Args)]

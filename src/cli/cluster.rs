@@ -13,18 +13,18 @@ use super::places::Places;
 use super::prepared::{self, Input};
 pub(super) use super::reached::from_here;
 use super::reached::{self, ready_port};
-use crate::condition::{Closed, Condition, Power};
-use crate::control::{self, is_networked, is_shaped};
-use crate::fault::Argv;
-use crate::inventory::{Inventory, Node, NodeId};
-use crate::plan;
-use crate::runtime::Runtime;
-use crate::scenario::{self, PodClients, PullPolicy, Scenario, Target};
-use crate::target::kubernetes::{
-    self, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Which,
+use firedrill_agent::control::{self, is_networked, is_shaped};
+use firedrill_check::inventory::{Inventory, Node, NodeId};
+use firedrill_core::condition::{Closed, Condition, Power};
+use firedrill_core::runtime::Runtime;
+use firedrill_kubernetes::{
+    self as kubernetes, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Which,
 };
-use crate::target::restore_kubernetes::RunningDrills;
-use crate::target::{self, Refused};
+use firedrill_scenario::fault::Argv;
+use firedrill_scenario::plan;
+use firedrill_scenario::{self as scenario, PodClients, PullPolicy, Scenario, Target};
+use firedrill_target::restore_kubernetes::RunningDrills;
+use firedrill_target::{self as target, Refused};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
 const OBJECT_NAME_MAX: usize = 42;
@@ -178,13 +178,15 @@ fn may_log_in(
     programs: &Programs,
 ) -> Result<Which, Refused> {
     let which = which(spec, file);
-    programs.may_log_in(spec, file, which.kubeconfig.as_deref(), || which.login())?;
+    programs.may_log_in(spec, file, which.kubeconfig.as_deref(), || {
+        kubernetes::login_program(&which)
+    })?;
     Ok(which)
 }
 
 /// Describes the scenario's cluster for the user.
 pub(super) fn described(spec: &scenario::Kubernetes, file: &Path) -> String {
-    which(spec, file).described()
+    kubernetes::describe_cluster(&which(spec, file))
 }
 
 fn runtime() -> Result<Runtime, Refused> {

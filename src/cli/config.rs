@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use super::places::CONFIG_FILE;
-use crate::history::encoding;
-use crate::scenario::ConfigFile;
+use firedrill_check::history::encoding;
+use firedrill_scenario::ConfigFile;
 
 /// Reads the configuration for a scenario. `named`: the file of `--config`, which must exist.
 pub(super) fn find(named: Option<&Path>, scenario: &Path) -> Result<Option<ConfigFile>, String> {

@@ -7,8 +7,8 @@ use super::args::Verbosity;
 use super::consent::asks;
 use super::prepared::Input;
 use super::{CliError, cluster, containers, terminal};
-use crate::report::ask_text::{self, Struck};
-use crate::scenario::Target;
+use firedrill_report::ask_text::{self, Struck};
+use firedrill_scenario::Target;
 
 /// Shows which faults will affect targets that are not local, and asks for confirmation if a user can answer. Calls
 /// `declined` before asking, so that the reports are correct even if the program is killed at the prompt.

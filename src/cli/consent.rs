@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use super::places::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
 use super::terminal;
-use crate::check;
-use crate::drill::journal;
-use crate::drill::origin::is_own;
-use crate::scenario;
-use crate::target::Refused;
+use firedrill_check::check;
+use firedrill_runner::drill::journal;
+use firedrill_runner::drill::origin::is_own;
+use firedrill_scenario as scenario;
+use firedrill_target::Refused;
 
 /// The folders that mark the root of a repository.
 const REPOSITORIES: [&str; 4] = [".git", ".hg", ".jj", ".svn"];
@@ -69,7 +69,7 @@ impl Programs {
             program.join(" ")
         );
         if self.rule == Rule::Ask {
-            terminal::say(&crate::report::plain(&why));
+            terminal::say(&firedrill_report::plain(&why));
             if terminal::confirm("Run this program?") {
                 self.allowed.borrow_mut().insert(path.to_path_buf());
                 return Ok(());

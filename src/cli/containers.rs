@@ -13,16 +13,16 @@ pub(super) use super::image::image;
 use super::places::{self, Places};
 use super::prepared::{self, Input};
 use super::{CliError, terminal};
-use crate::condition::Condition;
-use crate::control;
-use crate::inventory::{Inventory, Node, NodeId};
-use crate::plan::Plan;
-use crate::runtime::Runtime;
-use crate::scenario;
-use crate::target::docker::{
-    self, Compose, Docker, Moves, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
+use firedrill_agent::control;
+use firedrill_check::inventory::{Inventory, Node, NodeId};
+use firedrill_core::condition::Condition;
+use firedrill_core::runtime::Runtime;
+use firedrill_docker::{
+    self as docker, Compose, Docker, Moves, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
 };
-use crate::target::{Refused, Target, TargetError};
+use firedrill_scenario as scenario;
+use firedrill_scenario::plan::Plan;
+use firedrill_target::{Refused, Target, TargetError};
 
 /// Finds the nodes of a scenario's containers, including those that Compose has yet to create, and warnings for the
 /// user. Only reads from Compose or the engine.

@@ -4,10 +4,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::At;
-use crate::notify::{Elasticsearch, Grafana, Receiver, Slack, Webhook};
-use crate::scenario::{Auth, NotifySpec, TlsOptions};
-use crate::secret::Secret;
+use firedrill_core::secret::Secret;
+use firedrill_report::notify::{Elasticsearch, Grafana, Receiver, Slack, Webhook};
+use firedrill_scenario::fault::At;
+use firedrill_scenario::{Auth, NotifySpec, TlsOptions};
 
 /// A receiver, and how to reach it. Contains secrets in clear text, so it must never be written to a file.
 #[derive(Clone, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use crate::report::{RunReport, Status};
+use firedrill_report::{RunReport, Status};
 
 /// The outcome as an exit code. Declared from best to worst: with several outcomes, the worst one determines the exit
 /// code.

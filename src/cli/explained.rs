@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::{CliError, terminal};
-use crate::check::explanation::html::html;
-use crate::report::{CaseReport, RunReport, Status};
-use crate::secret::{files, scrub};
+use firedrill_check::check::explanation::html::html;
+use firedrill_core::secret::{files, scrub};
+use firedrill_report::{CaseReport, RunReport, Status};
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.
 pub(super) fn pages(report: &mut RunReport, folder: &Path) -> Result<(), CliError> {

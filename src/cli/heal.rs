@@ -13,9 +13,9 @@ use super::args::HealArgs;
 use super::consent::Programs;
 use super::exit::Exit;
 use super::{CliError, containers, inputs, places, terminal};
-use crate::drill::journal::{self, Found, REPLAY_LIMIT, Runner};
-use crate::scenario::Target;
-use crate::target::Refused;
+use firedrill_runner::drill::journal::{self, Found, REPLAY_LIMIT, Runner};
+use firedrill_scenario::Target;
+use firedrill_target::Refused;
 
 /// What the user has confirmed on the command line.
 #[derive(Debug, Clone, Copy, Default)]

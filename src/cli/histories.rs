@@ -9,18 +9,18 @@ use super::check_args::{CheckArgs, HistoryFormat, HistoryModel};
 use super::inputs::Refused;
 use super::requirements::wanted;
 use super::terminal;
-use crate::check::isolation::{self, Wanted};
-use crate::check::messages;
-use crate::check::objects::recorded::Recorded;
-use crate::check::objects::{self, Kind};
-use crate::check::sessions::{Guarantee, Sessions};
-use crate::check::{
+use firedrill_check::check::isolation::{self, Wanted};
+use firedrill_check::check::messages;
+use firedrill_check::check::objects::recorded::Recorded;
+use firedrill_check::check::objects::{self, Kind};
+use firedrill_check::check::sessions::{Guarantee, Sessions};
+use firedrill_check::check::{
     Bank, Budget, Check, Code, Fifo, Finding, Linearizable, Names, Spec, Total, Verdict,
 };
-use crate::history::foreign::{Foreign, ForeignError, Format, Source, Unused};
-use crate::history::{Call, Outcome, Record, Reply, file, transactions};
-use crate::parallel;
-use crate::report::RunReport;
+use firedrill_check::history::foreign::{Foreign, ForeignError, Format, Source, Unused};
+use firedrill_check::history::{Call, Outcome, Record, Reply, file, transactions};
+use firedrill_check::parallel;
+use firedrill_report::RunReport;
 
 /// Checks one history.
 pub(super) fn judged(

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use super::args::ImageArgs;
 use super::exit::Exit;
 use super::{CliError, own_binary, terminal};
-use crate::image::{self, Image, Part};
-use crate::registry;
-use crate::target::docker;
+use firedrill_docker as docker;
+use firedrill_docker::image::{self, Image, Part};
+use firedrill_docker::registry;
 
 /// Builds the image, then writes, loads or pushes it.
 pub(super) fn image(args: ImageArgs) -> Result<Exit, CliError> {

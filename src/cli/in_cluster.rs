@@ -19,12 +19,12 @@ use super::{
     CliError, cluster, confirm, inputs, manifests, output, places, refusal, secrets, signals,
     terminal,
 };
-use crate::drill::Stop;
-use crate::report::json::Document;
-use crate::runtime::{self, Runtime};
-use crate::scenario::Target;
-use crate::secret::files;
-use crate::target::kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO};
+use firedrill_core::runtime::{self, Runtime};
+use firedrill_core::secret::files;
+use firedrill_kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO};
+use firedrill_report::json::Document;
+use firedrill_runner::drill::Stop;
+use firedrill_scenario::Target;
 
 /// Time limit for a drill in addition to its load: startup, agents, final reads, healing.
 const BEYOND: Duration = Duration::from_secs(900);

@@ -18,10 +18,10 @@ use tokio::time::{sleep, timeout};
 use super::exit::Exit;
 use super::inner_args::InPod;
 use super::{CliError, heal, terminal};
-use crate::drill::journal;
-use crate::runtime::Runtime;
-use crate::secret::files;
-use crate::target::kubernetes::{KEPT, MONITOR_LEASE, is_api_server_up};
+use firedrill_core::runtime::Runtime;
+use firedrill_core::secret::files;
+use firedrill_kubernetes::{KEPT, MONITOR_LEASE, is_api_server_up};
+use firedrill_runner::drill::journal;
 
 /// The folder for the drill's records.
 const WORK: &str = "/record";

@@ -8,8 +8,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::CliError;
 use super::exit::Exit;
-use crate::runtime::{self, Runtime};
-use crate::{agent, store};
+use firedrill_agent as agent;
+use firedrill_core::runtime::{self, Runtime};
+use firedrill_store as store;
 
 #[derive(Debug, Parser)]
 #[command(name = "firedrill store", about = "Run a node of the embedded store")]

@@ -5,17 +5,16 @@ use std::path::{Path, PathBuf};
 
 use super::abilities::{self, Found};
 use super::args::Variation;
-#[cfg(feature = "tls")]
 use super::assemble;
 use super::consent::Programs;
 use super::prepared::at_target;
 pub use super::prepared::{Input, Refused};
 use super::{CliError, cluster, config, containers, secrets};
-use crate::condition::Condition;
-use crate::history::encoding;
-use crate::inventory::NodeId;
-use crate::plan;
-use crate::scenario::{Diagnostic, Scenario, Target};
+use firedrill_check::history::encoding;
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::Condition;
+use firedrill_scenario::plan;
+use firedrill_scenario::{Diagnostic, Scenario, Target};
 
 /// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
 /// file, sorted by name, without subfolders. Files are returned unchanged.
@@ -117,12 +116,11 @@ fn planned(
         scenario.retarget(kind.into()).map_err(render)?;
     }
     let client = scenario.client();
-    if let Some(client) = client.filter(|client| !client.is_built()) {
+    if let Some(client) = client.filter(|client| !assemble::is_built(client)) {
         let why = format!("this firedrill was built without client `{}`", client.name());
         let help = "build it with `cargo build --release`, which includes all clients";
         return Err(render(vec![scenario.sources.diagnose(client.place, why, Some(help.into()))]));
     }
-    #[cfg(feature = "tls")]
     if let Some(client) = client
         && let Some(why) = assemble::wrong_tls(client)
     {

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use super::places::{Places, shown};
 use super::prepared::Input;
 use super::{assemble, explained};
-use crate::check::{self, Budget, Code, Spec};
-use crate::drill::{Ended, HISTORY_FILE};
-use crate::history::{Record, file};
-use crate::report::{CaseReport, RunReport, Status};
+use firedrill_check::check::{self, Budget, Code, Spec};
+use firedrill_check::history::{Record, file};
+use firedrill_report::{CaseReport, RunReport, Status};
+use firedrill_runner::drill::{Ended, HISTORY_FILE};
 
 /// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
 /// not.

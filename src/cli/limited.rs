@@ -9,7 +9,7 @@ use rustix::process::{Resource, getrlimit};
 
 use super::CliError;
 use super::exit::Exit;
-use crate::quantity::Bytes;
+use firedrill_check::quantity::Bytes;
 
 /// The environment variable that marks the child.
 const CHILD: &str = "FIREDRILL_LIMITED";

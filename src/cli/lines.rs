@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use crate::drill::event::{Event, Progress, Stamped};
+use firedrill_runner::drill::event::{Event, Progress, Stamped};
 
 use super::shown::{Weight, clock, millis, samples, words};
 
@@ -74,8 +74,8 @@ pub(super) fn figures(p: &Progress) -> String {
 mod tests {
     use super::super::shown::tests::{at, began, in_the_middle, injected, progress};
     use super::*;
-    use crate::history::{SampleValue, Steady, Time};
-    use crate::quantity::Ratio;
+    use firedrill_check::history::{SampleValue, Steady, Time};
+    use firedrill_check::quantity::Ratio;
 
     fn shown(events: &[Stamped]) -> String {
         let mut out = vec![];

@@ -3,8 +3,9 @@
 use super::args::{Catalogue, ListArgs};
 use super::exit::Exit;
 use super::{CliError, terminal};
-use crate::catalogue::{Entry, Parameter};
-use crate::{check, fault, scenario};
+use firedrill_check::catalogue::{Entry, Parameter};
+use firedrill_check::check;
+use firedrill_scenario::{self as scenario, fault};
 
 /// Prints each entry with its summary, followed by its parameters.
 pub(super) fn list(args: ListArgs) -> Result<Exit, CliError> {

@@ -19,7 +19,7 @@ use ratatui::{Terminal, TerminalOptions, Viewport};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::sync::mpsc::error::TryRecvError;
 
-use crate::drill::event::Stamped;
+use firedrill_runner::drill::event::Stamped;
 
 use super::lines::Lines;
 use super::logs::Logs;
@@ -138,7 +138,7 @@ impl<B: Backend> Screen<B> {
                 }
             };
             for line in log_lines.try_iter() {
-                let text = crate::report::plain(&String::from_utf8_lossy(&line));
+                let text = firedrill_report::plain(&String::from_utf8_lossy(&line));
                 traces.push((Weight::Alarm, text.trim_end().to_string()));
             }
             let on_screen = ON_SCREEN.lock().unwrap_or_else(PoisonError::into_inner);

@@ -19,7 +19,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt};
 
 use super::args::Verbosity;
-use crate::secret::{files, scrub_bytes};
+use firedrill_core::secret::{files, scrub_bytes};
 
 /// Capacity of each queue, in lines.
 const QUEUE: usize = 10_000;

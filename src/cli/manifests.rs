@@ -5,10 +5,11 @@ use super::consent::Programs;
 use super::exit::Exit;
 use super::inputs::{self, Input};
 use super::{CliError, cluster, programs, terminal};
-use crate::scenario::{self, Target};
-use crate::secret::{Reference, Secret, remember, variable};
-use crate::target::kubernetes::{self, Key, PodResources, Scheduled, Survey};
-use crate::{image, plan};
+use firedrill_core::secret::{Reference, Secret, remember, variable};
+use firedrill_docker::image;
+use firedrill_kubernetes::{self as kubernetes, Key, PodResources, Scheduled, Survey};
+use firedrill_scenario::plan;
+use firedrill_scenario::{self as scenario, Target};
 
 pub(super) fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
     let drill = match &args.what {

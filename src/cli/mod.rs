@@ -2,11 +2,9 @@
 //! defines their arguments.
 
 mod abilities;
-#[cfg(feature = "http")]
 mod access;
 #[cfg(feature = "agents")]
 mod agents;
-#[cfg(feature = "http")]
 mod alerts;
 pub mod args;
 mod assemble;
@@ -51,7 +49,6 @@ pub mod logs;
 mod manifests;
 mod new;
 mod notify;
-#[cfg_attr(not(feature = "http"), path = "without_http.rs")]
 mod outbox;
 mod output;
 mod places;
@@ -85,7 +82,7 @@ use self::logs::Logs;
 #[cfg(feature = "kubernetes")]
 use self::{in_cluster::run as drill_within, manifests::manifests};
 
-use crate::runtime::StartError;
+use firedrill_core::runtime::StartError;
 
 /// Why a subcommand failed. Determines the exit code.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +106,7 @@ pub enum CliError {
     Output(#[from] terminal::OutputError),
     /// A report cannot be rendered.
     #[error(transparent)]
-    Report(#[from] crate::report::ReportError),
+    Report(#[from] firedrill_report::ReportError),
 }
 
 impl From<StartError> for CliError {
@@ -145,7 +142,7 @@ pub fn main() -> ExitCode {
 
 fn tell(error: &CliError) {
     let style = anstyle::AnsiColor::Red.on_default().bold();
-    let said = crate::report::plain(&error.to_string());
+    let said = firedrill_report::plain(&error.to_string());
     terminal::say(&format!("{style}error{style:#}: {said}"));
 }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::args::{NewArgs, TargetKind};
 use super::exit::Exit;
 use super::{CliError, terminal};
-use crate::scenario;
+use firedrill_scenario as scenario;
 
 pub(super) fn new(args: NewArgs) -> Result<Exit, CliError> {
     let starter = scenario::starter(args.target.into());

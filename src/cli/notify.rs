@@ -10,14 +10,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::endpoint::Endpoint;
 use super::outbox::{self, Outbox};
-use crate::check::Code;
-use crate::drill::event::{Began, Event, Stamped};
-use crate::drill::watchdog::Notes;
-use crate::history::Time;
-use crate::notify::{About, Fault, Kind, Notice};
-use crate::report::{RunReport, Status, metrics, plural};
-use crate::runtime;
-use crate::secret::{Snapshot, scrub};
+use firedrill_check::check::Code;
+use firedrill_check::history::Time;
+use firedrill_core::runtime;
+use firedrill_core::secret::{Snapshot, scrub};
+use firedrill_report::notify::{About, Fault, Kind, Notice};
+use firedrill_report::{RunReport, Status, metrics, plural};
+use firedrill_runner::drill::event::{Began, Event, Stamped};
+use firedrill_runner::drill::watchdog::Notes;
 
 /// The information with which the watchdog reports in place of the runner.
 #[derive(Serialize, Deserialize)]
@@ -202,7 +202,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::report::CaseReport;
+    use firedrill_report::CaseReport;
 
     #[tokio::test(start_paused = true)]
     async fn events_end_with_the_drill_although_a_sender_is_left() {

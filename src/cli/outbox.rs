@@ -1,10 +1,10 @@
 //! Starts the deliveries to the receivers of notifications.
 
 use super::endpoint::Endpoint;
-use crate::notify::Delivery;
-pub(super) use crate::notify::Outbox;
-use crate::probe::web::Access;
-use crate::secret::Secret;
+use firedrill_core::secret::Secret;
+use firedrill_http::client::Access;
+use firedrill_report::notify::Delivery;
+pub(super) use firedrill_report::notify::Outbox;
 
 /// Starts the deliveries. Also returns why others cannot work, for example because a certificate cannot be read.
 pub(super) fn start(endpoints: &[Endpoint]) -> (Outbox, Vec<String>) {

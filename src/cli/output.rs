@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use super::args::Verbosity;
 use super::exit::Exit;
 use super::{CliError, terminal};
-use crate::report::text::Detail;
-use crate::report::{self, RunReport};
-use crate::secret;
+use firedrill_core::secret;
+use firedrill_report::text::Detail;
+use firedrill_report::{self as report, RunReport};
 
 /// The requested report files.
 #[derive(Debug, Clone)]

@@ -5,8 +5,8 @@ use super::consent::Programs;
 use super::exit::Exit;
 use super::inputs::{self, Input};
 use super::{CliError, cluster, terminal};
-use crate::plan::PlannedFault;
-use crate::report::plan_text::{self, Head, Row};
+use firedrill_report::plan_text::{self, Head, Row};
+use firedrill_scenario::plan::PlannedFault;
 
 pub(super) fn plan(args: PlanArgs) -> Result<Exit, CliError> {
     let programs = Programs::allowed(args.allow_commands);

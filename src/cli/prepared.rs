@@ -4,10 +4,10 @@ use std::path::Path;
 
 use super::abilities::Survey;
 use super::terminal;
-use crate::plan::Plan;
-use crate::report::RunReport;
-use crate::scenario::{Diagnostic, Scenario};
-use crate::target;
+use firedrill_report::RunReport;
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{Diagnostic, Scenario};
+use firedrill_target as target;
 
 /// A scenario that is ready to run.
 #[derive(Debug)]

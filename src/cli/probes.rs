@@ -4,21 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(feature = "http")]
 use super::access::access;
 use super::places::Places;
-use crate::check::Spec;
-use crate::check::spec::{self, When};
-use crate::command::CommandEnv;
-use crate::drill::observation::Awaited;
-use crate::drill::probe_guard::ProbeGuard;
-use crate::drill::probing::Probing;
-use crate::fault::At;
-use crate::plan::Plan;
-use crate::probe::{Port, Probe, Program};
-#[cfg(feature = "http")]
-use crate::probe::{page, prometheus};
-use crate::scenario::{OnNoData, ProbeSpec, Scenario};
+use firedrill_agent::command::CommandEnv;
+use firedrill_check::check::Spec;
+use firedrill_check::check::spec::{self, When};
+use firedrill_probe::{Port, Probe, Program};
+use firedrill_probe::{page, prometheus};
+use firedrill_runner::drill::observation::Awaited;
+use firedrill_runner::drill::probe_guard::ProbeGuard;
+use firedrill_runner::drill::probing::Probing;
+use firedrill_scenario::fault::At;
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{OnNoData, ProbeSpec, Scenario};
 
 /// The default time between two samples.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -41,7 +39,6 @@ pub(super) fn create(
         Ok(Probing { name, every, lag: spec.lag.map(|lag| lag.0), probe })
     };
     let probes = scenario.probes.iter().map(create);
-    #[cfg(feature = "http")]
     let probes = probes.chain(super::alerts::probes(scenario));
     probes.collect()
 }
@@ -86,7 +83,6 @@ fn probe(
     over_http(spec)
 }
 
-#[cfg(feature = "http")]
 fn over_http(spec: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
     if let Some(own) = &spec.prometheus {
         let access = access(&own.auth, &own.headers, &own.tls, &own.proxy, own.timeout);
@@ -98,11 +94,6 @@ fn over_http(spec: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
     let (status, contains) = (own.status.0.clone(), own.contains.clone());
     let expected = page::Expected { status, contains, follow_redirects: own.follow_redirects };
     Ok(Arc::new(page::Page::new(&access, own.url.value.clone(), expected)?))
-}
-
-#[cfg(not(feature = "http"))]
-fn over_http(_: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
-    Err("this firedrill was built without it".into())
 }
 
 /// The guards that refer to probes.
@@ -134,7 +125,6 @@ pub(super) fn awaited(scenario: &Scenario) -> Vec<Awaited> {
     let checks = scenario.checks.iter().filter(|_| scenario.duration.is_none());
     let awaited = checks.flat_map(|check| match &check.value {
         Spec::Probe(spec) => vec![Awaited::Probe(spec.clone())],
-        #[cfg(feature = "http")]
         Spec::Alert(spec) => super::alerts::awaited(scenario, spec),
         _ => vec![],
     });

@@ -1,9 +1,9 @@
 //! Finds the external programs that a scenario needs. Images that `firedrill image` builds contain only firedrill,
 //! not even a shell.
 
-use crate::check;
-use crate::fault::{At, Place, Spec};
-use crate::scenario::{ClientSpec, NodeCommands, Scenario, Target};
+use firedrill_check::check;
+use firedrill_scenario::fault::{At, Place, Spec};
+use firedrill_scenario::{ClientSpec, NodeCommands, Scenario, Target};
 
 /// The first external program that the scenario needs: its position and a description.
 pub(super) fn first(scenario: &Scenario) -> Option<(Place, String)> {

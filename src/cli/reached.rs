@@ -3,9 +3,9 @@
 use std::net::ToSocketAddrs;
 
 use super::prepared::{self, Input};
-use crate::fault::At;
-use crate::scenario::{self, ClientSpec, Target};
-use crate::target::Refused;
+use firedrill_scenario::fault::At;
+use firedrill_scenario::{self as scenario, ClientSpec, Target};
+use firedrill_target::Refused;
 
 /// What to do where a Service's name is not known.
 const SERVICE: &str = "the name of a Service resolves only in its cluster: use \

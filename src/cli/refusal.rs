@@ -9,11 +9,11 @@ use super::args::RunArgs;
 use super::endpoint::Endpoint;
 use super::notify::Notifier;
 use super::{CliError, config, secrets};
-use crate::history::encoding;
-use crate::notify::About;
-use crate::report::RunReport;
-use crate::runtime::Runtime;
-use crate::scenario::{Outline, TargetKind};
+use firedrill_check::history::encoding;
+use firedrill_core::runtime::Runtime;
+use firedrill_report::RunReport;
+use firedrill_report::notify::About;
+use firedrill_scenario::{Outline, TargetKind};
 
 /// Sends these reports of drills that did not start, and adds name, target and time to them.
 pub(super) fn notify(reports: Vec<RunReport>, args: &RunArgs) -> Result<Vec<RunReport>, CliError> {

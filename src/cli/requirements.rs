@@ -6,10 +6,10 @@ use std::path::Path;
 
 use super::check_args::{Assumption, CheckArgs, HistoryModel};
 use super::inputs::Refused;
-use crate::check::isolation::{
+use firedrill_check::check::isolation::{
     Anomalies, Anomaly, Assumptions, Level, Model, Models, Options, Wanted, Workload,
 };
-use crate::check::sessions::Guarantee;
+use firedrill_check::check::sessions::Guarantee;
 
 /// The requirements to check transactions against, one after another. `None`: the model has no transactions.
 pub(super) fn wanted(

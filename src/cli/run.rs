@@ -16,14 +16,14 @@ use super::places::{CONFIG_FILE, NOTES_FILE, OVERRIDES_FILE, Places, SCENARIO_FI
 use super::{
     CliError, assemble, cluster, confirm, judged, live, output, refusal, secrets, signals, terminal,
 };
-use crate::drill::journal::{Journal, Undo};
-use crate::drill::watchdog::Watchdog;
-use crate::drill::{self, Ended, Safety, Stop};
-use crate::history::file;
-use crate::notify::About;
-use crate::report::RunReport;
-use crate::runtime::Runtime;
-use crate::secret::{files, scrub};
+use firedrill_check::history::file;
+use firedrill_core::runtime::Runtime;
+use firedrill_core::secret::{files, scrub};
+use firedrill_report::RunReport;
+use firedrill_report::notify::About;
+use firedrill_runner::drill::journal::{Journal, Undo};
+use firedrill_runner::drill::watchdog::Watchdog;
+use firedrill_runner::drill::{self, Ended, Safety, Stop};
 
 const PLAN_FILE: &str = "plan.json";
 const LOG_FILE: &str = "firedrill.log";

@@ -3,7 +3,7 @@
 use super::args::SchemaArgs;
 use super::exit::Exit;
 use super::{CliError, terminal};
-use crate::scenario;
+use firedrill_scenario as scenario;
 
 pub(super) fn schema(args: &SchemaArgs) -> Result<Exit, CliError> {
     let schema = if args.config { scenario::config_schema() } else { scenario::schema() };

@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 
 use super::prepared::Refused;
-use crate::fault::Place;
-use crate::scenario::{EnvValue, NotifySpec, Scenario, Sources, Target};
-use crate::secret::{self, REDACTED, Reference, Secret, files};
+use firedrill_core::secret::{self, REDACTED, Reference, Secret, files};
+use firedrill_scenario::fault::Place;
+use firedrill_scenario::{EnvValue, NotifySpec, Scenario, Sources, Target};
 
 /// Reads the secrets that the scenario's drill needs. On failure, reports every missing secret with its line.
 pub(super) fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), Refused> {

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::drill::event::{Began, Event, Planned, Progress, Stamped};
-use crate::history::{NodeEvent, NodeEventKind, SampleValue, Standing, Time};
-use crate::inventory::NodeId;
-use crate::quantity::Level;
-use crate::report::{plain, plural};
-use crate::secret::scrub;
+use firedrill_check::history::{NodeEvent, NodeEventKind, SampleValue, Standing, Time};
+use firedrill_check::inventory::NodeId;
+use firedrill_check::quantity::Level;
+use firedrill_core::secret::scrub;
+use firedrill_report::{plain, plural};
+use firedrill_runner::drill::event::{Began, Event, Planned, Progress, Stamped};
 
 /// How important an event is to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -357,8 +357,8 @@ fn one_line(text: &str) -> String {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::inventory::{Inventory, Node as Member};
-    use crate::quantity::Ratio;
+    use firedrill_check::inventory::{Inventory, Node as Member};
+    use firedrill_check::quantity::Ratio;
 
     pub fn at(ms: u64, event: Event) -> Stamped {
         Stamped { at: Time(ms * 1_000_000), event }

@@ -4,8 +4,8 @@
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::{CliError, terminal};
-use crate::drill::Stop;
-use crate::runtime;
+use firedrill_core::runtime;
+use firedrill_runner::drill::Stop;
 
 /// Starts to watch for signals until the runtime ends. Must be called within a runtime.
 pub(super) fn watch() -> Result<Stop, CliError> {

@@ -9,8 +9,8 @@ use std::sync::LazyLock;
 use anstream::AutoStream;
 use anstream::ColorChoice;
 
-use crate::report::text::Colour;
-use crate::secret::scrub;
+use firedrill_core::secret::scrub;
+use firedrill_report::text::Colour;
 
 use super::args::Verbosity;
 

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::places::NOTES_FILE;
 use super::prepared::Input;
-use crate::scenario::{ClientSpec, Connections, HttpClient, Target};
+use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 
 /// The default limit of new connections per second. A closed connection occupies its local port for a minute, and
 /// Linux has 28,000 of them for each server.
@@ -114,7 +114,7 @@ pub(super) fn recorded(folder: &Path) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::Scenario;
+    use firedrill_scenario::Scenario;
 
     #[test]
     fn default_opens_new_connections_up_to_a_limit() {

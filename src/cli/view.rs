@@ -154,7 +154,7 @@ fn sparkline(state: &State, width: usize) -> String {
 
 /// Nodes grouped by zone, the leader with a star: `dc1: n1* n2 down | dc2: n3`.
 fn nodes(
-    nodes: &BTreeMap<crate::inventory::NodeId, Node>,
+    nodes: &BTreeMap<firedrill_check::inventory::NodeId, Node>,
     width: usize,
     colour: bool,
 ) -> Line<'static> {
@@ -223,8 +223,8 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
 mod tests {
     use super::super::shown::tests::{at, began, in_the_middle, injected};
     use super::*;
-    use crate::drill::event::Event;
-    use crate::history::SampleValue;
+    use firedrill_check::history::SampleValue;
+    use firedrill_runner::drill::event::Event;
 
     fn state() -> State {
         let mut state = State::default();

@@ -15,10 +15,10 @@ use super::exit::Exit;
 use super::inner::with_name;
 use super::notify::{self, Briefing, Note, Notifier};
 use super::{CliError, output, secrets, terminal};
-use crate::drill::watchdog::{self, Runner, State};
-use crate::notify::{Fault, Kind, Notice};
-use crate::report::{RunReport, Status};
-use crate::runtime::Runtime;
+use firedrill_core::runtime::Runtime;
+use firedrill_report::notify::{Fault, Kind, Notice};
+use firedrill_report::{RunReport, Status};
+use firedrill_runner::drill::watchdog::{self, Runner, State};
 
 /// A heal that takes longer than this is reported as incomplete, while it continues.
 const SLOW_HEAL: Duration = Duration::from_secs(60);

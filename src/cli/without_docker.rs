@@ -10,8 +10,8 @@ use super::args::ImageArgs;
 use super::exit::Exit;
 use super::places::Places;
 use super::prepared::Input;
-use crate::scenario;
-use crate::target::{Refused, Target, WITHOUT_DOCKER};
+use firedrill_scenario as scenario;
+use firedrill_target::{Refused, Target, WITHOUT_DOCKER};
 
 fn absent<T>() -> Result<T, CliError> {
     Err(CliError::Invalid(WITHOUT_DOCKER.into()))

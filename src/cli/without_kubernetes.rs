@@ -11,9 +11,9 @@ use super::consent::Programs;
 use super::exit::Exit;
 use super::places::Places;
 use super::prepared::{self, Input};
-use crate::scenario;
-use crate::target::restore_kubernetes::{RunningDrills, Swept};
-use crate::target::{Refused, Target, WITHOUT_KUBERNETES};
+use firedrill_scenario as scenario;
+use firedrill_target::restore_kubernetes::{RunningDrills, Swept};
+use firedrill_target::{Refused, Target, WITHOUT_KUBERNETES};
 
 fn absent<T>() -> Result<T, CliError> {
     Err(CliError::Invalid(WITHOUT_KUBERNETES.into()))

@@ -6,10 +6,10 @@ use std::time::Duration;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{ClientError, tls};
-use crate::fault::At;
-use crate::scenario::{HttpClient, HttpRequest, Json};
-use crate::secret::Secret;
-use crate::workload::client::http::{Options, Request, Template, Where};
+use firedrill_core::secret::Secret;
+use firedrill_scenario::fault::At;
+use firedrill_scenario::{HttpClient, HttpRequest, Json};
+use firedrill_workload::client::http::{Options, Request, Template, Where};
 
 /// The characters that are encoded in a form.
 const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');

@@ -6,12 +6,12 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::check::Spec;
 use crate::cli::prepared::{Input, Refused};
-use crate::fault::{Argv, Place};
-use crate::scenario::{ClientSpec, Scenario, Target};
-use crate::secret::Secret;
-use crate::target::docker::Moves;
+use firedrill_check::check::Spec;
+use firedrill_core::secret::Secret;
+use firedrill_docker::Moves;
+use firedrill_scenario::fault::{Argv, Place};
+use firedrill_scenario::{ClientSpec, Scenario, Target};
 
 /// Whether a scenario can name addresses. If not, Compose need not read the project again.
 pub(super) fn has_addresses(input: &Input) -> bool {

@@ -1,0 +1,328 @@
+//! Runs the user's commands: setup, teardown and custom faults. A command is an argument list, never a shell line.
+//!
+//! Each command runs in its own process group. The terminal's Ctrl-C does not reach it, and firedrill kills the whole
+//! group when the command times out or its caller is dropped. A guarded command also dies with the runner; the
+//! journal then reverts what it had started.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use rustix::fs::FallocateFlags;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::process;
+
+/// Timeout of a heal command.
+pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
+
+/// How many bytes of a command's output an error shows.
+const TAIL_BYTES: usize = 2_000;
+
+/// The maximum size of the output of a command whose output is its result.
+const OUTPUT_MAX: u64 = 1 << 20;
+
+/// Why a command did not succeed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CommandError {
+    /// The command did not start.
+    #[error("`{command}` could not be started: {why}")]
+    Start {
+        /// The command line.
+        command: String,
+        /// The system's error message.
+        why: String,
+    },
+    /// The command ended with a non-zero exit code or a signal.
+    #[error("`{command}` ended with {how}{tail}")]
+    Failed {
+        /// The command line.
+        command: String,
+        /// Exit code or signal.
+        how: String,
+        /// The end of the command's output, starting on a new line; empty without output.
+        tail: String,
+    },
+    /// The command exceeded its timeout and was killed.
+    #[error("`{command}` was killed: it took longer than {limit:?}{tail}")]
+    Late {
+        /// The command line.
+        command: String,
+        /// The timeout.
+        limit: Duration,
+        /// The end of the command's output.
+        tail: String,
+    },
+    /// The command wrote too much, and was killed.
+    #[error("`{command}` wrote more than {} MiB, the limit for its output", OUTPUT_MAX >> 20)]
+    TooMuchOutput {
+        /// The command line.
+        command: String,
+    },
+    /// The caller gave up, and the command was killed.
+    #[error("stopped waiting for `{command}`")]
+    GivenUp {
+        /// The command line.
+        command: String,
+    },
+}
+
+impl CommandError {
+    /// The error without the command line.
+    pub fn why(&self) -> String {
+        match self {
+            CommandError::Start { why, .. } => format!("could not be started: {why}"),
+            CommandError::Failed { how, tail, .. } => format!("ended with {how}{tail}"),
+            CommandError::Late { limit, tail, .. } => format!("took longer than {limit:?}{tail}"),
+            CommandError::TooMuchOutput { .. } => "wrote too much".into(),
+            CommandError::GivenUp { .. } => "was not waited for".into(),
+        }
+    }
+}
+
+/// Formats a command for a shell, quoting arguments where necessary.
+pub fn shown(argv: &[String]) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
+    let word = |word: &String| match !word.is_empty() && word.chars().all(plain) {
+        true => word.clone(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    };
+    argv.iter().map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// The environment in which a command runs.
+#[derive(Debug, Clone, Default)]
+pub struct CommandEnv {
+    /// Working directory. `None`: firedrill's own.
+    pub folder: Option<PathBuf>,
+    /// ID of the run. It is set in the command's environment, so that the drill's cleanup also ends processes that
+    /// the command started.
+    pub run: Option<String>,
+    /// The firedrill binary, which starts the command and kills it when firedrill dies for any reason. Processes that
+    /// the command started survive. `None`: the command outlives firedrill.
+    pub guard: Option<PathBuf>,
+}
+
+/// Runs a command to completion on a blocking thread. Dropping the future kills the command's process group.
+pub async fn run(
+    argv: Vec<String>,
+    limit: Duration,
+    around: CommandEnv,
+) -> Result<(), CommandError> {
+    on_thread(argv, limit, around, u64::MAX).await.map(drop)
+}
+
+/// Like [`run`], and returns the end of what the command wrote to standard output. The command may write 1 MiB.
+pub async fn output(
+    argv: Vec<String>,
+    limit: Duration,
+    around: CommandEnv,
+) -> Result<String, CommandError> {
+    on_thread(argv, limit, around, OUTPUT_MAX).await
+}
+
+async fn on_thread(
+    argv: Vec<String>,
+    limit: Duration,
+    around: CommandEnv,
+    output_max: u64,
+) -> Result<String, CommandError> {
+    let command = shown(&argv);
+    let dropped = Dropped::default();
+    let seen = dropped.0.clone();
+    let task = tokio::task::spawn_blocking(move || {
+        output_blocking(&argv, limit, &around, output_max, &|| seen.load(Ordering::Relaxed))
+    });
+    task.await.unwrap_or_else(|e| Err(CommandError::Start { command, why: e.to_string() }))
+}
+
+/// Sets its flag when dropped, to tell the blocking thread that the caller is gone.
+#[derive(Default)]
+struct Dropped(Arc<AtomicBool>);
+
+impl Drop for Dropped {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Like [`run`], but for callers without an async runtime, such as the watchdog. Kills the command as soon as
+/// `give_up` returns true.
+pub fn run_blocking(
+    argv: &[String],
+    limit: Duration,
+    around: &CommandEnv,
+    give_up: &dyn Fn() -> bool,
+) -> Result<(), CommandError> {
+    output_blocking(argv, limit, around, u64::MAX, give_up).map(drop)
+}
+
+fn output_blocking(
+    argv: &[String],
+    limit: Duration,
+    around: &CommandEnv,
+    output_max: u64,
+    give_up: &dyn Fn() -> bool,
+) -> Result<String, CommandError> {
+    let command = shown(argv);
+    if give_up() {
+        return Err(CommandError::GivenUp { command });
+    }
+    let start = |why: String| CommandError::Start { command: command.clone(), why };
+    // A file instead of a pipe, because a daemon that the command leaves behind may keep it open forever.
+    let file = || unnamed_file().map_err(|e| start(e.to_string()));
+    let (output, errors) = (file()?, file()?);
+    let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(|e| start(e.to_string()));
+    let mut child = program(argv, around.guard.as_deref()).map_err(start)?;
+    child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
+    around.run.as_ref().map(|run| child.env(process::RUN, run));
+    around.folder.as_ref().map(|folder| child.current_dir(folder));
+    // A guarded child dies with the thread that spawned it, so this thread waits for it.
+    let mut child = child.spawn().map_err(|e| start(e.to_string()))?;
+    let deadline = Instant::now() + limit;
+    let mut pause = Duration::from_millis(1);
+    let status = loop {
+        let status = child.try_wait();
+        if free_all_but_end(&output) + free_all_but_end(&errors) > output_max {
+            if matches!(status, Ok(None)) {
+                kill(&mut child);
+            }
+            return Err(CommandError::TooMuchOutput { command });
+        }
+        match status {
+            Ok(Some(status)) => break status,
+            Ok(None) if Instant::now() >= deadline => {
+                kill(&mut child);
+                return Err(CommandError::Late { command, limit, tail: tail([output, errors]) });
+            }
+            Ok(None) if give_up() => {
+                kill(&mut child);
+                return Err(CommandError::GivenUp { command });
+            }
+            Ok(None) => std::thread::sleep(pause),
+            Err(e) => return Err(start(e.to_string())),
+        }
+        pause = (pause * 2).min(Duration::from_millis(50));
+    };
+    match status.success() {
+        true => Ok(end(output)),
+        false => {
+            let how = status.to_string().replace("exit status: ", "exit code ");
+            Err(CommandError::Failed { command, how, tail: tail([output, errors]) })
+        }
+    }
+}
+
+fn program(argv: &[String], guard: Option<&Path>) -> Result<Command, String> {
+    match (argv, guard) {
+        ([], _) => Err("the command is empty".into()),
+        (argv, Some(guard)) => process::guarded(guard, argv),
+        ([program, arguments @ ..], None) => {
+            let mut command = Command::new(program);
+            command.args(arguments);
+            Ok(command)
+        }
+    }
+}
+
+fn kill(child: &mut std::process::Child) {
+    if let Some(group) = Pid::from_raw(child.id().cast_signed()) {
+        let _ = kill_process_group(group, Signal::KILL); // it may have exited already
+    }
+    let _ = child.wait();
+}
+
+fn unnamed_file() -> std::io::Result<File> {
+    let flags = rustix::fs::MemfdFlags::CLOEXEC;
+    Ok(rustix::fs::memfd_create("firedrill-command", flags)?.into())
+}
+
+/// Frees the memory of the output that [`end`] does not read. Returns the length of the file.
+fn free_all_but_end(file: &File) -> u64 {
+    let length = file.metadata().map_or(0, |metadata| metadata.len());
+    let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+    // This fails if there is nothing to free.
+    let _ = rustix::fs::fallocate(file, flags, 0, length.saturating_sub(TAIL_BYTES as u64));
+    length
+}
+
+/// The end of a file.
+fn end(file: File) -> String {
+    let mut text = [0; TAIL_BYTES];
+    let from = free_all_but_end(&file).saturating_sub(TAIL_BYTES as u64);
+    // If the output cannot be read, nothing is shown.
+    let length = file.read_at(&mut text, from).unwrap_or(0);
+    String::from_utf8_lossy(&text[..length]).trim().to_string()
+}
+
+/// What a command wrote, for an error.
+fn tail(files: [File; 2]) -> String {
+    let texts = files.map(end);
+    let texts: Vec<&str> = texts.iter().map(String::as_str).filter(|t| !t.is_empty()).collect();
+    match texts.is_empty() {
+        true => String::new(),
+        false => format!(":\n{}", texts.join("\n")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sh(script: &str, limit_ms: u64) -> Result<(), CommandError> {
+        let argv = ["sh", "-c", script].map(String::from);
+        run_blocking(&argv, Duration::from_millis(limit_ms), &CommandEnv::default(), &|| false)
+    }
+
+    #[test]
+    fn failure_reports_exit_code_and_output() {
+        assert_eq!(sh("true", 5_000), Ok(()));
+        let error = sh("echo no such tenant >&2; exit 7", 5_000).unwrap_err().to_string();
+        assert!(error.contains("exit code 7") && error.contains("no such tenant"), "{error}");
+    }
+
+    #[test]
+    fn missing_program_is_reported() {
+        let argv = ["/no/such/command".to_string()];
+        let error = run_blocking(&argv, HEAL_LIMIT, &CommandEnv::default(), &|| false);
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("`/no/such/command` could not be started"), "{error}");
+    }
+
+    #[test]
+    fn timeout_kills_process_group() {
+        let began = Instant::now();
+        let error = sh("sleep 60 & sleep 60", 50).unwrap_err();
+        assert!(matches!(error, CommandError::Late { .. }), "{error}");
+        assert!(began.elapsed() < Duration::from_secs(30));
+    }
+    #[test]
+    fn command_is_quoted_for_shell() {
+        let argv = ["sh", "-c", "echo 'a b' > $HOME/x", "", "--to=/etc/x"].map(String::from);
+        assert_eq!(shown(&argv), r"sh -c 'echo '\''a b'\'' > $HOME/x' '' --to=/etc/x");
+    }
+
+    #[tokio::test]
+    async fn dropping_the_future_kills_the_command() {
+        let folder = tempfile::tempdir().unwrap();
+        let (alive, path) = (folder.path().join("alive"), folder.path().display().to_string());
+        let script = format!("touch {path}/alive; sleep 0.5; touch {path}/too-late; sleep 60");
+        let command =
+            run(["sh", "-c", &script].map(String::from).into(), HEAL_LIMIT, CommandEnv::default());
+        tokio::select! {
+            ended = command => panic!("{ended:?}"),
+            () = async {
+                while !alive.exists() {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                }
+            } => {}
+        }
+        tokio::time::sleep(Duration::from_millis(800)).await;
+        assert!(!folder.path().join("too-late").exists());
+    }
+}

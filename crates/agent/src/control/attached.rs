@@ -1,0 +1,259 @@
+//! The runner's connection to an agent: the same firedrill executable, attached to a node's namespaces. The agent
+//! exits when its stream ends, which reverts its faults.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use futures::{Stream, StreamExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::conversation::{Answer, Request};
+use firedrill_core::runtime;
+
+/// Label of an agent's container or pod, with the name of its node.
+pub const NODE_LABEL: &str = "firedrill.node";
+/// Timeout for an agent's hello. A cluster node that is busy may take more than 10 s to start a container's process and
+/// to connect its streams.
+const HELLO: Duration = Duration::from_secs(30);
+/// Timeout for an answer, in addition to the duration of the order.
+const ANSWER: Duration = Duration::from_secs(5);
+/// Number of heartbeats per lease.
+const BEATS_PER_LEASE: u32 = 4;
+
+/// The protocol of one kind of agent.
+pub trait Speech: 'static {
+    /// The agent's first line.
+    type Hello: DeserializeOwned + Send + Sync;
+    /// The orders it supports.
+    type Order: Serialize + Send;
+    /// The results of its orders.
+    type Done: DeserializeOwned + Send;
+
+    /// Returns the firedrill version of the agent.
+    fn version(hello: &Self::Hello) -> &str;
+    /// Returns an order that only renews the lease.
+    fn beat() -> Self::Order;
+    /// Returns how long an order may take.
+    fn takes(order: &Self::Order) -> Duration;
+}
+
+type Open<S> = oneshot::Sender<Result<<S as Speech>::Done, String>>;
+
+/// The input stream of an agent.
+pub type Input = Pin<Box<dyn AsyncWrite + Send>>;
+
+/// The output of an agent, line by line. An error is either an error message from the agent or a failure of the
+/// stream.
+pub type Lines = Pin<Box<dyn Stream<Item = Result<String, String>> + Send>>;
+
+/// A connection to a running agent. The agent exits when this value is dropped.
+pub struct Attached<S: Speech> {
+    /// The agent's hello.
+    pub hello: S::Hello,
+    orders: mpsc::UnboundedSender<(S::Order, Open<S>)>,
+    /// Cancelled when the agent is gone, for any reason.
+    pub gone: CancellationToken,
+    lease: Duration,
+    heard: Heard,
+}
+
+/// The last time at which the agent is known to have received a message, and the time at which its stream ended, if
+/// it has. An answer counts as of the time of its request, because a stalled stream may deliver answers late.
+type Heard = Arc<Mutex<(Instant, Option<Instant>)>>;
+
+impl<S: Speech> std::fmt::Debug for Attached<S> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Attached").field("gone", &self.gone.is_cancelled()).finish_non_exhaustive()
+    }
+}
+
+impl<S: Speech> Attached<S> {
+    /// Waits for the agent's hello and starts the connection, which sends several heartbeats per `lease`. The error
+    /// says what failed.
+    pub async fn meet(
+        mut lines: Lines,
+        input: Input,
+        lease: Duration,
+    ) -> Result<Attached<S>, String> {
+        let first = timeout(HELLO, lines.next()).await;
+        let first = first.map_err(|_| format!("the agent sent nothing within {HELLO:?}"))?;
+        let first = first.ok_or("the agent exited immediately")??;
+        let hello: S::Hello = serde_json::from_str(&first)
+            .map_err(|e| format!("unexpected first message from the agent, {first:?}: {e}"))?;
+        let (ours, theirs) = (env!("CARGO_PKG_VERSION"), S::version(&hello));
+        if theirs != ours {
+            return Err(format!("the agent's version is {theirs}, expected {ours}"));
+        }
+        let (orders, told) = mpsc::unbounded_channel();
+        let gone = CancellationToken::new();
+        let heard = Heard::new(Mutex::new((Instant::now(), None)));
+        let beat = lease / BEATS_PER_LEASE;
+        let talk = Talk::<S> { input, lines, told, beat, heard: heard.clone() };
+        runtime::spawn(talk.go(gone.clone()));
+        Ok(Attached { hello, orders, gone, lease, heard })
+    }
+
+    /// Returns how long the agent received no message, if that exceeded its lease: the agent then reverted its
+    /// faults.
+    pub fn silence(&self) -> Option<Duration> {
+        let (last, end) = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let silence = end.unwrap_or_else(Instant::now).saturating_duration_since(last);
+        (silence > self.lease).then_some(silence)
+    }
+
+    /// Sends an order, and waits for the result.
+    pub async fn ask(&self, order: S::Order) -> Result<S::Done, String> {
+        let patience = ANSWER + S::takes(&order);
+        let (answer, answered) = oneshot::channel();
+        let gone = || "the connection to the agent was lost".to_string();
+        self.orders.send((order, answer)).map_err(|_| gone())?;
+        match timeout(patience, answered).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => Err(gone()),
+            Err(_) => Err(format!("the agent did not answer within {patience:?}")),
+        }
+    }
+}
+
+/// Splits a stream into lines, wherever its parts begin and end. Errors are passed on.
+pub fn lines<P: AsRef<[u8]> + 'static>(
+    parts: impl Stream<Item = Result<P, String>> + Send + 'static,
+) -> Lines {
+    let whole = |open: &mut Vec<u8>, said: Result<P, String>| {
+        let lines = match said {
+            Ok(part) => {
+                open.extend_from_slice(part.as_ref());
+                let end = open.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+                let rest = open.split_off(end);
+                let lines = std::mem::replace(open, rest);
+                let text = String::from_utf8_lossy(&lines);
+                text.lines().map(|line| Ok(line.to_string())).collect()
+            }
+            Err(why) => vec![Err(why)],
+        };
+        std::future::ready(Some(futures::stream::iter(lines)))
+    };
+    Box::pin(parts.scan(Vec::new(), whole).flatten())
+}
+
+/// The task that exchanges messages with an agent.
+struct Talk<S: Speech> {
+    input: Input,
+    lines: Lines,
+    told: mpsc::UnboundedReceiver<(S::Order, Open<S>)>,
+    beat: Duration,
+    heard: Heard,
+}
+
+impl<S: Speech> Talk<S> {
+    async fn go(mut self, gone: CancellationToken) {
+        let _gone = gone.drop_guard();
+        self.talk().await;
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner).1 = Some(Instant::now());
+    }
+
+    /// Records that the agent was alive when it received this request.
+    fn hear(&self, asked: Instant) {
+        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        heard.0 = heard.0.max(asked);
+    }
+
+    /// Runs until the agent or all callers are gone. Requests without an answer are then dropped.
+    async fn talk(&mut self) {
+        let mut open: HashMap<u64, (Instant, Option<Open<S>>)> = HashMap::new();
+        let mut beat = tokio::time::interval(self.beat);
+        let mut last = 0;
+        loop {
+            let (order, answer) = tokio::select! {
+                told = self.told.recv() => match told {
+                    Some((order, answer)) => (order, Some(answer)),
+                    None => return,
+                },
+                line = self.lines.next() => match line {
+                    Some(Ok(line)) => {
+                        match serde_json::from_str::<Answer<S::Done>>(&line) {
+                            Ok(Answer { id, result }) => {
+                                let Some((asked, answer)) = open.remove(&id) else { continue };
+                                self.hear(asked);
+                                // Heartbeats have no caller.
+                                drop(answer.map(|answer| answer.send(result)));
+                            }
+                            Err(e) => tracing::warn!(
+                                "invalid message from an agent, {line:?}: {e}"),
+                        }
+                        continue;
+                    }
+                    Some(Err(why)) => {
+                        tracing::warn!("an agent reports an error: {why}");
+                        continue;
+                    }
+                    None => return,
+                },
+                _ = beat.tick() => (S::beat(), None),
+            };
+            last += 1;
+            open.insert(last, (Instant::now(), answer));
+            let Ok(mut line) = serde_json::to_vec(&Request { id: last, order }) else { continue };
+            line.push(b'\n');
+            let said = async {
+                self.input.write_all(&line).await?;
+                self.input.flush().await
+            };
+            if said.await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn lines_are_split_independently_of_parts() {
+        let parts = ["one\ntwo\nth", "ree\n", "", "four", "\n"].map(Ok);
+        let lines: Vec<_> = lines(futures::stream::iter(parts)).collect().await;
+        let lines: Vec<String> = lines.into_iter().map(Result::unwrap).collect();
+        assert_eq!(lines, ["one", "two", "three", "four"]);
+    }
+
+    struct Plain;
+
+    impl Speech for Plain {
+        type Hello = String;
+        type Order = ();
+        type Done = ();
+
+        fn version(hello: &String) -> &str {
+            hello
+        }
+        fn beat() {}
+        fn takes((): &()) -> Duration {
+            Duration::ZERO
+        }
+    }
+
+    #[tokio::test]
+    async fn delayed_answer_is_no_sign_of_life() {
+        let lease = Duration::from_millis(20);
+        let (agent, lines) = mpsc::unbounded_channel();
+        let lines =
+            futures::stream::unfold(lines, async |mut lines| Some((lines.recv().await?, lines)));
+        agent.send(Ok(format!("{:?}", env!("CARGO_PKG_VERSION")))).unwrap();
+        let input = Box::pin(tokio::io::sink());
+        let attached = Attached::<Plain>::meet(Box::pin(lines), input, lease).await.unwrap();
+        tokio::time::sleep(lease * 3).await;
+        agent.send(Ok(r#"{"id": 1, "result": {"Ok": null}}"#.into())).unwrap();
+        drop(agent);
+        attached.gone.cancelled().await;
+        assert!(attached.silence().is_some_and(|silence| silence > lease * 2));
+    }
+}

@@ -1,0 +1,41 @@
+//! The protocol of the agent inside a node's process namespace; see [`crate::node_process`].
+
+use std::time::Duration;
+
+use super::attached::{Attached, Speech};
+use crate::node_process::protocol::{Done, Hello, Order};
+
+/// Timeout for a load to start: its memory must be allocated.
+const LOADING: Duration = Duration::from_secs(70);
+/// Timeout for a measurement.
+const MEASURING: Duration = Duration::from_secs(5);
+
+/// The protocol of an agent inside a node's process namespace.
+#[derive(Debug)]
+pub struct Inside;
+
+impl Speech for Inside {
+    type Hello = Hello;
+    type Order = Order;
+    type Done = Done;
+
+    fn version(hello: &Hello) -> &str {
+        &hello.version
+    }
+    fn beat() -> Order {
+        Order::Beat
+    }
+    fn takes(order: &Order) -> Duration {
+        match order {
+            Order::Load { .. } => LOADING,
+            Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURING,
+            Order::Grounds(_) => MEASURING,
+            Order::Beat | Order::Limits | Order::Foresee { .. } | Order::Disk(_) | Order::Crash => {
+                Duration::ZERO
+            }
+        }
+    }
+}
+
+/// A connection to an agent inside a node's process namespace.
+pub type Insider = Attached<Inside>;

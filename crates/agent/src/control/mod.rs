@@ -1,0 +1,25 @@
+//! The runner's side of the agents: the connection to an agent, the network faults that it receives for its node, and
+//! the measurements that prove them.
+//!
+//! Invariant: a fault counts as active only after a measurement, not because an agent has confirmed the order. The
+//! targets start the agents.
+
+mod attached;
+mod client_side;
+mod inside;
+pub mod judge;
+mod kernel;
+mod network;
+mod node_network;
+mod resources;
+mod shaping;
+
+pub use attached::{Attached, Input, Lines, NODE_LABEL, Speech, lines};
+pub use inside::{Inside, Insider};
+pub use kernel::is_old as is_old_kernel;
+pub use network::{Agent, Network};
+pub use node_network::{Field, NodeAddresses, NodeNetwork, Place, Proven, Standing, Wiring};
+pub use resources::{Injected, ProcessFaults};
+pub use shaping::{cannot_shape, is_networked, is_shaped};
+
+pub use crate::RUN_LABEL;

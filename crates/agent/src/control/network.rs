@@ -1,0 +1,33 @@
+//! The protocol of the network agent; see [`crate::network`].
+
+use std::time::Duration;
+
+use super::attached::{Attached, Speech};
+use crate::network::protocol::{Done, Hello, Order};
+
+/// The protocol of a network agent.
+#[derive(Debug)]
+pub struct Network;
+
+impl Speech for Network {
+    type Hello = Hello;
+    type Order = Order;
+    type Done = Done;
+
+    fn version(hello: &Hello) -> &str {
+        &hello.version
+    }
+    fn beat() -> Order {
+        Order::Beat
+    }
+    fn takes(order: &Order) -> Duration {
+        match order {
+            Order::Probe(probe) => probe.every * probe.count + probe.wait,
+            Order::Connect { wait, .. } | Order::LookUp { wait, .. } => *wait,
+            _ => Duration::ZERO,
+        }
+    }
+}
+
+/// A connection to a network agent.
+pub type Agent = Attached<Network>;

@@ -1,0 +1,176 @@
+//! The network state of one node: its agent, the requested faults, the faults that the agent holds, and which of them
+//! are proven.
+//!
+//! Invariant: an agent receives only changes. A new agent holds no faults.
+
+mod names;
+mod ports;
+mod prove;
+mod wiring;
+
+pub use prove::{Field, Standing};
+pub use wiring::{NodeAddresses, Wiring};
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use super::network::Agent;
+use crate::network::protocol::HeldLink;
+use firedrill_check::quantity::Span;
+use firedrill_core::condition::{Condition, Dns, Links, Replaced, Revision};
+use names::Names;
+use ports::Host;
+
+/// Network location of a node.
+#[derive(Debug, Clone, Default)]
+pub struct Place {
+    /// Host name of the node, which its resolver knows.
+    pub name: String,
+    /// Whether it has a network.
+    pub running: bool,
+    /// Whether its processes are paused. Its network agent still runs.
+    pub paused: bool,
+    /// Its addresses. Measurements use the first one.
+    pub addresses: BTreeSet<IpAddr>,
+    /// Its addresses by network, if nodes may be in different ones. If empty, each node can reach all addresses.
+    pub networks: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// Source addresses of its clients.
+    pub clients: BTreeSet<IpAddr>,
+    /// Identifies the monotonic clock of its agent, which all nodes on a machine share.
+    pub clock: String,
+}
+
+impl Place {
+    /// Returns the address at which another node reaches this one; `None` if they share no network.
+    pub fn address_for(&self, other: &Place) -> Option<IpAddr> {
+        if self.networks.is_empty() || other.networks.is_empty() {
+            return self.addresses.first().copied();
+        }
+        let shared = self.networks.iter().filter(|(name, _)| other.networks.contains_key(*name));
+        shared.flat_map(|(_, addresses)| addresses).min().copied()
+    }
+}
+
+/// The network state of one node.
+#[derive(Debug, Clone, Default)]
+pub struct NodeNetwork {
+    /// The node's agent.
+    pub agent: Option<Arc<Agent>>,
+    /// The requested link faults.
+    pub links: Links,
+    /// The requested DNS faults.
+    pub dns: Dns,
+    /// The link faults that the agent holds.
+    held: Vec<HeldLink>,
+    /// The only addresses that the agent lets the node reach. `None`: all.
+    allowed: Option<BTreeSet<IpAddr>>,
+    /// Whether the agent must receive the same link faults again.
+    stale: bool,
+    names: Names,
+    /// Earlier link faults that are not yet proven to be gone.
+    replaced_links: Replaced<Links>,
+    /// The same for cuts of ports and outside hosts, which cannot be measured while the node is paused.
+    replaced_cuts: Replaced<Links>,
+    /// The outside hosts with a requested or replaced cut.
+    outside: BTreeMap<String, Host>,
+}
+
+/// The replaced faults that a proof has covered; `None` for each part that it could not measure.
+#[derive(Debug, Default)]
+pub struct Proven {
+    links: Revision,
+    cuts: Option<Revision>,
+    names: Option<Revision>,
+}
+
+impl NodeNetwork {
+    /// Stores the requested network faults. Does not send them to the agent.
+    pub fn ask(&mut self, condition: &Condition) {
+        self.replaced_links.record(&self.links, &condition.links);
+        self.replaced_cuts.record(&self.links, &condition.links);
+        self.names.replaced.record(&self.dns, &condition.dns);
+        self.links = condition.links.clone();
+        self.dns = condition.dns.clone();
+    }
+
+    /// Returns true if no network fault is requested.
+    pub fn is_healthy(&self) -> bool {
+        self.links.is_healthy() && self.dns.is_healthy()
+    }
+
+    /// Returns the agent if it is alive.
+    pub fn alive(&self) -> Option<&Arc<Agent>> {
+        self.agent.as_ref().filter(|agent| !agent.gone.is_cancelled())
+    }
+
+    /// Returns true if the node's agent is gone.
+    pub fn agent_exited(&self) -> bool {
+        self.agent.as_ref().is_some_and(|agent| agent.gone.is_cancelled())
+    }
+
+    /// Sets a new agent, which holds no faults.
+    pub fn join(&mut self, agent: Arc<Agent>) {
+        self.agent = Some(agent);
+        self.forget();
+    }
+
+    /// Takes over the agent of another node, with the faults that it holds.
+    pub fn take_over(&mut self, other: NodeNetwork) {
+        (self.agent, self.held, self.stale) = (other.agent, other.held, other.stale);
+        self.allowed = other.allowed;
+        self.names.told = other.names.told;
+    }
+
+    /// Removes the agent.
+    pub fn leave(&mut self) {
+        self.agent = None;
+        self.forget();
+    }
+
+    fn forget(&mut self) {
+        (self.held, self.stale) = (vec![], false);
+        self.allowed = None;
+        self.names.told = Dns::default();
+    }
+
+    /// Marks the link faults for resending, because the node's network interfaces have changed.
+    pub fn stands_elsewhere(&mut self) {
+        self.stale = true;
+    }
+
+    /// Describes the faults that the agent holds, if any.
+    pub fn holdings(&self) -> Vec<String> {
+        let links = self.held.len();
+        let links = (links > 0).then(|| format!("{links} of its links"));
+        let names = (!self.names.told.is_healthy()).then(|| "its DNS lookups".to_string());
+        let others = self.allowed.as_ref().map(|_| "its links to other hosts".to_string());
+        links.into_iter().chain(others).chain(names).collect()
+    }
+
+    /// Describes the faults that ended early because the agent lost its connection for longer than its lease.
+    pub fn let_go(&self) -> Vec<String> {
+        let Some(silence) = self.agent.as_ref().and_then(|agent| agent.silence()) else {
+            return vec![];
+        };
+        let for_how_long = Span::millis(silence.as_millis() as u64);
+        let whole = |what| {
+            format!(
+                "{what} recovered before the heal: no contact with its agent for {for_how_long}"
+            )
+        };
+        self.holdings().into_iter().map(whole).collect()
+    }
+
+    /// Call this after a successful proof. The healed faults that it has covered are not measured again.
+    pub fn settle(&mut self, proven: Proven) {
+        let Proven { links, cuts, names } = proven;
+        self.replaced_links.settle(links);
+        if let Some(cuts) = cuts {
+            self.replaced_cuts.settle(cuts);
+        }
+        if let Some(names) = names {
+            self.names.replaced.settle(names);
+        }
+    }
+}

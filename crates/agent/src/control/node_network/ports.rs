@@ -1,0 +1,292 @@
+//! Cuts that affect only part of a node's traffic: single ports, and hosts that are not nodes. Resolves these hosts,
+//! and tests the cuts with TCP connects.
+//!
+//! A connect shows whether a port's traffic passes, even if no process listens there. Without a cut it is accepted or
+//! refused; with a cut it times out. For an outside host, a missing answer proves a cut only if the host answered
+//! before.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{FutureExt, join_all};
+
+use super::NodeNetwork;
+use super::prove::{Field, SILENCE, Standing, not_measured, tried};
+use super::wiring::numbers;
+use crate::control::judge::{Finding, ms, right, wrong};
+use crate::control::network::Agent;
+use crate::network::connect::connect;
+use crate::network::protocol::{Connect, Done, Order};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Delivery, Link, Links, Peer, Revision};
+
+/// Cut ports by peer. For an outside host, an empty set means all ports.
+type Cuts = BTreeMap<Peer, BTreeSet<u16>>;
+
+/// Port for testing an outside host if the cut names none.
+const ANY_PORT: u16 = 443;
+
+/// A host that is not a node.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Host {
+    /// Its addresses, as resolved by the node.
+    pub addresses: BTreeSet<IpAddr>,
+    /// The addresses tested before the cut, and whether each answered.
+    answered: BTreeMap<SocketAddr, bool>,
+}
+
+impl Host {
+    fn answering(&self, port: u16) -> Vec<SocketAddr> {
+        let there = self.answered.iter().filter(|(at, answered)| at.port() == port && **answered);
+        there.map(|(at, _)| *at).collect()
+    }
+}
+
+/// Returns the cuts of ports and outside hosts.
+fn cuts(links: &Links, names: &BTreeMap<String, u16>) -> Cuts {
+    let mut cuts = Cuts::new();
+    for (peer, ports) in links.ports_from.iter().chain(&links.ports_to) {
+        cuts.entry(peer.clone()).or_default().extend(numbers(ports, names));
+    }
+    for peer in links.from.keys().chain(links.to.keys()) {
+        if let Peer::Outside(_) = peer {
+            cuts.entry(peer.clone()).or_default();
+        }
+    }
+    cuts
+}
+
+impl NodeNetwork {
+    /// Returns true if the addresses of a requested outside host are not known yet.
+    pub fn is_to_find(&self) -> bool {
+        !self.hosts().is_subset(&self.outside.keys().cloned().collect())
+    }
+
+    fn hosts(&self) -> BTreeSet<String> {
+        let Links { from, to, ports_from, ports_to, .. } = &self.links;
+        let peers = from.keys().chain(to.keys()).chain(ports_from.keys()).chain(ports_to.keys());
+        let outside = peers.filter_map(|peer| match peer {
+            Peer::Outside(host) => Some(host.clone()),
+            Peer::Node(_) | Peer::Clients => None,
+        });
+        outside.collect()
+    }
+
+    /// Removes the outside hosts that have no requested cut, after their heal was proven.
+    pub fn forget_outside(&mut self) {
+        let hosts = self.hosts();
+        // A cut is measured again after it has healed.
+        let replaced = |host: &String| {
+            self.replaced_cuts.iter().any(|links| links.names(&Peer::Outside(host.clone())))
+        };
+        self.outside.retain(|host, _| hosts.contains(host) || replaced(host));
+    }
+
+    /// Resolves the outside hosts of the requested cuts, once for the duration of each cut. Also tests whether they
+    /// answer before the cut.
+    pub async fn find_outside(
+        &mut self,
+        agent: &Arc<Agent>,
+        ports: &BTreeMap<String, u16>,
+    ) -> Result<(), String> {
+        for name in self.hosts() {
+            if let Entry::Vacant(place) = self.outside.entry(name) {
+                let addresses = match place.key().parse::<IpAddr>() {
+                    Ok(address) => BTreeSet::from([address]),
+                    Err(_) => addresses(agent, place.key()).await?,
+                };
+                place.insert(Host { addresses, ..Host::default() });
+            }
+        }
+        for (peer, ports) in cuts(&self.links, ports) {
+            let Peer::Outside(name) = peer else { continue };
+            let Some(host) = self.outside.get(&name) else { continue };
+            let ports = if ports.is_empty() { BTreeSet::from([ANY_PORT]) } else { ports };
+            let all = host.addresses.iter().flat_map(|a| {
+                ports.iter().map(|port| SocketAddr::new(*a, *port)).collect::<Vec<_>>()
+            });
+            let untried = all.filter(|at| !host.answered.contains_key(at));
+            let tried = untried.map(|to| async move {
+                let answer = agent.ask(Order::Connect { to, wait: SILENCE }).await;
+                let answered =
+                    matches!(answer, Ok(Done::Connected { how, .. }) if how != Connect::Silent);
+                (to, answered)
+            });
+            let tried = join_all(tried).await;
+            if let Some(host) = self.outside.get_mut(&name) {
+                host.answered.extend(tried);
+            }
+        }
+        Ok(())
+    }
+
+    /// Measures the requested cuts and the replaced ones. Also returns the revision of the replaced cuts, unless
+    /// they cannot be measured now.
+    pub(super) async fn prove_cuts(
+        &self,
+        field: &dyn Field,
+        id: &NodeId,
+        own: &Standing,
+    ) -> (Vec<Finding>, Option<Revision>) {
+        if !own.place.running || own.place.paused {
+            return (vec![], None);
+        }
+        let asked = cuts(&self.links, field.ports());
+        let mut due = asked.clone();
+        for (peer, ports) in self.replaced_cuts.iter().flat_map(|old| cuts(old, field.ports())) {
+            due.entry(peer).or_default().extend(ports);
+        }
+        let links = &self.links;
+        let whole = |peer: &Peer| {
+            let of = |map: &BTreeMap<Peer, Link>| map.get(peer).map(|link| link.delivery);
+            of(&links.from).max(of(&links.to)).unwrap_or_default()
+        };
+        let mut measured = vec![];
+        for (peer, ports) in &due {
+            let delivery = whole(peer);
+            if delivery.is_refusal() {
+                continue; // refused on every port
+            }
+            let all = BTreeSet::from([ANY_PORT]);
+            let outside = matches!(peer, Peer::Outside(_));
+            let ports = if ports.is_empty() && outside { &all } else { ports };
+            for port in ports {
+                let of_port = asked.get(peer).is_some_and(|cut| cut.contains(port));
+                let cut = of_port || delivery == Delivery::Drop;
+                measured.push(self.one_cut(field, id, own, peer.clone(), *port, cut));
+            }
+        }
+        let found = join_all(measured).await.into_iter().flatten().collect();
+        (found, Some(self.replaced_cuts.revision()))
+    }
+
+    async fn one_cut(
+        &self,
+        field: &dyn Field,
+        id: &NodeId,
+        own: &Standing,
+        peer: Peer,
+        port: u16,
+        cut: bool,
+    ) -> Vec<Finding> {
+        match &peer {
+            Peer::Node(other) => {
+                let Some(there) = field.standing(other).await else { return vec![] };
+                let source = there.agent.filter(|_| there.place.running && !there.place.paused);
+                let address = own.place.address_for(&there.place);
+                let (Some(source), Some(address)) = (source, address) else { return vec![] };
+                let what = format!("{other} -> {id}:{port}");
+                vec![tries(&what, Some(source), SocketAddr::new(address, port), cut, true).await]
+            }
+            Peer::Clients => {
+                let Some(address) = own.place.addresses.first() else { return vec![] };
+                let what = format!("clients -> {id}:{port}");
+                let source = field.client_agent();
+                vec![tries(&what, source, SocketAddr::new(*address, port), cut, true).await]
+            }
+            Peer::Outside(host) => {
+                let Some(agent) = &own.agent else { return vec![] };
+                let answering = self.outside.get(host).map(|host| host.answering(port));
+                let answering = answering.unwrap_or_default();
+                if answering.is_empty() && cut {
+                    return vec![wrong(mute(id, host, port))];
+                }
+                let tries = answering.into_iter().map(|to| async move {
+                    let what = format!("{id} -> {host} ({to})");
+                    tries(&what, Some(agent.clone()), to, cut, false).await
+                });
+                join_all(tries).await
+            }
+        }
+    }
+}
+
+fn mute(id: &NodeId, host: &str, port: u16) -> String {
+    format!(
+        "{id} -> {host}:{port}: no answer even before the fault, so the cut cannot be proven; \
+         name a port that the host serves (`ports`)"
+    )
+}
+
+async fn addresses(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, String> {
+    match agent.ask(Order::Addresses { host: host.to_string() }).await? {
+        Done::Addresses(addresses) => Ok(addresses),
+        other => Err(format!("unexpected answer from the agent: {other:?}")),
+    }
+}
+
+/// Tests whether a connect is answered. `must` says whether the absence of a cut requires an answer: an outside host
+/// may have other reasons not to answer.
+async fn tries(
+    what: &str,
+    source: Option<Arc<Agent>>,
+    to: SocketAddr,
+    cut: bool,
+    must: bool,
+) -> Finding {
+    let measure = || {
+        let source = source.clone();
+        async move {
+            let (how, took) = match source {
+                None => connect(to, SILENCE).await,
+                Some(agent) => match agent.ask(Order::Connect { to, wait: SILENCE }).await? {
+                    Done::Connected { how, took } => (how, took),
+                    other => return Err(format!("unexpected answer from the agent: {other:?}")),
+                },
+            };
+            Ok(answered(what, cut, must, how, Duration::from_nanos(took)))
+        }
+        .boxed()
+    };
+    tried(measure).await.unwrap_or_else(|why| not_measured(what, &why))
+}
+
+fn answered(what: &str, cut: bool, must: bool, how: Connect, took: Duration) -> Finding {
+    if cut && how == Connect::Silent && took < SILENCE {
+        // The local kernel reported an error immediately, which does not prove a cut.
+        return wrong(format!("{what}: no route, with or without the fault"));
+    }
+    let text = match how {
+        Connect::Accepted => format!("{what}: accepted after {}", ms(took)),
+        Connect::Refused => format!("{what}: refused after {}", ms(took)),
+        Connect::Silent => format!("{what}: no answer within {}", ms(took)),
+    };
+    match (cut, how == Connect::Silent) {
+        (true, false) => wrong(format!("{text}, expected no answer")),
+        (false, true) if must => wrong(format!("{text}, expected an answer")),
+        _ => right(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_proves_a_cut_and_any_answer_disproves_it() {
+        let took = SILENCE;
+        let as_asked = |cut, must, how| answered("a -> b", cut, must, how, took).as_asked;
+        use Connect::{Accepted, Refused, Silent};
+        assert!(as_asked(true, true, Silent) && as_asked(true, false, Silent));
+        for how in [Accepted, Refused] {
+            assert!(!as_asked(true, true, how) && as_asked(false, true, how));
+        }
+        assert!(!as_asked(false, true, Silent), "a node that says nothing is cut off still");
+        assert!(as_asked(false, false, Silent), "an outside host may say nothing of its own");
+        let at_once = answered("a -> b", true, false, Silent, Duration::from_millis(1));
+        assert!(!at_once.as_asked, "where there is no way, no cut is proven");
+    }
+
+    #[test]
+    fn only_addresses_that_answered_at_the_port_count() {
+        let at = |text: &str| text.parse::<SocketAddr>().unwrap();
+        let answered = [("192.0.2.1:80", true), ("192.0.2.2:80", false), ("192.0.2.1:443", false)];
+        let answered = answered.map(|(text, answered)| (at(text), answered)).into();
+        let host = Host { answered, ..Host::default() };
+        assert_eq!(host.answering(80), [at("192.0.2.1:80")]);
+        assert!(host.answering(443).is_empty() && host.answering(22).is_empty());
+    }
+}

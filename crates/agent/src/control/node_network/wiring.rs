@@ -1,0 +1,274 @@
+//! Applies a node's network faults with its agent, which needs the current addresses of the node's peers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::{NodeNetwork, Place};
+use crate::control::network::Agent;
+use crate::control::shaping::{received, sent};
+use crate::network::protocol::{HeldLink, Mac, Order, Segment, Way};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
+
+/// The last known addresses of each node. Link faults apply to traffic from and to them.
+#[derive(Debug, Default)]
+pub struct NodeAddresses {
+    ip: Mutex<BTreeMap<NodeId, BTreeSet<IpAddr>>>,
+    /// Empty if the nodes do not share Ethernet segments.
+    hardware: Mutex<BTreeMap<NodeId, BTreeSet<Mac>>>,
+}
+
+impl NodeAddresses {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<IpAddr>>> {
+        self.ip.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn hardware(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<Mac>>> {
+        self.hardware.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the hardware addresses of a running node. Returns whether they changed.
+    pub fn record_hardware(&self, node: &NodeId, now: &BTreeSet<Mac>) -> bool {
+        !now.is_empty() && self.hardware().insert(node.clone(), now.clone()).as_ref() != Some(now)
+    }
+
+    /// Returns the hardware addresses that only this node has. In an ipvlan network, all nodes have the same one.
+    fn hardware_of(&self, node: &NodeId) -> BTreeSet<Mac> {
+        let all = self.hardware();
+        let is_unique = |mac: &&Mac| all.values().filter(|own| own.contains(*mac)).count() == 1;
+        all.get(node).into_iter().flatten().filter(is_unique).copied().collect()
+    }
+
+    /// Records a node's current addresses. Returns the new ones, or `None` if nothing changed. A node without an
+    /// address keeps its last ones: it is stopped, and may get others later.
+    pub fn record(&self, node: &NodeId, now: &BTreeSet<IpAddr>) -> Option<Vec<IpAddr>> {
+        if now.is_empty() {
+            return None;
+        }
+        let before = self.all().insert(node.clone(), now.clone()).unwrap_or_default();
+        (before != *now).then(|| now.difference(&before).copied().collect())
+    }
+
+    /// Returns the addresses of all nodes.
+    pub fn listed(&self) -> BTreeSet<IpAddr> {
+        self.all().values().flatten().copied().collect()
+    }
+
+    /// Removes a node that is gone for good: its addresses may belong to others.
+    pub fn remove(&self, node: &NodeId) {
+        self.all().remove(node);
+    }
+}
+
+/// The link faults to apply to a node, with all that is needed to convert them to addresses and port numbers.
+#[derive(Debug)]
+pub struct Wiring<'a> {
+    /// The faults.
+    pub links: Links,
+    /// The node's network location.
+    pub place: Place,
+    /// The addresses of all nodes.
+    pub addresses: &'a NodeAddresses,
+    /// The numbers of named ports.
+    pub ports: &'a BTreeMap<String, u16>,
+}
+
+impl Wiring<'_> {
+    /// The links on which the node's packets reach other nodes. Receivers drop the packets of cut links themselves.
+    fn passing(&self) -> Vec<(Peer, Link)> {
+        let all = self.addresses.all();
+        let others = all.iter().filter(|(_, addresses)| **addresses != self.place.addresses);
+        let links = others.map(|(id, _)| {
+            let peer = Peer::Node(id.clone());
+            let link = self.links.to.get(&peer).copied().unwrap_or_default();
+            (peer, link)
+        });
+        links.filter(|(_, link)| link.delivery == Delivery::Pass).collect()
+    }
+
+    /// Returns true if the node's links have different faults. One multicast frame serves all receivers, so none of
+    /// these faults can apply to it.
+    pub fn spares_multicast(&self) -> bool {
+        let passing = self.passing();
+        passing.iter().zip(passing.iter().skip(1)).any(|((_, one), (_, next))| one != next)
+    }
+
+    /// The traffic of a link that the peer's addresses do not identify.
+    fn segment(&self, peer: &Peer, way: Way) -> Segment {
+        if self.addresses.hardware().is_empty() {
+            return Segment::default();
+        }
+        match peer {
+            Peer::Node(id) => {
+                let is_first = self.passing().first().is_some_and(|(first, _)| first == peer);
+                let multicast = way == Way::Out && is_first && !self.spares_multicast();
+                Segment {
+                    hardware: self.addresses.hardware_of(id),
+                    multicast,
+                    ..Segment::default()
+                }
+            }
+            Peer::Clients => {
+                Segment { assigned: self.place.addresses.clone(), ..Segment::default() }
+            }
+            Peer::Outside(_) => Segment::default(),
+        }
+    }
+}
+
+impl NodeNetwork {
+    /// Returns true if there are link faults to apply or to heal.
+    pub fn is_linked(&self, wiring: &Wiring<'_>) -> bool {
+        let is_confined = self.links.confined || self.allowed.is_some();
+        is_confined || !self.held.is_empty() || !self.told(wiring).is_empty()
+    }
+
+    /// Returns true if the node has or needs faults that only an agent can apply or heal.
+    pub fn needs_agent(&self, wiring: &Wiring<'_>) -> bool {
+        self.is_to_find() || self.names.told != self.dns || self.is_linked(wiring)
+    }
+
+    /// Applies all requested network faults with this agent. Continues after a failure, because a fault that cannot be
+    /// injected must not prevent another one from healing. Idempotent.
+    pub async fn wire(&mut self, agent: &Arc<Agent>, wiring: &Wiring<'_>) -> Result<(), String> {
+        let found = match self.is_to_find() {
+            true => self.find_outside(agent, wiring.ports).await,
+            false => Ok(()),
+        };
+        let links = self.told(wiring);
+        let held = self.hold(agent, links).await;
+        let resolved = self.resolve(agent).await;
+        found.and(held).and(resolved)
+    }
+
+    /// Lets the node reach only these addresses; `None` stands for all. Idempotent.
+    pub async fn confine(
+        &mut self,
+        agent: &Agent,
+        allowed: Option<BTreeSet<IpAddr>>,
+    ) -> Result<(), String> {
+        if self.allowed == allowed {
+            return Ok(());
+        }
+        if agent.hello.gateways.is_none() {
+            let why = "its agent does not report the gateways that must stay reachable: push the \
+                       image of this firedrill again, with `firedrill image`";
+            return Err(why.into());
+        }
+        let held = agent.ask(Order::Confine(allowed.clone())).await;
+        held.map_err(|why| format!("cannot change its links to other hosts: {why}"))?;
+        self.allowed = allowed;
+        Ok(())
+    }
+
+    async fn resolve(&mut self, agent: &Agent) -> Result<(), String> {
+        if self.names.told == self.dns {
+            return Ok(());
+        }
+        let dns = self.dns.clone();
+        let held = agent.ask(Order::Resolve(dns.clone())).await;
+        held.map_err(|why| format!("cannot change its DNS faults: {why}"))?;
+        self.names.told = dns;
+        Ok(())
+    }
+
+    async fn hold(&mut self, agent: &Agent, links: Vec<HeldLink>) -> Result<(), String> {
+        if self.held == links && !self.stale {
+            return Ok(());
+        }
+        let held = agent.ask(Order::Hold(links.clone())).await;
+        held.map_err(|why| format!("cannot change the faults of its links: {why}"))?;
+        (self.held, self.stale) = (links, false);
+        Ok(())
+    }
+
+    /// Converts link faults to the form that the node's agent applies. Cuts are applied at both ends of a link; delays
+    /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
+    /// and their bandwidth is limited at the node.
+    fn told(&self, wiring: &Wiring<'_>) -> Vec<HeldLink> {
+        let Wiring { links, place, addresses, ports } = wiring;
+        let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
+        let of = |peer: &Peer| match peer {
+            Peer::Node(id) => addresses.get(id).unwrap_or(&none),
+            Peer::Clients => &place.clients,
+            Peer::Outside(host) => self.outside.get(host).map_or(&none, |host| &host.addresses),
+        };
+        let held = |peer: &Peer, way, link: Link| {
+            let (peers, ports) = (of(peer).clone(), BTreeSet::new());
+            let has_effect = !peers.is_empty() && link != Link::default();
+            has_effect.then(|| HeldLink {
+                peers,
+                way,
+                ports,
+                link,
+                segment: wiring.segment(peer, way),
+            })
+        };
+        let Links { from, ports_from, ports_to, .. } = links;
+        let sent = sent(links);
+        let arriving =
+            from.iter().filter_map(|(peer, link)| held(peer, Way::In, received(peer, *link)));
+        let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Way::Out, link));
+        let of_ports = |(peer, cut): (&Peer, &BTreeSet<Port>), way| {
+            let mut link = held(peer, way, Link::CUT)?;
+            link.segment.multicast = false; // its receiver drops it
+            Some(HeldLink { ports: numbers(cut, ports), ..link })
+        };
+        let ports_in = ports_from.iter().filter_map(|cut| of_ports(cut, Way::In));
+        let ports_out = ports_to.iter().filter_map(|cut| of_ports(cut, Way::Out));
+        arriving.chain(sent).chain(ports_in).chain(ports_out).collect()
+    }
+}
+
+/// Returns the numbers of these ports. Unknown names were already rejected during planning.
+pub(super) fn numbers(ports: &BTreeSet<Port>, names: &BTreeMap<String, u16>) -> BTreeSet<u16> {
+    let number = |port: &Port| match port {
+        Port::Number(number) => Some(number.get()),
+        Port::Name(name) => names.get(name).copied(),
+    };
+    ports.iter().filter_map(number).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_check::quantity::Span;
+
+    const LATE: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
+
+    /// The links that node 1 of three holds, and whether they spare its multicast.
+    fn held(to: &[(&str, Link)], macs: [u8; 3]) -> (Vec<HeldLink>, bool) {
+        let addresses = NodeAddresses::default();
+        let address = |n: u8| BTreeSet::from([IpAddr::from([10, 0, 0, n])]);
+        for (n, mac) in (1..).zip(macs) {
+            let node = NodeId::new(format!("n{n}"));
+            addresses.record(&node, &address(n));
+            assert!(addresses.record_hardware(&node, &[[mac; 6]].into()));
+        }
+        let to = to.iter().map(|(peer, link)| (Peer::from(peer.to_string()), *link)).collect();
+        let place = Place { addresses: address(1), clients: address(9), ..Place::default() };
+        let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
+        let wiring = Wiring { links, place, addresses: &addresses, ports };
+        (NodeNetwork::default().told(&wiring), wiring.spares_multicast())
+    }
+
+    #[test]
+    fn multicast_has_the_fault_that_all_passing_links_have() {
+        let multicast = |to: &[(&str, Link)]| {
+            let (links, is_spared) = held(to, [2, 4, 6]);
+            (links.iter().map(|held| held.segment.multicast).collect::<Vec<_>>(), is_spared)
+        };
+        assert_eq!(multicast(&[("n2", LATE), ("n3", LATE)]), (vec![true, false], false));
+        assert_eq!(multicast(&[("n2", Link::CUT), ("n3", LATE)]), (vec![false, true], false));
+        assert_eq!(multicast(&[("n2", Link::CUT)]), (vec![false], false));
+        assert_eq!(multicast(&[("n2", LATE)]), (vec![false], true));
+    }
+
+    #[test]
+    fn shared_hardware_address_identifies_no_node() {
+        let hardware = |macs| held(&[("n2", Link::CUT)], macs).0[0].segment.hardware.clone();
+        assert_eq!(hardware([2, 4, 6]), [[4; 6]].into());
+        assert_eq!(hardware([2, 2, 2]), BTreeSet::new());
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides which faults require traffic shaping, and whether an agent can apply them. Pure.
+
+use std::collections::BTreeMap;
+
+use crate::network::netem_cannot;
+use crate::network::protocol::Shaping;
+use firedrill_core::condition::{Condition, Link, Links, Peer};
+
+/// Returns true if a condition requires more than a packet filter, and therefore depends on how the agent shapes
+/// traffic.
+pub fn is_shaped(condition: &Condition) -> bool {
+    let links = &condition.links;
+    links.from.iter().any(|(peer, link)| received(peer, *link).is_shaped())
+        || sent(links).values().any(Link::is_shaped)
+}
+
+/// Returns true if a condition requires a network agent.
+pub fn is_networked(condition: &Condition) -> bool {
+    !condition.links.is_healthy() || !condition.dns.is_healthy()
+}
+
+/// Returns why an agent with this kind of shaping cannot apply a condition, and what would be possible.
+pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> {
+    if let Shaping::Unfiltered(why) = shaping {
+        return is_networked(condition).then(|| format!("no network fault is available: {why}"));
+    }
+    if !is_shaped(condition) {
+        return None;
+    }
+    match shaping {
+        Shaping::Nothing(why) | Shaping::Unfiltered(why) => {
+            Some(format!("traffic shaping is not available: {why}"))
+        }
+        // The agent's own shaper supports delays of any length, and only delays add up.
+        Shaping::Tap(_) => None,
+        Shaping::Netem => sent(&condition.links)
+            .into_iter()
+            .find_map(|(peer, link)| Some(format!("{}, towards {peer}", netem_cannot(&link)?))),
+    }
+}
+
+/// Returns the fault that a node's agent applies to traffic from a peer. Clients have no agent, so their bandwidth is
+/// limited here.
+pub(super) fn received(peer: &Peer, link: Link) -> Link {
+    let bandwidth = link.bandwidth.filter(|_| *peer == Peer::Clients);
+    Link { bandwidth, ..link.delivery_alone() }
+}
+
+/// Returns the faults that a node's agent applies to outgoing traffic. Clients have no agent, so the faults of their
+/// traffic, except a bandwidth limit, are applied to the answers.
+pub(super) fn sent(links: &Links) -> BTreeMap<&Peer, Link> {
+    let mut sent: BTreeMap<&Peer, Link> =
+        links.to.iter().map(|(peer, link)| (peer, *link)).collect();
+    if let Some(clients) = links.from.get(&Peer::Clients) {
+        let both = sent.entry(&Peer::Clients).or_default();
+        *both = both.answering(Link { bandwidth: None, ..*clients });
+    }
+    sent
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_check::quantity::{Bandwidth, Span};
+
+    fn jitters(links: &[(&str, Peer, u64)]) -> Condition {
+        let mut all = Links::default();
+        for (way, peer, ms) in links {
+            let link = Link { jitter: Span::millis(*ms), ..Link::default() };
+            let ends = if *way == "from" { &mut all.from } else { &mut all.to };
+            ends.insert(peer.clone(), link);
+        }
+        Condition { links: all, ..Condition::default() }
+    }
+
+    #[test]
+    fn client_bandwidth_is_limited_at_the_node() {
+        let narrow = Link { bandwidth: Some(Bandwidth::bits(1_000_000)), ..Link::default() };
+        let mut links = Links::default();
+        links.receive(Peer::Clients, narrow);
+        assert_eq!(sent(&links)[&Peer::Clients], Link::default());
+        assert_eq!(received(&Peer::Clients, narrow), narrow);
+        assert_eq!(received(&Peer::Node("n2".into()), narrow), Link::default());
+        assert!(is_shaped(&Condition { links, ..Condition::default() }));
+    }
+
+    #[test]
+    fn netem_jitter_limit_counts_both_directions_for_clients() {
+        let (n2, clients) = (|| Peer::Node("n2".into()), || Peer::Clients);
+        for (links, expected) in [
+            (vec![("to", n2(), 2147)], None),
+            (vec![("to", n2(), 2148)], Some("2s 148ms")),
+            // The sending node applies the jitter of incoming traffic.
+            (vec![("from", n2(), 1200), ("to", n2(), 1200)], None),
+            (vec![("from", clients(), 1200), ("to", clients(), 1200)], Some("2s 400ms")),
+        ] {
+            let condition = jitters(&links);
+            let why = cannot_shape(&condition, &Shaping::Netem);
+            let says = |text: &&str| why.as_ref().is_some_and(|why| why.contains(text));
+            assert_eq!(expected.filter(says), expected, "{links:?}: {why:?}");
+            assert_eq!(why.is_some(), expected.is_some(), "{links:?}: {why:?}");
+            assert_eq!(cannot_shape(&condition, &Shaping::Tap("no netem".into())), None);
+            let nothing = cannot_shape(&condition, &Shaping::Nothing("no tun".into()));
+            assert!(nothing.is_some_and(|why| why.contains("no tun")));
+        }
+        // The node's own agent has no part in this fault.
+        let received = jitters(&[("from", n2(), 1200)]);
+        assert_eq!(cannot_shape(&received, &Shaping::Nothing("no tun".into())), None);
+        let cut = Links { from: [(n2(), Link::CUT)].into(), ..Links::default() };
+        let cut = Condition { links: cut, ..Condition::default() };
+        assert_eq!(cannot_shape(&cut, &Shaping::Nothing("no tun".into())), None);
+        let old = Shaping::Unfiltered("Linux 5.10".into());
+        assert!(cannot_shape(&cut, &old).is_some_and(|why| why.contains("Linux 5.10")));
+        assert_eq!(cannot_shape(&Condition::default(), &old), None);
+    }
+}

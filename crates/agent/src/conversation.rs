@@ -1,0 +1,168 @@
+//! The agent's side of the protocol: orders on standard input, answers on standard output, one JSON object per line.
+//!
+//! Invariant: every line gets an answer, even a malformed one, and a slow or missing reader never delays the expiry
+//! of the lease.
+
+use std::time::Duration;
+
+use futures::StreamExt;
+use serde::{Deserialize, Serialize};
+use tokio::io::AsyncWriteExt;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
+
+use super::AgentError;
+use firedrill_core::runtime;
+
+/// Maximum line length in bytes: enough for a thousand links with several addresses each.
+const LINE_MAX: usize = 1 << 20;
+
+/// Why an agent exited.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ended {
+    /// Its input was closed.
+    InputClosed,
+    /// No line arrived within the lease.
+    LeaseExpired,
+    /// It received SIGTERM, or its output was closed.
+    Told,
+}
+
+/// A line to an agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request<Order> {
+    /// Request ID, from 1; the answer repeats it.
+    pub id: u64,
+    /// The order to execute.
+    pub order: Order,
+}
+
+/// A line from an agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Answer<Done> {
+    /// ID of the request; 0 if the line had no readable ID.
+    pub id: u64,
+    /// The result, or an error message.
+    pub result: Result<Done, String>,
+}
+
+/// Sends lines to the agent's output.
+#[derive(Debug, Clone)]
+pub(super) struct Say(UnboundedSender<String>);
+
+impl Say {
+    /// Queues one line.
+    pub(super) fn say(&self, what: &impl Serialize) {
+        if let Ok(line) = serde_json::to_string(what) {
+            // Without a writer the agent is about to exit.
+            let _ = self.0.send(line + "\n");
+        }
+    }
+
+    pub(super) fn answer<Done: Serialize>(&self, id: u64, result: Result<Done, String>) {
+        self.say(&Answer { id, result });
+    }
+}
+
+/// Executes an agent's orders.
+pub(super) trait Obedient {
+    /// The orders it supports.
+    type Order: for<'de> Deserialize<'de>;
+
+    /// Executes an order and answers it, now or later. Must not block.
+    fn obey(&mut self, id: u64, order: Self::Order, say: &Say);
+
+    /// Returns when the next periodic task is due.
+    fn due(&self) -> Option<Instant> {
+        None
+    }
+
+    /// Runs the periodic tasks that are due.
+    fn do_due(&mut self) {}
+}
+
+/// Settings of the connection to an agent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Manners {
+    /// Maximum time without input before the agent exits.
+    pub lease: Duration,
+    /// The agent sends its hello only after the first line of input. Needed if the runner attaches to the stream
+    /// after the agent started: it does not receive earlier output.
+    pub after_a_line: bool,
+}
+
+/// Minimum time to wait for the first line, if the agent waits for one.
+const UNMET: Duration = Duration::from_secs(15);
+
+/// Sends the hello, then executes orders until the input ends, the lease expires or SIGTERM arrives.
+pub(super) async fn converse<Node: Obedient>(
+    manners: Manners,
+    hello: &impl Serialize,
+    node: &mut Node,
+) -> Result<Ended, AgentError> {
+    let Manners { lease, after_a_line } = manners;
+    let system = |what| move |why| AgentError::Kernel { what, why };
+    let mut terminate = signal(SignalKind::terminate()).map_err(system("hear signals"))?;
+    let (say, answers) = unbounded_channel();
+    let say = Say(say);
+    let mut is_met = !after_a_line;
+    if is_met {
+        say.say(hello);
+    }
+    let mut writer = runtime::spawn(write(answers));
+    let codec = LinesCodec::new_with_max_length(LINE_MAX);
+    let mut lines = FramedRead::new(tokio::io::stdin(), codec);
+    // Before the first line the agent holds no fault, and a busy cluster may take a while to report that it runs.
+    let mut until = Instant::now() + if is_met { lease } else { lease.max(UNMET) };
+    loop {
+        let due = node.due();
+        let line = tokio::select! {
+            biased;
+            _ = terminate.recv() => return Ok(Ended::Told),
+            () = sleep_until(until) => return Ok(Ended::LeaseExpired),
+            () = sleep_until(due.unwrap_or(until)), if due.is_some() => {
+                node.do_due();
+                continue;
+            }
+            _ = &mut writer => return Ok(Ended::Told),
+            line = lines.next() => line,
+        };
+        until = Instant::now() + lease;
+        match line {
+            Some(Ok(_)) if !is_met => {
+                is_met = true;
+                say.say(hello);
+            }
+            Some(Ok(line)) => match serde_json::from_str::<Request<Node::Order>>(&line) {
+                Ok(Request { id, order }) => node.obey(id, order, &say),
+                Err(why) => say.answer::<()>(id_of(&line), Err(format!("invalid request: {why}"))),
+            },
+            Some(Err(LinesCodecError::MaxLineLengthExceeded)) => {
+                say.answer::<()>(0, Err(format!("the line is longer than {LINE_MAX} bytes")));
+                // After an error, the decoder returns `None` once and then continues.
+                let _ = lines.next().await;
+            }
+            None | Some(Err(LinesCodecError::Io(_))) => return Ok(Ended::InputClosed),
+        }
+    }
+}
+
+/// Returns the ID of a malformed request; 0 if it has none.
+fn id_of(line: &str) -> u64 {
+    #[derive(Deserialize)]
+    struct Id {
+        id: u64,
+    }
+    serde_json::from_str::<Id>(line).map_or(0, |Id { id }| id)
+}
+
+async fn write(mut answers: UnboundedReceiver<String>) {
+    let mut output = tokio::io::stdout();
+    while let Some(line) = answers.recv().await {
+        if output.write_all(line.as_bytes()).await.is_err() || output.flush().await.is_err() {
+            return;
+        }
+    }
+}

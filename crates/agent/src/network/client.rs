@@ -1,0 +1,56 @@
+//! The agent that measures links from the clients' side, if the runner cannot reach the nodes itself. It runs in the
+//! network namespace of the engine's host, through which published ports lead to the nodes. It only sends probes, needs
+//! no privileges, and does not answer other programs.
+
+use super::connect;
+use super::interfaces::addresses;
+use super::probe::Prober;
+use super::protocol::{Done, Hello, Order, Shaping};
+use crate::AgentError;
+use crate::conversation::{Ended, Manners, Obedient, Say, converse};
+use firedrill_core::runtime;
+
+/// Serves until the input ends, the lease expires or SIGTERM arrives.
+pub async fn serve_client(manners: Manners) -> Result<Ended, AgentError> {
+    let system = |what| move |why| AgentError::Kernel { what, why };
+    let prober = Prober::sender().map_err(system("open a socket for probes"))?;
+    let hello = Hello {
+        version: env!("CARGO_PKG_VERSION").into(),
+        probe_port: prober.port(),
+        connect_port: 0,
+        addresses: addresses().map_err(system("list the addresses of this network namespace"))?,
+        gateways: None,
+        shaping: Shaping::Nothing("this agent injects no faults".into()),
+    };
+    converse(manners, &hello, &mut Client { prober }).await
+}
+
+struct Client {
+    prober: Prober,
+}
+
+impl Obedient for Client {
+    type Order = Order;
+
+    fn obey(&mut self, id: u64, order: Order, say: &Say) {
+        let say = say.clone();
+        match order {
+            Order::Beat => say.answer(id, Ok(Done::Beaten)),
+            Order::Connect { to, wait } => {
+                runtime::spawn(async move {
+                    let (how, took) = connect::connect(to, wait).await;
+                    say.answer(id, Ok(Done::Connected { how, took }));
+                });
+            }
+            Order::Probe(probe) => {
+                let prober = self.prober.clone();
+                runtime::spawn(async move {
+                    let (sent, times) = prober.probe(&probe).await;
+                    let (over, round_trips) = (times.over(), times.each);
+                    say.answer(id, Ok(Done::Probed { sent, round_trips, over }));
+                });
+            }
+            _ => say.answer::<Done>(id, Err("this agent only sends probes".into())),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Looks up a name the way any process of the node does: with the node's resolv.conf, and without the agent's packet
+//! mark.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use domain::base::iana::{Rcode, Rtype};
+use domain::base::{Message, Name};
+use domain::rdata::{A, Aaaa};
+use futures::{SinkExt, StreamExt, future};
+use tokio::net::TcpStream;
+use tokio::time::{Instant as Deadline, timeout_at};
+use tokio_util::bytes::Bytes;
+
+use super::datagrams::answer_to;
+use super::question::ask;
+use super::resolv_conf::ResolvConf;
+use super::{PORT, streams, upstream};
+use crate::network::protocol::LookUp;
+
+/// Delay before the query is sent again, in case a datagram was lost.
+const AGAIN: Duration = Duration::from_secs(1);
+
+/// Returns the result of a lookup and its duration in nanoseconds. A name that ends with a dot is fully qualified;
+/// other names are also looked up in the search domains.
+pub(in crate::network) async fn look_up(
+    name: &str,
+    wait: Duration,
+) -> Result<(LookUp, u64), String> {
+    let began = Instant::now();
+    let until = Deadline::now() + wait;
+    let conf = ResolvConf::read()?;
+    let mut came = LookUp::Silent;
+    for candidate in conf.candidates(name) {
+        let full: Name<Vec<u8>> =
+            candidate.parse().map_err(|why| format!("invalid name `{candidate}`: {why}"))?;
+        came = of_all(&full, &conf.nameservers, until).await;
+        let goes_on = match &came {
+            LookUp::Found(addresses) => addresses.is_empty(),
+            LookUp::Refused(code) => *code == Rcode::NXDOMAIN.to_int(),
+            LookUp::Silent | LookUp::Unreachable(_) => false,
+        };
+        if !goes_on {
+            break;
+        }
+    }
+    Ok((came, u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX)))
+}
+
+/// Queries the resolvers in order until one gives a definitive answer. Each resolver gets an equal share of the
+/// remaining time.
+async fn of_all(name: &Name<Vec<u8>>, resolvers: &[IpAddr], until: Deadline) -> LookUp {
+    let mut came = LookUp::Silent;
+    for (asked, resolver) in resolvers.iter().enumerate() {
+        let left = until.saturating_duration_since(Deadline::now());
+        let share = left / u32::try_from(resolvers.len() - asked).unwrap_or(u32::MAX);
+        let until = Deadline::now() + share;
+        let at = SocketAddr::new(*resolver, PORT);
+        let (v4, v6) =
+            future::join(of_one(name, Rtype::A, at, until), of_one(name, Rtype::AAAA, at, until))
+                .await;
+        came = both(v4, v6);
+        match &came {
+            LookUp::Found(_) => break,
+            LookUp::Refused(code) if *code != Rcode::SERVFAIL.to_int() => break,
+            _ => {}
+        }
+    }
+    came
+}
+
+/// Combines the A and AAAA results: all addresses found, or the more specific of two failures.
+fn both(v4: LookUp, v6: LookUp) -> LookUp {
+    match (v4, v6) {
+        (LookUp::Found(a), LookUp::Found(b)) => LookUp::Found(a.into_iter().chain(b).collect()),
+        (found @ LookUp::Found(_), other) | (other, found @ LookUp::Found(_)) => match &found {
+            LookUp::Found(addresses) if addresses.is_empty() => other,
+            _ => found,
+        },
+        (refused @ LookUp::Refused(_), _) | (_, refused @ LookUp::Refused(_)) => refused,
+        (LookUp::Silent, other) => other,
+        (unreachable, _) => unreachable,
+    }
+}
+
+async fn of_one(
+    name: &Name<Vec<u8>>,
+    kind: Rtype,
+    resolver: SocketAddr,
+    until: Deadline,
+) -> LookUp {
+    match timeout_at(until, exchange(name, kind, resolver)).await {
+        Ok(Ok(answer)) => read(&answer).unwrap_or(LookUp::Refused(Rcode::FORMERR.to_int())),
+        Ok(Err(why)) => LookUp::Unreachable(format!("{resolver}: {why}")),
+        Err(_) => LookUp::Silent,
+    }
+}
+
+/// Returns the answer to one query, over UDP, or over TCP if the UDP answer was truncated.
+async fn exchange(
+    name: &Name<Vec<u8>>,
+    kind: Rtype,
+    resolver: SocketAddr,
+) -> io::Result<Message<Vec<u8>>> {
+    let invalid = || io::Error::from(io::ErrorKind::InvalidData);
+    let question = ask(rand::random(), name, kind).ok_or_else(invalid)?;
+    let socket = upstream::plain_datagrams(resolver)?;
+    let answer = loop {
+        socket.send(&question).await?;
+        if let Ok(answer) = timeout_at(Deadline::now() + AGAIN, answer_to(&question, &socket)).await
+        {
+            break answer?;
+        }
+    };
+    let answer = Message::from_octets(answer).map_err(|_| invalid())?;
+    if !answer.header().tc() {
+        return Ok(answer);
+    }
+    let mut stream = streams::messages(TcpStream::connect(resolver).await?);
+    stream.send(Bytes::from(question)).await?;
+    let answer = stream.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
+    Message::from_octets(answer.to_vec()).map_err(|_| invalid())
+}
+
+/// Parses an answer; `None` if it is malformed.
+fn read(answer: &Message<Vec<u8>>) -> Option<LookUp> {
+    if !answer.no_error() {
+        return Some(LookUp::Refused(answer.header().rcode().to_int()));
+    }
+    let mut found = BTreeSet::<IpAddr>::new();
+    for record in answer.answer().ok()?.limit_to_in::<A>() {
+        found.insert(record.ok()?.data().addr().into());
+    }
+    for record in answer.answer().ok()?.limit_to_in::<Aaaa>() {
+        found.insert(record.ok()?.data().addr().into());
+    }
+    Some(LookUp::Found(found))
+}

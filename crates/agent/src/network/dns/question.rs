@@ -1,0 +1,215 @@
+//! Decides by the queried name how to handle a message to a resolver, and builds the agent's answers.
+//!
+//! Invariant: any input has a result. Messages that are not a standard query are forwarded to the resolver.
+
+use std::net::IpAddr;
+
+use domain::base::iana::{Opcode, Rcode, Rtype};
+use domain::base::message_builder::{AnswerBuilder, MessageBuilder, PushError};
+use domain::base::{Message, Question, ToName, Ttl};
+use domain::rdata::{A, Aaaa};
+
+use firedrill_core::condition::{Dns, Resolution};
+
+/// TTL of a forged address: it must expire soon after the heal.
+const WRONG_FOR: Ttl = Ttl::from_secs(1);
+/// Largest UDP payload that avoids fragmentation on common networks, as recommended by DNS flag day 2020.
+const DATAGRAM: u16 = 1232;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// Forward the message unchanged.
+    Forward,
+    /// Never answer it.
+    Silence,
+    /// Send this answer on behalf of the resolver.
+    Answer(Vec<u8>),
+}
+
+/// Returns how to handle a message to a resolver.
+pub(super) fn fate(message: &[u8], dns: &Dns) -> Fate {
+    struck(message, dns).unwrap_or(Fate::Forward)
+}
+
+fn struck(bytes: &[u8], dns: &Dns) -> Option<Fate> {
+    if dns.is_healthy() {
+        return None;
+    }
+    let message = Message::from_slice(bytes).ok()?;
+    let header = message.header();
+    if header.qr() || header.opcode() != Opcode::QUERY {
+        return None;
+    }
+    let question = message.sole_question().ok()?;
+    let name = question.qname().to_string();
+    let answered = match dns.resolution(name.trim_end_matches('.'))? {
+        Resolution::Silence => return Some(Fate::Silence),
+        Resolution::Error => answer(message, Rcode::SERVFAIL, |_| Ok(())),
+        Resolution::Wrong(address) => answer(message, Rcode::NOERROR, |m| match address {
+            IpAddr::V4(v4) if question.qtype() == Rtype::A => {
+                m.push((question.qname(), question.qclass(), WRONG_FOR, A::new(v4)))
+            }
+            IpAddr::V6(v6) if question.qtype() == Rtype::AAAA => {
+                m.push((question.qname(), question.qclass(), WRONG_FOR, Aaaa::new(v6)))
+            }
+            IpAddr::V4(_) | IpAddr::V6(_) => Ok(()),
+        }),
+    };
+    answered.ok().map(Fate::Answer)
+}
+
+/// Builds an answer, with an OPT record if the query has one (RFC 6891, section 6.1.1).
+fn answer(
+    to: &Message<[u8]>,
+    code: Rcode,
+    fill: impl FnOnce(&mut AnswerBuilder<Vec<u8>>) -> Result<(), PushError>,
+) -> Result<Vec<u8>, PushError> {
+    let mut answer = MessageBuilder::new_vec().start_answer(to, code)?;
+    answer.header_mut().set_ra(true);
+    fill(&mut answer)?;
+    let mut rest = answer.additional();
+    if to.opt().is_some() {
+        rest.opt(|opt| {
+            opt.set_udp_payload_size(DATAGRAM);
+            Ok(())
+        })?;
+    }
+    Ok(rest.finish())
+}
+
+/// Builds a query for the addresses of one family.
+pub(super) fn ask(id: u16, name: &impl ToName, kind: Rtype) -> Option<Vec<u8>> {
+    let mut message = MessageBuilder::new_vec();
+    message.header_mut().set_id(id);
+    message.header_mut().set_rd(true);
+    let mut question = message.question();
+    question.push(Question::new_in(name, kind)).ok()?;
+    Some(question.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    use domain::base::Name;
+    use domain::rdata::AllRecordData;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn dns(resolution: Resolution) -> Dns {
+        Dns { names: [("*.example.com".parse().unwrap(), resolution)].into() }
+    }
+
+    fn asked(name: &str, kind: Rtype) -> Vec<u8> {
+        ask(7, &Name::vec_from_str(name).unwrap(), kind).unwrap()
+    }
+
+    fn answered(question: &[u8], resolution: Resolution) -> Message<Vec<u8>> {
+        match fate(question, &dns(resolution)) {
+            Fate::Answer(bytes) => Message::from_octets(bytes).unwrap(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn addresses(message: &Message<Vec<u8>>) -> Vec<String> {
+        let records = message.answer().unwrap().limit_to::<AllRecordData<_, _>>();
+        records.map(|record| record.unwrap().data().to_string()).collect()
+    }
+
+    #[test]
+    fn error_answer_repeats_the_question() {
+        let question = asked("Db.EXAMPLE.com", Rtype::A);
+        let answer = answered(&question, Resolution::Error);
+        let header = answer.header();
+        assert!(header.qr() && header.rd() && header.ra() && !header.tc());
+        assert_eq!((header.id(), header.rcode()), (7, Rcode::SERVFAIL));
+        // Everything after the header: the name with its case, type and class.
+        assert_eq!(answer.as_slice()[12..], question[12..]);
+        assert!(answer.is_answer(&Message::from_octets(question).unwrap()));
+    }
+
+    #[test]
+    fn forged_address_is_the_only_record() {
+        let v4 = Resolution::Wrong(Ipv4Addr::new(10, 6, 6, 6).into());
+        let v6 = Resolution::Wrong(Ipv6Addr::LOCALHOST.into());
+        for (resolution, kind, has) in [
+            (v4, Rtype::A, vec!["10.6.6.6"]),
+            (v4, Rtype::AAAA, vec![]),
+            (v4, Rtype::HTTPS, vec![]),
+            (v6, Rtype::A, vec![]),
+            (v6, Rtype::AAAA, vec!["::1"]),
+            (v6, Rtype::from_int(65_000), vec![]),
+        ] {
+            let answer = answered(&asked("db.example.com", kind), resolution);
+            assert_eq!(answer.header().rcode(), Rcode::NOERROR);
+            assert_eq!(addresses(&answer), has, "{resolution:?} {kind}");
+        }
+    }
+
+    #[test]
+    fn edns_query_gets_edns_answer() {
+        let mut with = MessageBuilder::new_vec().question();
+        let name = Name::vec_from_str("db.example.com").unwrap();
+        with.push(Question::new_in(name, Rtype::A)).unwrap();
+        let mut with = with.additional();
+        with.opt(|opt| {
+            opt.set_udp_payload_size(4096);
+            Ok(())
+        })
+        .unwrap();
+        let with = with.finish();
+        assert!(answered(&with, Resolution::Error).opt().is_some());
+        let without = asked("db.example.com", Rtype::A);
+        assert!(answered(&without, Resolution::Error).opt().is_none());
+    }
+
+    #[test]
+    fn silence_sends_no_answer() {
+        let question = asked("a.b.example.com", Rtype::A);
+        assert_eq!(fate(&question, &dns(Resolution::Silence)), Fate::Silence);
+    }
+
+    #[test]
+    fn unaffected_names_are_forwarded() {
+        let held = dns(Resolution::Silence);
+        assert_eq!(fate(&asked("example.com", Rtype::A), &held), Fate::Forward);
+        assert_eq!(fate(&asked("db.example.com", Rtype::A), &Dns::default()), Fate::Forward);
+        let mut answer = asked("db.example.com", Rtype::A);
+        answer[2] |= 0x80;
+        assert_eq!(fate(&answer, &held), Fate::Forward);
+        let mut notify = asked("db.example.com", Rtype::A);
+        notify[2] |= 4 << 3;
+        assert_eq!(fate(&notify, &held), Fate::Forward);
+        let mut two = asked("db.example.com", Rtype::A);
+        two[5] = 2;
+        assert_eq!(fate(&two, &held), Fate::Forward);
+    }
+
+    #[test]
+    fn question_counts_despite_missing_records() {
+        let mut question = asked("db.example.com", Rtype::A);
+        question[11] = 1; // announces an additional record that is missing
+        assert_eq!(fate(&question, &dns(Resolution::Silence)), Fate::Silence);
+        assert!(matches!(fate(&question, &dns(Resolution::Error)), Fate::Answer(_)));
+    }
+
+    proptest! {
+        #[test]
+        fn any_packet_has_a_fate(
+            mut bytes in prop::collection::vec(any::<u8>(), 0..80), plain: bool,
+        ) {
+            // Random headers are rarely those of a query.
+            if let (true, Some(header)) = (plain, bytes.get_mut(2..12)) {
+                header.copy_from_slice(&[1, 0, 0, 1, 0, 0, 0, 0, 0, 1]);
+            }
+            let all = Dns { names: [("*".parse().unwrap(), Resolution::Error)].into() };
+            let struck = fate(&bytes, &all);
+            prop_assert!(struck != Fate::Silence);
+            if let Fate::Answer(answer) = struck {
+                prop_assert_eq!(&answer[..2], &bytes[..2]);
+                prop_assert!(answer.len() <= bytes.len() + 256 + 11);
+            }
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Shapes outgoing traffic with the kernel's netem, with a separate lane for each shaped link.
+//!
+//! The path of a frame: the packet filter marks it with its outgoing interface and forwards it into the lane, a pair
+//! of veth devices. At the entry, netem delays, drops or corrupts it. At the exit, the packet filter forwards it to
+//! its interface. The rules there drop it if the link has been cut since; otherwise the mark lets it pass. (An ifb
+//! device would reinsert the frame after the rules, where a cut could not stop it.) Before netem, a token bucket
+//! splits long frames into frames of wire size, so that probabilities apply to packets.
+//!
+//! Invariants: a link changes in place, and its frames keep their order. An unused lane is removed after its queued
+//! frames had time to leave, at most [`DRAIN`], because netem cannot release them earlier. Lanes do not disappear
+//! with the process: dropping [`Netem`] removes all of them, and the next agent removes those of a killed agent.
+//!
+//! Differences from the agent's own shaper: corruption may hit the Ethernet header; reordered frames also overtake
+//! frames that wait for bandwidth; a link with low bandwidth and many small frames drops some of them earlier.
+
+mod chance;
+mod qdisc;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use rustix::io::Errno;
+
+use self::qdisc::Settings;
+pub(super) use self::qdisc::loses_first;
+use super::devices::{bring_up, index_of, make_pair, remove};
+use super::interfaces::OWN;
+use super::netfilter::Lane as Way;
+use super::protocol::{HeldLink, Way as Sent};
+use super::shaper::{Sway, Trial};
+use firedrill_check::quantity::Span;
+use firedrill_core::condition::Link;
+
+/// Maximum time to wait for the frames in an unused lane.
+const DRAIN: Duration = Duration::from_secs(3);
+/// Interval between delay changes on a link with jitter.
+const STEP: Duration = Duration::from_millis(5);
+/// Maximum time from the lane's queue to the wire.
+const GRACE: Duration = Duration::from_millis(100);
+/// The kernel's default device queue length; netem has its own limit.
+const QUEUE: u32 = 1000;
+/// MTU of the exit device: any frame fits.
+const MTU_MAX: u32 = 65_535;
+/// The highest jitter that netem supports: its nanoseconds are a signed 32-bit number.
+const JITTER_MAX: Span = Span::millis(2147);
+
+/// Checks that the kernel has everything a lane needs. The error names the missing part.
+pub(super) fn possible() -> Result<(), String> {
+    let tried = |name: &str| {
+        let index = index_of(name).map_err(|why| why.to_string())?;
+        let settings = Settings::of(&Link::default(), 1500);
+        qdisc::split(index, &settings).map_err(|why| lacking("sch_tbf", &why))?;
+        qdisc::emulate(index, &settings, Duration::ZERO).map_err(|why| lacking("sch_netem", &why))
+    };
+    // Try first on a TAP device, which disappears with this process: the kernel may take long to load modules, and a
+    // veth pair would remain if the process is killed meanwhile.
+    if let Ok(device) = Trial::open() {
+        tried(device.name())?;
+    }
+    let [entry, exit] = ["-try-i", "-try-o"].map(|end| format!("{OWN}{end}"));
+    make_pair(&entry, &exit).map_err(|why| lacking("veth", &why))?;
+    let tried = tried(&entry);
+    let removed = index_of(&entry).and_then(remove);
+    tried.and(removed.map_err(|why| format!("cannot remove a device: {why}")))
+}
+
+fn lacking(what: &str, why: &io::Error) -> String {
+    match Errno::from_io_error(why) {
+        Some(Errno::NOENT | Errno::OPNOTSUPP) => format!("this kernel does not have {what}"),
+        _ => format!("{what}: {why}"),
+    }
+}
+
+/// Returns why the kernel's netem cannot apply this link, with the supported limit, or `None` if it can.
+pub fn cannot(link: &Link) -> Option<String> {
+    let jitter = link.jitter;
+    (jitter.0 > JITTER_MAX.0).then(|| {
+        format!("the kernel's netem supports a `jitter` of at most {JITTER_MAX}, found {jitter}")
+    })
+}
+
+/// The lanes of this namespace.
+#[derive(Debug, Default)]
+pub(super) struct Netem {
+    lanes: Vec<Lane>,
+}
+
+#[derive(Debug)]
+struct Lane {
+    number: usize,
+    peers: BTreeSet<IpAddr>,
+    /// Index of the device where frames enter.
+    entry: u32,
+    settings: Settings,
+    /// The jitter state, and when the delay changes next. The agent varies the delay itself, because netem's own
+    /// jitter either reorders frames or raises their mean delay.
+    sway: Sway,
+    sways: Option<Instant>,
+    link: Link,
+    /// When an unused lane is removed.
+    until: Option<Instant>,
+}
+
+impl Netem {
+    /// Creates or updates a lane for each of these links; the other lanes stay unchanged. `mtu` is the largest MTU of
+    /// all interfaces.
+    pub(super) fn prepare(&mut self, links: &[HeldLink], mtu: u32) -> io::Result<()> {
+        for held in links {
+            let settings = Settings::of(&held.link, mtu);
+            match self.lanes.iter_mut().find(|lane| lane.serves(held)) {
+                Some(lane) => lane.change(held.link, settings)?,
+                None => {
+                    let used = |n: &usize| self.lanes.iter().any(|lane| lane.number == *n);
+                    let number = (0..=self.lanes.len()).find(|n| !used(n)).unwrap_or_default();
+                    self.lanes.push(Lane::make(number, held, settings)?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the lanes for the packet filter, including unused ones that still drain.
+    pub(super) fn ways(&self, links: &[HeldLink]) -> Vec<Way> {
+        let way = |lane: &Lane| Way {
+            link: links
+                .iter()
+                .position(|held| held.way == Sent::Out && held.is_shaped() && lane.serves(held)),
+            entry: lane.entry,
+            exit: Lane::names(lane.number)[1].clone(),
+        };
+        self.lanes.iter().map(way).collect()
+    }
+
+    /// Schedules the removal of lanes that serve none of these links. The packet filter must have stopped forwarding
+    /// to them.
+    pub(super) fn settle(&mut self, links: &[HeldLink]) {
+        let now = Instant::now();
+        for lane in self.lanes.iter_mut().filter(|lane| !links.iter().any(|h| lane.serves(h))) {
+            lane.until.get_or_insert(now + (lane.settings.longest() + GRACE).min(DRAIN));
+        }
+    }
+
+    /// Returns when the next lane must be changed or removed.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.lanes.iter().flat_map(|lane| [lane.until, lane.sways]).flatten().min()
+    }
+
+    /// Varies the delays, and removes the lanes that have drained.
+    pub(super) fn sweep(&mut self) {
+        let now = Instant::now();
+        for lane in self.lanes.iter_mut().filter(|lane| lane.sways.is_some_and(|at| at <= now)) {
+            if let Err(why) = lane.emulate() {
+                tracing::warn!("cannot vary a delay: {why}");
+            }
+        }
+        self.lanes.retain(|lane| lane.until.is_none_or(|until| until > now));
+    }
+}
+
+impl Lane {
+    /// Returns the names of the entry and exit devices.
+    fn names(number: usize) -> [String; 2] {
+        ["i", "o"].map(|end| format!("{OWN}{number}{end}"))
+    }
+
+    fn make(number: usize, held: &HeldLink, settings: Settings) -> io::Result<Lane> {
+        let [entry, exit] = Lane::names(number);
+        make_pair(&entry, &exit)?;
+        // Dropping the lane removes the devices, so create it before the remaining steps.
+        let index = index_of(&entry)?;
+        let (peers, link, sway) = (held.peers.clone(), held.link, Sway::default());
+        let mut lane =
+            Lane { number, peers, entry: index, settings, sway, sways: None, link, until: None };
+        bring_up(index, settings.mtu, QUEUE)?;
+        qdisc::split(index, &settings)?;
+        lane.emulate()?;
+        bring_up(index_of(&exit)?, MTU_MAX, QUEUE)?;
+        Ok(lane)
+    }
+
+    fn serves(&self, held: &HeldLink) -> bool {
+        self.until.is_none() && self.peers == held.peers
+    }
+
+    /// Sends all settings to netem, with the current delay.
+    fn emulate(&mut self) -> io::Result<()> {
+        let now = Instant::now();
+        self.sways = (!self.link.jitter.0.is_zero()).then(|| now + STEP);
+        let delay = self.sway.added(&self.link, now, &mut rand::rng());
+        qdisc::emulate(self.entry, &self.settings, delay)
+    }
+
+    fn change(&mut self, link: Link, settings: Settings) -> io::Result<()> {
+        if settings == self.settings {
+            return Ok(());
+        }
+        if settings.mtu != self.settings.mtu {
+            bring_up(self.entry, settings.mtu, QUEUE)?;
+        }
+        qdisc::split(self.entry, &settings)?;
+        let before = std::mem::replace(&mut self.settings, settings);
+        let link = std::mem::replace(&mut self.link, link);
+        let told = self.emulate();
+        if told.is_err() {
+            (self.settings, self.link) = (before, link);
+        }
+        told
+    }
+}
+
+impl Drop for Lane {
+    fn drop(&mut self) {
+        // If the removal fails, the next agent removes the device.
+        let _ = remove(self.entry);
+    }
+}

@@ -1,0 +1,166 @@
+//! An nf_tables transaction: the kernel applies all of it or none.
+
+use crate::network::netlink::{ACK, APPEND, CREATE, EXCLUSIVE, Messages, REQUEST};
+
+use super::expression::Expressions;
+
+const SUBSYSTEM: u16 = 10;
+const BEGIN: u16 = 16;
+const END: u16 = 17;
+const NEW_TABLE: u16 = 0;
+const NEW_CHAIN: u16 = 3;
+const NEW_RULE: u16 = 6;
+pub(super) const GET_RULE: u16 = 7;
+const DELETE_RULE: u16 = 8;
+
+/// The kernel deletes the table when the socket that created it closes, and no other process can modify it
+/// (`NFT_TABLE_F_OWNER`).
+const OWNED: u32 = 0x2;
+const ACCEPT: u32 = 1;
+/// Priority before other rules, which then see only the packets that a real network would have delivered.
+const EARLY: i32 = -500;
+/// Priority before connection tracking, and therefore before address translation.
+const UNTRACKED: i32 = -300;
+
+/// Which packets a table sees.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Table {
+    /// Frames that a device receives and sends.
+    Device,
+    /// IPv4 and IPv6 packets that the node itself receives and sends.
+    Internet,
+}
+
+impl Table {
+    pub(super) const ALL: [Table; 2] = [Table::Device, Table::Internet];
+    pub(super) const NAME: &str = "firedrill";
+
+    fn family(self) -> u8 {
+        match self {
+            Table::Device => 5,
+            Table::Internet => 1,
+        }
+    }
+}
+
+/// Where a chain is attached.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Hook<'a> {
+    /// Frames that a device receives.
+    Ingress(&'a str),
+    /// Frames that a device sends.
+    Egress(&'a str),
+    /// Packets to the node itself.
+    Input,
+    /// Packets from the node itself.
+    Output,
+    /// Packets from the node itself, after all `Output` chains. The kernel routes a packet again if a rule changes
+    /// its destination.
+    Reroute,
+    /// Like `Reroute`, after those chains.
+    RerouteLast,
+}
+
+/// The fixed part of a message: the address family and the resource ID.
+pub(super) fn header(table: Option<Table>) -> [u8; 4] {
+    match table {
+        Some(table) => [table.family(), 0, 0, 0],
+        None => [0, 0, 0, SUBSYSTEM as u8],
+    }
+}
+
+pub(super) fn kind(of: u16) -> u16 {
+    SUBSYSTEM << 8 | of
+}
+
+/// A transaction under construction.
+pub(super) struct Batch {
+    messages: Messages,
+}
+
+impl Batch {
+    pub(super) fn begin(mut messages: Messages) -> Batch {
+        messages.message(BEGIN, REQUEST, &header(None));
+        Batch { messages }
+    }
+
+    fn message(&mut self, of: u16, flags: u16, table: Table) -> &mut Messages {
+        // Request an acknowledgement for each message: the last one confirms the whole transaction.
+        self.messages.message(kind(of), REQUEST | ACK | flags, &header(Some(table)));
+        &mut self.messages
+    }
+
+    /// Creates a table. Fails if it exists.
+    pub(super) fn table(&mut self, table: Table) {
+        let m = self.message(NEW_TABLE, CREATE | EXCLUSIVE, table);
+        m.text(1, Table::NAME);
+        m.number(2, OWNED);
+    }
+
+    /// Creates a chain if it does not exist, and deletes all its rules.
+    pub(super) fn empty_chain(&mut self, table: Table, name: &str, hook: Option<Hook>) {
+        let m = self.message(NEW_CHAIN, CREATE, table);
+        m.text(1, Table::NAME);
+        m.text(3, name);
+        if let Some(hook) = hook {
+            let (number, device) = match hook {
+                Hook::Ingress(device) => (0, Some(device)),
+                Hook::Egress(device) => (1, Some(device)),
+                Hook::Input => (1, None),
+                Hook::Output | Hook::Reroute | Hook::RerouteLast => (3, None),
+            };
+            let (priority, kind) = match hook {
+                Hook::Reroute => (UNTRACKED, "route"),
+                Hook::RerouteLast => (UNTRACKED + 1, "route"),
+                _ => (EARLY, "filter"),
+            };
+            m.nest(4, |m| {
+                m.number(1, number);
+                m.number(2, priority.cast_unsigned());
+                if let Some(device) = device {
+                    m.text(3, device);
+                }
+            });
+            m.number(5, ACCEPT);
+            m.text(7, kind);
+        }
+        let m = self.message(DELETE_RULE, 0, table);
+        m.text(1, Table::NAME);
+        m.text(2, name);
+    }
+
+    /// Appends a rule to a chain; the kernel returns `note` when it lists the rule.
+    pub(super) fn rule(
+        &mut self,
+        table: Table,
+        chain: &str,
+        note: &str,
+        fill: impl FnOnce(&mut Expressions),
+    ) {
+        let m = self.message(NEW_RULE, CREATE | APPEND, table);
+        m.text(1, Table::NAME);
+        m.text(2, chain);
+        m.nest(4, |m| fill(&mut Expressions(m)));
+        if !note.is_empty() {
+            m.attribute(7, &comment(note));
+        }
+    }
+
+    pub(super) fn end(mut self) -> Messages {
+        self.messages.message(END, REQUEST, &header(None));
+        self.messages
+    }
+}
+
+/// Encodes a rule comment in the format that `nft` reads: type, length, null-terminated text.
+fn comment(text: &str) -> Vec<u8> {
+    let mut bytes = vec![0, text.len() as u8 + 1];
+    bytes.extend(text.as_bytes());
+    bytes.push(0);
+    bytes
+}
+
+/// Decodes a comment written by [`comment`].
+pub(super) fn comment_of(bytes: &[u8]) -> Option<&str> {
+    std::str::from_utf8(bytes.get(2..)?.strip_suffix(b"\0")?).ok()
+}

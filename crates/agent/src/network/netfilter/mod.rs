@@ -1,0 +1,160 @@
+//! Injects network faults through the packet filter: nf_tables rules in two tables of the agent's own, configured
+//! over netlink.
+//!
+//! Invariants: the kernel deletes the tables when the agent's socket closes, however the agent ends. Each change is
+//! one transaction that keeps the chains and replaces their rules, so that every packet sees either the old rules or
+//! the new ones. Rules of other programs stay untouched.
+//!
+//! Packets are dropped at the device, so the sender's network stack sees a loss, as on a wire. (A drop in `output`
+//! would return EPERM to the sender.) Kernels before 5.16 have no hook for outgoing frames. There, a cut sends packets
+//! to the loopback device and drops them on arrival, and traffic cannot be shaped. Each address has its own rule with a
+//! counter. There are few peers, so sets are not needed.
+
+mod batch;
+mod confine;
+mod expression;
+mod redirect;
+mod rules;
+mod selector;
+mod watch;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::IpAddr;
+
+use rustix::io::Errno;
+
+use self::batch::{Batch, GET_RULE, Hook, Table};
+use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
+use super::protocol::{HeldLink, Watched};
+use crate::AgentError;
+pub(super) use redirect::{OWN_QUESTION, Redirection};
+pub(super) use rules::{Device, Lane, Wire};
+
+/// The agent's rules. Dropping this removes them.
+#[derive(Debug)]
+pub(super) struct Netfilter {
+    socket: Netlink,
+    /// Whether the kernel has a hook for the frames that a device sends.
+    egress: bool,
+    /// The number of counters for watched packets.
+    watched: usize,
+}
+
+impl Netfilter {
+    /// Claims the namespace by creating the tables. Fails if another agent runs in it. Without `egress`, the hook for
+    /// outgoing frames is not used even if the kernel has it.
+    pub(super) fn claim(egress: bool) -> Result<Netfilter, AgentError> {
+        let mut socket = Netlink::open(Family::Netfilter).map_err(unable)?;
+        let mut batch = Batch::begin(socket.messages());
+        Table::ALL.into_iter().for_each(|table| batch.table(table));
+        socket.tell(batch.end()).map_err(|why| match is_claimed(&why) {
+            true => AgentError::Kernel {
+                what:
+                    "claim the packet filter (requires NET_ADMIN, and no other firedrill agent in \
+                     this network namespace)",
+                why,
+            },
+            false => unable(why),
+        })?;
+        let egress = egress && has_egress(&mut socket).map_err(unable)?;
+        Ok(Netfilter { socket, egress, watched: 0 })
+    }
+
+    /// Returns whether rules can forward outgoing frames to a shaper.
+    pub(super) fn has_egress(&self) -> bool {
+        self.egress
+    }
+
+    /// Replaces the rules so that exactly these links are active on these interfaces. Links that netem shapes use
+    /// these lanes.
+    pub(super) fn hold(
+        &mut self,
+        links: &[HeldLink],
+        wires: &[Wire],
+        lanes: &[Lane],
+    ) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        rules::write(&mut batch, links, wires, lanes, self.egress);
+        self.socket.tell(batch.end())
+    }
+
+    /// Replaces the only addresses whose traffic passes; `None` stands for all. The link rules stay unchanged.
+    pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        confine::write(&mut batch, allowed);
+        self.socket.tell(batch.end())
+    }
+
+    /// Replaces the set of redirected resolvers. The link rules stay unchanged.
+    pub(super) fn redirect(&mut self, redirections: &[Redirection]) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        redirect::write(&mut batch, redirections);
+        self.socket.tell(batch.end())
+    }
+
+    /// Returns the number of packets that the rules of each link matched so far.
+    pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
+        self.counters(rules::NOTE, links)
+    }
+
+    /// Starts to count these packets. Returns the counts for the previous call.
+    pub(super) fn watch(&mut self, watched: &[Watched]) -> io::Result<Vec<u64>> {
+        let packets = self.counters(watch::NOTE, self.watched)?;
+        let mut batch = Batch::begin(self.socket.messages());
+        let counters = watch::write(&mut batch, watched);
+        self.socket.tell(batch.end())?;
+        self.watched = counters;
+        Ok(packets)
+    }
+
+    /// Sums the counters of the rules whose comment is `prefix` and an index below `length`.
+    fn counters(&mut self, prefix: &str, length: usize) -> io::Result<Vec<u64>> {
+        let mut packets = vec![0; length];
+        for table in Table::ALL {
+            let mut request = self.socket.messages();
+            let header = batch::header(Some(table));
+            request.message(batch::kind(GET_RULE), REQUEST | DUMP, &header);
+            request.text(1, Table::NAME);
+            self.socket.dump(request, |reply| {
+                let rule = reply.attributes(4);
+                let comment = rule.get(7).and_then(batch::comment_of);
+                let index = comment.and_then(|c| c.strip_prefix(prefix)?.parse::<usize>().ok());
+                let slot = index.and_then(|index| packets.get_mut(index));
+                if let (Some(slot), Some(count)) = (slot, counted(rule)) {
+                    *slot += count;
+                }
+            })?;
+        }
+        Ok(packets)
+    }
+}
+
+/// Returns true if a claim failed because another agent holds the namespace, or because the permission is missing.
+pub(super) fn is_claimed(why: &io::Error) -> bool {
+    matches!(Errno::from_io_error(why), Some(Errno::PERM | Errno::EXIST))
+}
+
+fn unable(why: io::Error) -> AgentError {
+    AgentError::Kernel { what: "use nf_tables (requires Linux 5.12 or newer, with netdev)", why }
+}
+
+/// Tests whether devices have a hook for the frames that they send, with an empty chain at the loopback device.
+fn has_egress(socket: &mut Netlink) -> io::Result<bool> {
+    let mut batch = Batch::begin(socket.messages());
+    batch.empty_chain(Table::Device, "egress", Some(Hook::Egress("lo")));
+    match socket.tell(batch.end()) {
+        Err(why) if Errno::from_io_error(&why) == Some(Errno::OPNOTSUPP) => Ok(false),
+        told => told.map(|()| true),
+    }
+}
+
+/// Returns the value of a rule's counter.
+fn counted(rule: Attributes) -> Option<u64> {
+    let expressions = rule.nested(4)?;
+    let counter = expressions.into_iter().find_map(|(_, expression)| {
+        let expression = Attributes(expression);
+        (expression.text(1) == Some("counter")).then(|| expression.nested(2))?
+    })?;
+    Some(u64::from_be_bytes(counter.get(2)?.try_into().ok()?))
+}

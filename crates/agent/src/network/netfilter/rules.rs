@@ -1,0 +1,361 @@
+//! Translates links into packet filter rules.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use super::batch::{Batch, Hook, Table};
+use super::expression::{End, Expressions, Refusal, Transport, Version};
+use super::selector::{Selector, selectors};
+use crate::network::interfaces::Interface;
+use crate::network::netem::loses_first;
+use crate::network::protocol::{HeldLink, Way};
+use firedrill_core::condition::Delivery;
+
+/// Base of the mark that shaped frames carry on their second pass through an interface, so that they are not shaped
+/// again. The interface index is added to it, so that a lane returns each frame to the interface it came from. The
+/// mark does not leave the namespace.
+const MARK: u32 = 0x6669_7265;
+
+/// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
+pub(super) const LOST: u32 = 0x6669_7263;
+
+/// The comment of a link's rule, before the index of the link.
+pub(super) const NOTE: &str = "firedrill link ";
+
+/// An interface, and the shaper's device in front of it, if any.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::network) struct Wire {
+    pub(in crate::network) interface: Interface,
+    pub(in crate::network) shaper: Option<Device>,
+}
+
+impl Wire {
+    /// An interface without a shaper.
+    pub(in crate::network) fn bare(interface: Interface) -> Wire {
+        Wire { interface, shaper: None }
+    }
+}
+
+/// A device of the agent's own shaper.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::network) struct Device {
+    pub(in crate::network) index: u32,
+    pub(in crate::network) name: String,
+}
+
+/// A lane through netem for the frames of one link.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::network) struct Lane {
+    /// Index of the link in the list of active links; `None` if the lane only drains.
+    pub(in crate::network) link: Option<usize>,
+    /// Index of the device that the frames are forwarded to.
+    pub(in crate::network) entry: u32,
+    /// Name of the device that the frames come out of.
+    pub(in crate::network) exit: String,
+}
+
+fn mark(interface: &Interface) -> u32 {
+    MARK.wrapping_add(interface.index)
+}
+
+fn note(link: usize) -> String {
+    format!("{NOTE}{link}")
+}
+
+/// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
+pub(super) fn write(
+    batch: &mut Batch,
+    links: &[HeldLink],
+    wires: &[Wire],
+    lanes: &[Lane],
+    egress: bool,
+) {
+    for way in [Way::In, Way::Out] {
+        let device = way == Way::In || egress;
+        cuts(batch, links, way, if device { Table::Device } else { Table::Internet });
+        refusals(batch, links, way);
+    }
+    for wire in wires {
+        devices(batch, links, wire, egress);
+        if wire.interface.ethernet.is_some() {
+            into_lanes(batch, links, wire, lanes);
+        }
+        if let Some(tap) = &wire.shaper {
+            through_tap(batch, links, wire, tap);
+        }
+    }
+    for lane in lanes {
+        out_of_lane(batch, wires, lane);
+    }
+}
+
+/// Returns the name of the chain for packets of this direction.
+fn chain(table: Table, way: Way) -> &'static str {
+    match (table, way) {
+        (Table::Device, Way::In) => "arriving",
+        (Table::Device, Way::Out) => "leaving",
+        (Table::Internet, Way::In) => "input",
+        (Table::Internet, Way::Out) => "output",
+    }
+}
+
+/// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
+/// device.
+fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
+    let (name, in_frame) = (chain(Table::Device, way), table == Table::Device);
+    batch.empty_chain(table, name, (!in_frame).then_some(Hook::RerouteLast));
+    if !in_frame {
+        batch.empty_chain(table, "lost", Some(Hook::Input));
+        batch.rule(table, "lost", "", |e| {
+            e.marked(LOST);
+            e.drop();
+        });
+        batch.rule(table, name, "", |e| {
+            e.on_loopback();
+            e.accept();
+        });
+    }
+    if in_frame {
+        announcements(batch, links, way);
+    }
+    // Let other neighbour discovery pass, as ARP does. Without it, senders would get errors, not silence.
+    batch.rule(table, name, "", |e| {
+        e.neighbour_discovery();
+        e.accept();
+    });
+    for selector in selectors(links, way).filter(|s| in_frame || s.address().is_some()) {
+        let Selector { number, held, .. } = selector;
+        let share = match held.link.delivery {
+            Delivery::Drop => 1.0,
+            _ if held.is_shaped() => continue,
+            _ => held.link.loss.fraction(),
+        };
+        if share == 0.0 {
+            continue;
+        }
+        let mut rule = |only: Option<(Transport, End, u16)>| {
+            batch.rule(table, name, &note(number), |e| {
+                selector.write(e, way, in_frame);
+                if let Some((protocol, end, port)) = only {
+                    e.port(protocol, end, port);
+                }
+                e.share(share);
+                e.count();
+                match selector.address().filter(|_| !in_frame) {
+                    Some(peer) => lose(e, peer),
+                    None => e.drop(),
+                }
+            });
+        };
+        if held.ports.is_empty() {
+            rule(None);
+        }
+        for port in &held.ports {
+            for protocol in [Transport::Tcp, Transport::Udp] {
+                rule(Some((protocol, End::Source, *port)));
+                rule(Some((protocol, End::Destination, *port)));
+            }
+        }
+    }
+}
+
+/// Drops the announcements of floating addresses that would cross a cut, so that a node cannot take such an address
+/// from a node on the other side.
+fn announcements(batch: &mut Batch, links: &[HeldLink], way: Way) {
+    let is_cut = |held: &&HeldLink| held.link.delivery == Delivery::Drop && held.ports.is_empty();
+    for held in links.iter().filter(|held| held.way == way).filter(is_cut) {
+        let mut drop_if = |condition: &dyn Fn(&mut Expressions)| {
+            batch.rule(Table::Device, chain(Table::Device, way), "", |e| {
+                condition(e);
+                e.drop();
+            });
+        };
+        let [peers, assigned] = [&held.peers, &held.segment.assigned]
+            .map(|all| all.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
+        for version in [Version::V4, Version::V6] {
+            for mac in held.segment.hardware.iter().filter(|_| way == Way::In) {
+                drop_if(&|e| {
+                    e.hardware(End::Source, *mac);
+                    e.announcement(version, &peers, None);
+                });
+            }
+            if way == Way::Out && !assigned.is_empty() {
+                drop_if(&|e| {
+                    e.group_frame();
+                    e.announcement(version, &assigned, None);
+                });
+                for peer in peers.iter().filter(|peer| Version::of(**peer) == version) {
+                    drop_if(&|e| e.announcement(version, &assigned, Some(*peer)));
+                }
+            }
+        }
+    }
+}
+
+/// Drops an outgoing packet to this peer without an error for the sender: the packet goes to the loopback device.
+pub(super) fn lose(e: &mut Expressions, peer: IpAddr) {
+    let here = match peer {
+        IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+    };
+    e.set_address(End::Destination, here);
+    e.mark(LOST);
+    e.untracked();
+    e.accept();
+}
+
+/// Rejects packets. Resets and ICMP errors pass: they may come from a rule at the other hook or at the peer.
+fn refusals(batch: &mut Batch, links: &[HeldLink], way: Way) {
+    let (table, name) = (Table::Internet, chain(Table::Internet, way));
+    let hook = match way {
+        Way::In => Hook::Input,
+        Way::Out => Hook::Output,
+    };
+    batch.empty_chain(table, name, Some(hook));
+    // Rules for a hook's own direction come first, so that their counters include the packets they rejected.
+    // Outgoing packets have no Ethernet header yet.
+    let refused: Vec<_> = selectors(links, way)
+        .chain(selectors(links, way.other()))
+        .filter(|s| s.held.link.delivery.is_refusal() && (way == Way::In || s.address().is_some()))
+        .collect();
+    if refused.is_empty() {
+        return;
+    }
+    let passing: [fn(&mut Expressions); 4] = [
+        |e| e.reset(),
+        |e| e.unreachable(Version::V4),
+        |e| e.unreachable(Version::V6),
+        |e| e.neighbour_discovery(),
+    ];
+    for only in passing {
+        batch.rule(table, name, "", |e| {
+            only(e);
+            e.accept();
+        });
+    }
+    for selector in refused {
+        let Selector { number, held, .. } = selector;
+        let mut refuse = |tcp, how| {
+            batch.rule(table, name, &note(number), |e| {
+                selector.write(e, way, false);
+                e.tcp(tcp);
+                e.count();
+                e.refuse(how);
+            });
+        };
+        // Refuse TCP in both directions, whichever one was requested: a connection that works only one way is
+        // useless, and a client whose answers alone were refused would hang.
+        refuse(true, Refusal::Reset);
+        if held.link.delivery == Delivery::Reject && held.way == way {
+            refuse(false, Refusal::Unreachable);
+        }
+    }
+}
+
+/// Returns the name of the chain for frames that an interface receives, before any other rule.
+fn arriving(device: &str) -> String {
+    format!("from {device}")
+}
+
+/// Returns the name of the chain for frames that an interface sends.
+fn leaving(device: &str) -> String {
+    format!("to {device}")
+}
+
+/// Creates the chains of one interface, which jump to the drop rules.
+fn devices(batch: &mut Batch, links: &[HeldLink], wire: &Wire, egress: bool) {
+    let (table, device) = (Table::Device, wire.interface.name.as_str());
+    let (from, to) = (arriving(device), leaving(device));
+    batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
+    batch.rule(table, &from, "", |e| e.jump(chain(table, Way::In)));
+    if !egress {
+        return;
+    }
+    batch.empty_chain(table, &to, Some(Hook::Egress(device)));
+    batch.rule(table, &to, "", |e| e.jump(chain(table, Way::Out)));
+    if links.iter().any(HeldLink::is_shaped) {
+        batch.rule(table, &to, "", |e| {
+            e.marked(mark(&wire.interface));
+            e.accept();
+        });
+    }
+}
+
+/// Iterates over the selectors of the shaped links of this direction.
+fn shaped(links: &[HeldLink], way: Way) -> impl Iterator<Item = Selector<'_>> {
+    let passes = |held: &HeldLink| held.link.delivery != Delivery::Drop && held.is_shaped();
+    selectors(links, way).filter(move |selector| passes(selector.held))
+}
+
+/// Forwards frames to the agent's own shaper, and back to the interface.
+fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device) {
+    let (table, Interface { index, name, .. }) = (Table::Device, &wire.interface);
+    for selector in shaped(links, Way::Out) {
+        batch.rule(table, &leaving(name), &note(selector.number), |e| {
+            selector.write(e, Way::Out, true);
+            e.count();
+            e.forward(tap.index);
+        });
+    }
+    let back = format!("shaped {name}");
+    batch.empty_chain(table, &back, Some(Hook::Ingress(&tap.name)));
+    if let Some(hardware) = wire.interface.ethernet {
+        for selector in shaped(links, Way::In) {
+            batch.rule(table, &arriving(name), &note(selector.number), |e| {
+                // Match only unicast frames: a broadcast would be sent back to the network.
+                e.received_by(hardware);
+                selector.write(e, Way::In, true);
+                e.count();
+                e.forward(tap.index);
+            });
+        }
+        // Shaped incoming frames enter the namespace here, unless their link has been cut meanwhile.
+        batch.rule(table, &back, "", |e| {
+            e.received_by(hardware);
+            e.receive();
+            e.jump(chain(table, Way::In));
+        });
+        batch.rule(table, &back, "", |e| {
+            e.received_by(hardware);
+            e.accept();
+        });
+    }
+    batch.rule(table, &back, "", |e| {
+        e.mark(mark(&wire.interface));
+        e.forward(*index);
+    });
+}
+
+/// Forwards frames into netem's lanes.
+fn into_lanes(batch: &mut Batch, links: &[HeldLink], wire: &Wire, lanes: &[Lane]) {
+    let (table, to) = (Table::Device, leaving(&wire.interface.name));
+    for selector in shaped(links, Way::Out) {
+        let Selector { number, held, .. } = selector;
+        let Some(lane) = lanes.iter().find(|lane| lane.link == Some(number)) else { continue };
+        if loses_first(&held.link) {
+            batch.rule(table, &to, &note(number), |e| {
+                selector.write(e, Way::Out, true);
+                e.share(held.link.loss.fraction());
+                e.count();
+                e.drop();
+            });
+        }
+        batch.rule(table, &to, &note(number), |e| {
+            selector.write(e, Way::Out, true);
+            e.count();
+            e.mark(mark(&wire.interface));
+            e.forward(lane.entry);
+        });
+    }
+}
+
+/// Forwards the frames from a lane to the interface that they were about to leave by.
+fn out_of_lane(batch: &mut Batch, wires: &[Wire], lane: &Lane) {
+    let back = format!("shaped {}", lane.exit);
+    batch.empty_chain(Table::Device, &back, Some(Hook::Ingress(&lane.exit)));
+    for Wire { interface, .. } in wires.iter().filter(|wire| wire.interface.ethernet.is_some()) {
+        batch.rule(Table::Device, &back, "", |e| {
+            e.marked(mark(interface));
+            e.forward(interface.index);
+        });
+    }
+}

@@ -1,0 +1,84 @@
+//! Selects the packets of a link: by the peer's IP addresses, and on an Ethernet segment by its hardware addresses.
+//!
+//! Invariant: a packet matches at most one selector of a link, so random loss applies to it once.
+
+use std::net::IpAddr;
+
+use super::expression::{End, Expressions, Version};
+use crate::network::protocol::{HeldLink, Mac, Way};
+
+/// IP traffic without neighbour discovery, in parts that one rule each can match.
+const KINDS: [Kind; 3] = [Kind::V4, Kind::V6, Kind::IcmpV6];
+
+#[derive(Debug, Clone, Copy)]
+enum Kind {
+    V4,
+    V6,
+    IcmpV6,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum By {
+    Address(IpAddr),
+    Hardware(Mac, Kind),
+    Multicast(Kind),
+}
+
+/// A part of the packets of a link.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Selector<'a> {
+    /// The index of the link.
+    pub number: usize,
+    pub held: &'a HeldLink,
+    by: By,
+}
+
+/// Iterates over the selectors of the links of this direction.
+pub(super) fn selectors(links: &[HeldLink], way: Way) -> impl Iterator<Item = Selector<'_>> {
+    let links = links.iter().enumerate().filter(move |(_, held)| held.way == way);
+    links.flat_map(|(number, held)| {
+        let addresses = held.peers.iter().map(|peer| By::Address(peer.to_canonical()));
+        let hardware = held.segment.hardware.iter();
+        let hardware = hardware.flat_map(|mac| KINDS.map(|kind| By::Hardware(*mac, kind)));
+        let multicast = KINDS.into_iter().filter(|_| held.segment.multicast).map(By::Multicast);
+        addresses.chain(hardware).chain(multicast).map(move |by| Selector { number, held, by })
+    })
+}
+
+impl Selector<'_> {
+    /// The peer's IP address. `None`: the selector needs the Ethernet header.
+    pub fn address(&self) -> Option<IpAddr> {
+        match self.by {
+            By::Address(address) => Some(address),
+            By::Hardware(..) | By::Multicast(_) => None,
+        }
+    }
+
+    /// Matches the packets that travel in this direction. `in_frame`: the rule is in the table of devices.
+    pub fn write(&self, e: &mut Expressions, way: Way, in_frame: bool) {
+        let end = match way {
+            Way::In => End::Source,
+            Way::Out => End::Destination,
+        };
+        let kind = match self.by {
+            By::Address(address) => return e.address(end, address, in_frame),
+            By::Hardware(mac, kind) => {
+                e.hardware(end, mac);
+                kind
+            }
+            By::Multicast(kind) => {
+                e.group_frame();
+                kind
+            }
+        };
+        let version = if matches!(kind, Kind::V4) { Version::V4 } else { Version::V6 };
+        e.version(version, in_frame);
+        if version == Version::V6 {
+            e.icmpv6_data(matches!(kind, Kind::IcmpV6));
+        }
+        let peers = self.held.peers.iter().map(IpAddr::to_canonical);
+        peers
+            .filter(|peer| Version::of(*peer) == version)
+            .for_each(|peer| e.other_address(end, peer));
+    }
+}

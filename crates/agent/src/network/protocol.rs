@@ -1,0 +1,306 @@
+//! The protocol between runner and agent: one JSON object per line, over the container's attach stream.
+//!
+//! The agent first sends a [`Hello`]. It then answers each request ([`Order`]) with one [`Done`] that has the same
+//! ID, in any order. The agent exits when its input ends, or when no line arrives within the lease. Its exit reverts
+//! all faults.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::conversation;
+use firedrill_core::condition::{Dns, Link};
+
+/// A line to the agent.
+pub type Request = conversation::Request<Order>;
+/// A line from the agent.
+pub type Answer = conversation::Answer<Done>;
+
+/// The agent's first line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hello {
+    /// firedrill's version. The runner rejects an agent with a different version.
+    pub version: String,
+    /// UDP port for probe datagrams, on every address of the namespace.
+    pub probe_port: u16,
+    /// TCP port where the agent accepts connections and closes them immediately.
+    pub connect_port: u16,
+    /// Addresses of the namespace, without loopback.
+    pub addresses: BTreeSet<IpAddr>,
+    /// Gateways of the namespace's routes. `None`: they are unknown.
+    #[serde(default)]
+    pub gateways: Option<BTreeSet<IpAddr>>,
+    /// How the agent can shape traffic, given the kernel and the container.
+    pub shaping: Shaping,
+}
+
+/// How traffic is delayed, rate-limited and corrupted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Shaping {
+    /// With the kernel's netem.
+    Netem,
+    /// With the agent's own shaper behind a TAP device. Contains the reason why netem is not available.
+    Tap(String),
+    /// Not possible. Contains the reason.
+    Nothing(String),
+    /// Not possible, and neither is any other network fault, because the kernel lacks the packet filter. Contains the
+    /// reason.
+    Unfiltered(String),
+}
+
+/// A command to the agent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    /// Replaces the active link faults with this list. Idempotent; an empty list heals all links.
+    Hold(Vec<HeldLink>),
+    /// Drops the traffic with all addresses except these. Idempotent; `None` heals. Independent of [`Order::Hold`].
+    Confine(Option<BTreeSet<IpAddr>>),
+    /// Renews the lease, as every other order does.
+    Beat,
+    /// Sends datagrams to the probe port of another agent or of the runner, which echoes them.
+    Probe(Probe),
+    /// Requests the datagrams of this probe that arrived here.
+    Heard {
+        /// ID of the probe.
+        probe: u64,
+    },
+    /// Opens a TCP connection to check whether the address accepts it, refuses it or does not answer.
+    Connect {
+        /// Destination address.
+        to: SocketAddr,
+        /// Timeout.
+        wait: Duration,
+    },
+    /// Requests the peers of the TCP connections to a local port.
+    Callers {
+        /// The port.
+        port: u16,
+    },
+    /// Resolves a host the way any program of the node does, including its hosts file.
+    Addresses {
+        /// Name of the host.
+        host: String,
+    },
+    /// Replaces the active DNS faults. Idempotent; the default value heals DNS. Independent of [`Order::Hold`].
+    Resolve(Dns),
+    /// Looks up a name at the node's resolvers (resolv.conf(5)), to verify that a DNS fault is in effect.
+    LookUp {
+        /// A name that ends with a dot is fully qualified, as in patterns. Other names are also looked up in the
+        /// search domains.
+        name: String,
+        /// Timeout for all answers together.
+        wait: Duration,
+    },
+    /// Requests the active links, as read from the kernel, with the packets that each rule matched so far.
+    Count,
+    /// Starts to count the packets that the node sends to these destinations, in place of those of the previous order.
+    /// The answer has the counts for the previous order.
+    Watch(Vec<Watched>),
+}
+
+/// Outgoing packets to count.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Watched {
+    /// Packets to these addresses, with one count for each port.
+    Ports {
+        /// The destination addresses.
+        addresses: BTreeSet<IpAddr>,
+        /// The destination ports.
+        ports: Vec<(Transport, u16)>,
+    },
+    /// Multicast packets, except for those that manage groups and neighbours. One count.
+    Multicast,
+}
+
+/// A transport protocol with ports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Transport {
+    /// TCP.
+    Tcp,
+    /// UDP.
+    Udp,
+}
+
+/// The hardware address of an Ethernet interface.
+pub type Mac = [u8; 6];
+
+/// A fault on the traffic with some addresses, in one direction.
+///
+/// Cuts and refusals may be applied in both directions and at both ends; TCP is always refused in both directions.
+/// Loss adds up if applied twice, so apply it at one end only. Apply shaping ([`HeldLink::is_shaped`]) to outgoing
+/// traffic. Incoming traffic supports only a bandwidth limit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct HeldLink {
+    /// Addresses of the peer.
+    pub peers: BTreeSet<IpAddr>,
+    /// Direction of the traffic.
+    pub way: Way,
+    /// Restricts the fault to TCP and UDP traffic on these ports, whichever end listens there. Empty means all
+    /// traffic. Traffic of single ports can only be cut.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub ports: BTreeSet<u16>,
+    /// The fault.
+    pub link: Link,
+    /// The other traffic of the link, if the peer is on the node's Ethernet segment.
+    #[serde(default, skip_serializing_if = "Segment::is_empty")]
+    pub segment: Segment,
+}
+
+/// The traffic of a link that the peer's addresses do not identify.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Segment {
+    /// Hardware addresses of the peer. They identify the traffic of its link-local and floating addresses, and the
+    /// multicast that it sends. A cut of incoming traffic also drops its announcements of floating addresses.
+    pub hardware: BTreeSet<Mac>,
+    /// Whether the fault also applies to the node's outgoing multicast and broadcast. At most one link may set this.
+    pub multicast: bool,
+    /// The node's own addresses, for a peer without an agent. If there are any, a cut of outgoing traffic keeps the
+    /// node from announcing other addresses to the peer.
+    pub assigned: BTreeSet<IpAddr>,
+}
+
+impl Segment {
+    fn is_empty(&self) -> bool {
+        *self == Segment::default()
+    }
+}
+
+impl HeldLink {
+    /// Returns true if the packet filter alone cannot apply the fault.
+    pub fn is_shaped(&self) -> bool {
+        self.link.is_shaped()
+    }
+}
+
+/// Direction of traffic, seen from the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Way {
+    /// Incoming.
+    In,
+    /// Outgoing.
+    Out,
+}
+
+impl Way {
+    /// Returns the opposite direction.
+    pub fn other(self) -> Way {
+        match self {
+            Way::In => Way::Out,
+            Way::Out => Way::In,
+        }
+    }
+}
+
+/// A series of datagrams that tests a link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Probe {
+    /// ID, unique within the drill.
+    pub probe: u64,
+    /// Destination address.
+    pub to: SocketAddr,
+    /// Number of datagrams.
+    pub count: u32,
+    /// Padding of each datagram in bytes.
+    pub padding: u16,
+    /// Padding of each echo in bytes.
+    pub answer: u16,
+    /// Interval between datagrams.
+    pub every: Duration,
+    /// Timeout for the last echo.
+    pub wait: Duration,
+}
+
+/// The result of an order.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Done {
+    /// The faults are active.
+    Held,
+    /// The lease is renewed.
+    Beaten,
+    /// Round-trip times of the echoes that arrived in time, in nanoseconds.
+    Probed {
+        /// Number of datagrams sent.
+        sent: u32,
+        /// Round-trip time of each echo, including duplicates.
+        round_trips: Vec<u64>,
+        /// Time from the first echo to the last.
+        over: u64,
+    },
+    /// One-way times of a probe's datagrams that arrived, in nanoseconds. Valid only if sender and receiver share a
+    /// kernel, and therefore its clock.
+    Heard {
+        /// One-way time of each datagram.
+        one_way: Vec<u64>,
+        /// Time from the first arrival to the last.
+        over: u64,
+    },
+    /// The result of a TCP connect.
+    Connected {
+        /// The outcome.
+        how: Connect,
+        /// Duration in nanoseconds.
+        took: u64,
+    },
+    /// The peers of the connections.
+    Callers(BTreeSet<SocketAddr>),
+    /// The addresses of a host.
+    Addresses(BTreeSet<IpAddr>),
+    /// The result of a DNS lookup.
+    LookedUp {
+        /// The outcome.
+        how: LookUp,
+        /// Duration in nanoseconds.
+        took: u64,
+    },
+    /// Packet counts, in the order of the active links.
+    Counted(Vec<Counted>),
+    /// Packet counts, in the order of the previous [`Order::Watch`].
+    Watched(Vec<u64>),
+}
+
+/// Outcome of a TCP connect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Connect {
+    /// The peer accepted the connection.
+    Accepted,
+    /// The connection was refused by a reset or an ICMP error.
+    Refused,
+    /// No answer before the timeout.
+    Silent,
+}
+
+/// Outcome of a DNS lookup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LookUp {
+    /// The addresses found, IPv4 and IPv6; may be empty.
+    Found(BTreeSet<IpAddr>),
+    /// A DNS error code: 2 is SERVFAIL, 3 is NXDOMAIN (RFC 1035, section 4.1.1).
+    Refused(u8),
+    /// No resolver answered before the timeout.
+    Silent,
+    /// No resolver could be reached. Contains the reason.
+    Unreachable(String),
+}
+
+/// Packet count of one link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counted {
+    /// Addresses of the peer.
+    pub peers: BTreeSet<IpAddr>,
+    /// Direction of the traffic.
+    pub way: Way,
+    /// Number of packets that the rules matched.
+    pub packets: u64,
+}

@@ -1,0 +1,141 @@
+//! The agent's main loop: executes orders and answers them.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use tokio::time::Instant;
+
+use super::callers::callers;
+use super::connect;
+use super::dns::look_up;
+use super::gateways::gateways;
+use super::interfaces::addresses;
+use super::keeper::Keeper;
+use super::netfilter::is_claimed;
+use super::probe::Prober;
+use super::protocol::{Done, Hello, Order, Shaping};
+use crate::AgentError;
+use crate::conversation::{Ended, Manners, Obedient, Say, converse};
+use firedrill_core::runtime;
+
+/// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
+/// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16.
+pub async fn serve(manners: Manners, egress: bool) -> Result<Ended, AgentError> {
+    let system = |what| move |why| AgentError::Kernel { what, why };
+    let prober = Prober::bind().map_err(system("listen for probes"))?;
+    let connect_port = connect::accept_all().await.map_err(system("listen for connects"))?;
+    let keeper = match Keeper::claim(egress) {
+        // The runner learns the reason from the agent's first line.
+        Err(AgentError::Kernel { what, why }) if !is_claimed(&why) => {
+            Err(AgentError::Kernel { what, why }.to_string())
+        }
+        claimed => Ok(claimed?),
+    };
+    let mut node = Node { keeper, prober, connect_port };
+    let hello = node.hello()?;
+    converse(manners, &hello, &mut node).await
+}
+
+struct Node {
+    /// The reason if the kernel supports no network fault.
+    keeper: Result<Keeper, String>,
+    prober: Prober,
+    connect_port: u16,
+}
+
+impl Node {
+    fn hello(&self) -> Result<Hello, AgentError> {
+        let addresses = addresses();
+        let system =
+            |why| AgentError::Kernel { what: "list the addresses of this network namespace", why };
+        Ok(Hello {
+            version: env!("CARGO_PKG_VERSION").into(),
+            probe_port: self.prober.port(),
+            connect_port: self.connect_port,
+            addresses: addresses.map_err(system)?,
+            gateways: gateways().ok(),
+            shaping: match &self.keeper {
+                Ok(keeper) => keeper.shaping().clone(),
+                Err(why) => Shaping::Unfiltered(why.clone()),
+            },
+        })
+    }
+}
+
+impl Obedient for Node {
+    type Order = Order;
+
+    fn due(&self) -> Option<Instant> {
+        self.keeper.as_ref().ok()?.due().map(Instant::from_std)
+    }
+
+    fn do_due(&mut self) {
+        if let Ok(keeper) = &mut self.keeper {
+            keeper.sweep();
+        }
+    }
+
+    fn obey(&mut self, id: u64, order: Order, say: &Say) {
+        let keeper = self.keeper.as_mut().map_err(|why| why.clone());
+        let result = match order {
+            Order::Hold(links) => keeper.and_then(|k| k.hold(links)).map(|()| Done::Held),
+            Order::Resolve(dns) => keeper.and_then(|k| k.resolve(dns)).map(|()| Done::Held),
+            Order::Confine(allowed) => {
+                keeper.and_then(|k| k.confine(allowed.as_ref())).map(|()| Done::Held)
+            }
+            Order::Beat => keeper.map_or(Ok(()), Keeper::refresh).map(|()| Done::Beaten),
+            Order::Count => keeper.and_then(Keeper::count).map(Done::Counted),
+            Order::Watch(watched) => keeper.and_then(|k| k.watch(&watched)).map(Done::Watched),
+            Order::Callers { port } => callers(port)
+                .map(Done::Callers)
+                .map_err(|why| format!("cannot list the connections: {why}")),
+            Order::Heard { probe } => {
+                let times = self.prober.heard(probe);
+                Ok(Done::Heard { over: times.over(), one_way: times.each })
+            }
+            Order::Connect { to, wait } => {
+                let say = say.clone();
+                runtime::spawn(async move {
+                    let (how, took) = connect::connect(to, wait).await;
+                    say.answer(id, Ok(Done::Connected { how, took }));
+                });
+                return;
+            }
+            Order::Addresses { host } => {
+                let say = say.clone();
+                runtime::spawn(async move { say.answer(id, addresses_of(&host).await) });
+                return;
+            }
+            Order::LookUp { name, wait } => {
+                let say = say.clone();
+                runtime::spawn(async move {
+                    let result = look_up(&name, wait).await;
+                    say.answer(id, result.map(|(how, took)| Done::LookedUp { how, took }));
+                });
+                return;
+            }
+            Order::Probe(probe) => {
+                let (prober, say) = (self.prober.clone(), say.clone());
+                runtime::spawn(async move {
+                    let (sent, times) = prober.probe(&probe).await;
+                    let (over, round_trips) = (times.over(), times.each);
+                    let done = Done::Probed { sent, round_trips, over };
+                    say.answer(id, Ok(done));
+                });
+                return;
+            }
+        };
+        say.answer(id, result);
+    }
+}
+
+/// Resolves a host. The container shares the node's resolv.conf and hosts file.
+async fn addresses_of(host: &str) -> Result<Done, String> {
+    let found = tokio::net::lookup_host((host, 0)).await;
+    let found = found.map_err(|e| format!("cannot resolve `{host}`: {e}"))?;
+    let addresses: BTreeSet<IpAddr> = found.map(|address| address.ip().to_canonical()).collect();
+    match addresses.is_empty() {
+        true => Err(format!("`{host}` has no address")),
+        false => Ok(Done::Addresses(addresses)),
+    }
+}

@@ -1,0 +1,323 @@
+//! Clock skew: processes see a wall clock with an offset, which reverts automatically.
+//!
+//! Programs usually read the time through code that the kernel maps into each process (the vDSO), not through a
+//! system call. Its pages become private to the process when they are written to. A process that may trace the target
+//! (CAP_SYS_PTRACE, or the same user) can write to them through `/proc/PID/mem`. firedrill puts a jump near the entry
+//! of each time function, which leads to a stub in the unused space after the image. `entry` explains why no thread
+//! needs to be stopped; `stub` is the code. Nothing is attached with ptrace, no signal is sent and no system call is
+//! interrupted, so this also works for the first process of a namespace.
+//!
+//! A forked child inherits the modified pages with its own copy of the offset and deadline; exec removes them.
+//! [`Skewer::hold`] must therefore be called repeatedly, at intervals shorter than the lease. Each call finds new
+//! processes, skews them, and extends the deadline of all. Without these calls, processes see the correct time again
+//! when the lease expires.
+//!
+//! This works for all callers of the vDSO, including static and Go programs. Limits:
+//! - A program that makes the system call itself, or reads the time-stamp counter, sees the correct time.
+//! - Timers on the wall clock (`timerfd`, `clock_nanosleep`, timeouts given as a wall time) expire by the correct
+//!   time. Timestamps from the kernel (files, sockets) are also correct.
+//! - A new process sees the correct time until the next call of `hold`.
+//! - 32-bit programs, and those in a time namespace of their own, are rejected with their name.
+//! - Clocks do not go back beyond 1970; they stop there.
+//! - If the holder is killed, the jump remains until the process ends or another `release` removes it. The time is
+//!   correct, but each read takes some tens of nanoseconds longer.
+//!
+//! Invariants: firedrill writes only to an image that matches the machine's own vDSO byte for byte, or that this same
+//! program has modified. Only one writer is active at a time (`process::turn`), across all agents. Otherwise one
+//! could write a jump while another removes the stub it leads to, and the process would crash.
+
+mod entry;
+mod process;
+mod release;
+mod stub;
+mod vdso;
+mod whole;
+mod witness;
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+
+use self::process::Memory;
+use self::stub::{State, Stub};
+use self::vdso::Vdso;
+use firedrill_core::condition::ClockSkew;
+
+pub use self::release::Released;
+pub use self::witness::{Measured, Witness, testify};
+
+/// Why clocks cannot be skewed on this machine.
+#[derive(Debug, thiserror::Error)]
+pub enum ClockError {
+    /// The stub exists only for x86-64.
+    #[error("clock skew requires x86_64 nodes, found {0}")]
+    Architecture(&'static str),
+    /// The kernel's time functions differ from the supported ones.
+    #[error("clock skew is not possible on this kernel (Linux {release}): {why}")]
+    Kernel {
+        /// The missing or unexpected part.
+        why: String,
+        /// The kernel release, for the error message.
+        release: String,
+    },
+    /// `/proc` cannot be read.
+    #[error(
+        "cannot read {path}: {source}; check that it belongs to a procfs of the node's PID \
+         namespace"
+    )]
+    Proc {
+        /// The path.
+        path: String,
+        /// The error from the system.
+        source: io::Error,
+    },
+}
+
+/// A process whose clock could not be skewed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Refusal {
+    /// Process ID.
+    pub pid: u32,
+    /// Process name.
+    pub name: String,
+    /// The reason, and what to do.
+    pub why: String,
+}
+
+/// The result of one [`Skewer::hold`].
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Held {
+    /// Number of processes that are skewed now.
+    pub skewed: usize,
+    /// Number of these that were not skewed before this call.
+    pub fresh: usize,
+    /// Processes that are not skewed. Excludes kernel threads and zombies, which read no clock.
+    pub refused: Vec<Refusal>,
+}
+
+/// The clock state of a process, read back from its memory.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reading {
+    /// Process ID.
+    pub pid: u32,
+    /// Process name.
+    pub name: String,
+    /// Whether all its time functions lead to the stub.
+    pub patched: bool,
+    /// Current offset of its clock.
+    pub offset: ClockSkew,
+}
+
+/// Skews the clocks of processes.
+pub struct Skewer {
+    proc: PathBuf,
+    whom: Box<dyn Fn(u32) -> bool + Send + Sync>,
+    vdso: Vdso,
+    stub: Stub,
+}
+
+/// Attempts per process.
+const TRIES: usize = 3;
+
+impl Skewer {
+    /// Creates a skewer for the selected processes under `proc` (a procfs, such as `/proc`). It never skews the
+    /// calling process, which needs the correct time. Reads this process's own vDSO, which must be unmodified, and
+    /// tests for about 20 ms whether this machine writes words atomically.
+    pub fn new(
+        proc: impl Into<PathBuf>,
+        whom: impl Fn(u32) -> bool + Send + Sync + 'static,
+    ) -> Result<Skewer, ClockError> {
+        if !cfg!(target_arch = "x86_64") {
+            return Err(ClockError::Architecture(std::env::consts::ARCH));
+        }
+        let vdso = own_vdso()?;
+        let stub = Stub::new(&vdso).map_err(on_this_kernel)?;
+        let whole = whole::words_are_written_whole().map_err(|e| unread("/proc/self/mem", e))?;
+        if !whole {
+            let why =
+                "it does not write memory words atomically, so threads could execute partial code";
+            return Err(on_this_kernel(why.into()));
+        }
+        Ok(Skewer { proc: proc.into(), whom: Box::new(whom), vdso, stub })
+    }
+
+    /// Sets the wall clock offset of each process to `skew`, for `lease` from now unless this is called again.
+    /// Idempotent; a zero skew is a [`Skewer::release`]. Blocks for about 0.1 ms per process.
+    pub fn hold(&self, skew: ClockSkew, lease: Duration) -> Result<Held, ClockError> {
+        if skew.is_none() {
+            self.release(release::PATIENCE)?;
+            return Ok(Held::default());
+        }
+        let mut held = Held::default();
+        for (pid, folder) in self.wanted()? {
+            match self.reach(&folder, skew, lease) {
+                Ok(None) => {}
+                Ok(Some(fresh)) => {
+                    held.skewed += 1;
+                    held.fresh += usize::from(fresh);
+                }
+                Err(why) => {
+                    held.refused.push(Refusal { pid, name: process::name(&folder), why });
+                }
+            }
+        }
+        Ok(held)
+    }
+
+    /// Reads the clock state of all accessible processes from their memory.
+    pub fn measure(&self) -> Result<Vec<Reading>, ClockError> {
+        let mut readings = vec![];
+        let now = monotonic();
+        for (pid, folder) in self.wanted()? {
+            let Ok(Some((_, state))) = self.look(&folder) else { continue };
+            let all = self.stub.switches.len();
+            let (patched, offset) = match state {
+                State::Ours { diverted, offset, deadline, .. } => {
+                    let holds = diverted > 0 && now < deadline;
+                    (diverted == all, if holds { offset } else { ClockSkew::NONE })
+                }
+                _ => (false, ClockSkew::NONE),
+            };
+            readings.push(Reading { pid, name: process::name(&folder), patched, offset });
+        }
+        Ok(readings)
+    }
+
+    /// Returns the IDs and `/proc` folders of the selected processes.
+    fn wanted(&self) -> Result<Vec<(u32, PathBuf)>, ClockError> {
+        let here = |source| ClockError::Proc { path: self.proc.display().to_string(), source };
+        let mut pids = process::numbered(&self.proc).map_err(here)?;
+        // The procfs of another namespace has no `self` link for this process, but does not list this process either.
+        let own = fs::read_link(self.proc.join("self")).ok();
+        let own = own.and_then(|own| own.to_str()?.parse::<u32>().ok());
+        pids.retain(|pid| Some(*pid) != own && (self.whom)(*pid));
+        Ok(pids.into_iter().map(|pid| (pid, self.proc.join(pid.to_string()))).collect())
+    }
+
+    /// Skews one process. Returns true if it was not skewed before, and `None` if it has no vDSO or no longer exists.
+    /// Retries after an error, because the process may have executed another program meanwhile.
+    fn reach(
+        &self,
+        folder: &Path,
+        skew: ClockSkew,
+        lease: Duration,
+    ) -> Result<Option<bool>, String> {
+        let mut why = String::new();
+        for _ in 0..TRIES {
+            let _turn = process::turn().map_err(|e| in_words(&e))?;
+            let tried = match self.look(folder) {
+                Ok(None) => return Ok(None),
+                Ok(Some((memory, state))) => self.skew(folder, &memory, &state, skew, lease),
+                Err(why) => Err(why),
+            };
+            match tried {
+                Ok(fresh) => return Ok(Some(fresh)),
+                Err(_) if !process::lives(folder) => return Ok(None),
+                Err(error) => why = error,
+            }
+        }
+        Err(why)
+    }
+
+    /// Reads the state of one process; `None` if it has no vDSO.
+    fn look(&self, folder: &Path) -> Result<Option<(Memory, State)>, String> {
+        let Some(memory) = Memory::open(folder).map_err(|e| in_words(&e))? else { return Ok(None) };
+        let image = memory.read(self.vdso.bytes.len()).map_err(|e| in_words(&e))?;
+        let state = self.stub.state(&self.vdso, &image);
+        Ok(Some((memory, state)))
+    }
+
+    /// Writes the stub, the offset and the jumps. Returns true if the process was not skewed before.
+    fn skew(
+        &self,
+        folder: &Path,
+        memory: &Memory,
+        state: &State,
+        skew: ClockSkew,
+        lease: Duration,
+    ) -> Result<bool, String> {
+        let (turn, diverted) = match state {
+            State::Foreign => {
+                return Err("its vDSO is unknown, or was changed by another program".into());
+            }
+            State::Pristine | State::Unfinished => (0, 0),
+            State::Ours { turn, diverted, .. } => (*turn, *diverted),
+        };
+        if process::time_namespace(folder) != process::time_namespace(&self.proc.join("self")) {
+            return Err("it has a separate time namespace".into());
+        }
+        let written = || -> io::Result<()> {
+            if !matches!(state, State::Ours { .. }) {
+                let (at, magic) = self.stub.magic();
+                let body = self.stub.bytes.get(magic.len()..).unwrap_or_default();
+                memory.write(at + magic.len(), body)?;
+                memory.write(at, magic)?;
+            }
+            let lease = u64::try_from(lease.as_nanos()).unwrap_or(u64::MAX);
+            for (at, bytes) in self.stub.words(turn, skew, monotonic().saturating_add(lease)) {
+                memory.write(at, &bytes)?;
+            }
+            if diverted < self.stub.switches.len() {
+                for switch in &self.stub.switches {
+                    memory.write(switch.at, &switch.diverted)?;
+                }
+            }
+            Ok(())
+        };
+        written().map_err(|e| in_words(&e))?;
+        Ok(diverted == 0)
+    }
+}
+
+impl std::fmt::Debug for Skewer {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.debug_struct("Skewer").field("proc", &self.proc).finish_non_exhaustive()
+    }
+}
+
+fn in_words(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            format!("cannot open its memory ({error}): add CAP_SYS_PTRACE, or run as its user")
+        }
+        _ => format!("cannot access its memory: {error}"),
+    }
+}
+
+fn monotonic() -> u64 {
+    let now = clock_gettime(ClockId::Monotonic);
+    let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
+    seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).unwrap_or_default()
+}
+
+fn on_this_kernel(why: String) -> ClockError {
+    let release = rustix::system::uname().release().to_string_lossy().into_owned();
+    ClockError::Kernel { why, release }
+}
+
+fn unread(path: &str, source: io::Error) -> ClockError {
+    ClockError::Proc { path: path.into(), source }
+}
+
+fn own_vdso() -> Result<Vdso, ClockError> {
+    let maps = "/proc/self/maps";
+    let text = fs::read_to_string(maps).map_err(|source| unread(maps, source))?;
+    let missing = || on_this_kernel("it does not map a vDSO into processes".into());
+    let line = text.lines().find(|line| line.ends_with("[vdso]")).ok_or_else(missing)?;
+    let address = |hex: &str| usize::from_str_radix(hex, 16).ok();
+    let range = line.split(' ').next().and_then(|range| range.split_once('-'));
+    let range = range.and_then(|(start, end)| address(start).zip(address(end)));
+    let length = range.and_then(|(start, end)| end.checked_sub(start)).ok_or_else(missing)?;
+    let read = Memory::open(Path::new("/proc/self")).and_then(|memory| match memory {
+        Some(memory) => memory.read(length),
+        None => Err(io::ErrorKind::NotFound.into()),
+    });
+    let bytes = read.map_err(|source| unread("/proc/self/mem", source))?;
+    Vdso::parse(bytes).map_err(on_this_kernel)
+}
+
+#[cfg(test)]
+mod tests;

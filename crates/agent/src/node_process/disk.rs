@@ -1,0 +1,195 @@
+//! Fills file systems of a node, and keeps them full, with unnamed files. The kernel frees them when the agent exits
+//! for any reason.
+//!
+//! Invariant: never fills more than the limit, which protects file systems that other programs use.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{
+    AtFlags, FallocateFlags, Mode, OFlags, ResolveFlags, fallocate, fstatvfs, open, openat2,
+    unlinkat,
+};
+use rustix::io::Errno;
+
+use super::protocol::Room;
+use firedrill_check::quantity::Bytes;
+use firedrill_core::condition::Disk;
+
+/// Block size in bytes if the file system does not report one.
+const BLOCK: u64 = 4096;
+/// Temporary name of the file, on file systems without unnamed files.
+const NAME: &str = ".firedrill-fills-this-disk";
+
+/// The file systems that are kept full.
+#[derive(Debug)]
+pub(super) struct Filler {
+    /// The node's root folder, as seen from the agent.
+    root: PathBuf,
+    full: BTreeMap<String, Filled>,
+    /// File systems that were not full for a while, with the first reason.
+    lapses: BTreeMap<String, String>,
+}
+
+#[derive(Debug)]
+struct Filled {
+    file: File,
+    length: u64,
+    at_most: u64,
+}
+
+impl Filler {
+    pub(super) fn of(root: &Path) -> Filler {
+        Filler { root: root.to_path_buf(), full: BTreeMap::new(), lapses: BTreeMap::new() }
+    }
+
+    /// Fills exactly these file systems, and frees the others.
+    pub(super) fn hold(&mut self, disk: &Disk) -> Result<(), String> {
+        self.full.retain(|folder, _| disk.full.contains_key(folder));
+        for (folder, at_most) in &disk.full {
+            let failed = |why: String| format!("cannot fill {folder}: {why}");
+            if !self.full.contains_key(folder) {
+                let file = nameless(&self.root, folder).map_err(failed)?;
+                let filled = Filled { file, length: 0, at_most: 0 };
+                self.full.insert(folder.clone(), filled);
+            }
+            let Some(filled) = self.full.get_mut(folder) else { continue };
+            filled.at_most = at_most.count();
+            if let Err(why) = filled.fill() {
+                self.full.remove(folder);
+                return Err(failed(why));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fills space that has become free, up to the limit.
+    pub(super) fn refill(&mut self) {
+        for (folder, filled) in &mut self.full {
+            if let Err(why) = filled.fill() {
+                self.lapses.entry(folder.clone()).or_insert(why);
+            }
+        }
+    }
+
+    /// Returns the file systems that were not full at all times since the last call.
+    pub(super) fn lapses(&mut self) -> Vec<String> {
+        let lapses = std::mem::take(&mut self.lapses);
+        lapses
+            .into_iter()
+            .map(|(folder, why)| format!("{folder} was temporarily not full: {why}"))
+            .collect()
+    }
+
+    pub(super) fn is_idle(&self) -> bool {
+        self.full.is_empty()
+    }
+
+    /// Measures the free space on the file systems of these folders. Leaves out those that cannot have been filled,
+    /// such as a folder that does not exist.
+    pub(super) fn measure(
+        &self,
+        folders: &BTreeSet<String>,
+    ) -> Result<BTreeMap<String, Room>, String> {
+        let room = |folder: &String| {
+            let filled = self.full.get(folder);
+            let probe = nameless(&self.root, folder);
+            let refused = match probe.as_ref().map(|file| fallocate(file, none(), 0, BLOCK)) {
+                Ok(Ok(())) => false,
+                Ok(Err(why)) => why == Errno::NOSPC,
+                // There was not even space to create a file.
+                Err(_) => filled.is_some(),
+            };
+            let available = match (filled, &probe) {
+                (Some(filled), _) => available(&filled.file),
+                (None, Ok(file)) => available(file),
+                (None, Err(why)) => Err(why.clone()),
+            };
+            let available = available.map_err(|why| format!("{folder}: {why}"))?;
+            let filled = filled.map_or(0, |filled| filled.length);
+            Ok((folder.clone(), Room { filled, available, refused }))
+        };
+        let fillable =
+            |folder: &&String| self.full.contains_key(*folder) || is_writable(&self.root, folder);
+        folders.iter().filter(fillable).map(room).collect()
+    }
+}
+
+fn none() -> FallocateFlags {
+    FallocateFlags::empty()
+}
+
+impl Filled {
+    /// Allocates the free space in ever smaller pieces, until no block is left.
+    fn fill(&mut self) -> Result<(), String> {
+        let room = available(&self.file)?;
+        if self.length + room > self.at_most {
+            let (room, most) = (Bytes::of(room), Bytes::of(self.at_most));
+            return Err(format!(
+                "{room} are free, but `at_most` allows only {most} to be filled; mount a separate \
+                 file system of limited size there"
+            ));
+        }
+        let mut piece = room.max(BLOCK);
+        while piece >= BLOCK {
+            if self.length + piece > self.at_most {
+                piece /= 2;
+                continue;
+            }
+            match fallocate(&self.file, none(), self.length, piece) {
+                Ok(()) => self.length += piece,
+                Err(Errno::NOSPC) => piece /= 2,
+                Err(Errno::INTR) => {}
+                Err(why) => return Err(why.to_string()),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the free space in bytes, without the space reserved for root.
+fn available(file: &File) -> Result<u64, String> {
+    let stat = fstatvfs(file).map_err(|why| why.to_string())?;
+    Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
+}
+
+fn said(what: &str) -> impl Fn(Errno) -> String {
+    move |why| format!("{what}: {why}")
+}
+
+/// Opens a folder of the node. Symbolic links are resolved within the node's root.
+pub(super) fn folder(root: &Path, path: &str) -> Result<OwnedFd, String> {
+    let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let top =
+        open(root, flags, Mode::empty()).map_err(said("cannot open the node's root folder"))?;
+    let within = ResolveFlags::IN_ROOT;
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
+    openat2(&top, path, flags, Mode::empty(), within).map_err(said("no such folder"))
+}
+
+/// Creates an unnamed file on the file system of a folder of the node.
+fn nameless(root: &Path, path: &str) -> Result<File, String> {
+    nameless_in(&folder(root, path)?).map_err(said("cannot create a file there"))
+}
+
+/// Returns true if a file can be created in a folder of the node, or could be if there were space.
+fn is_writable(root: &Path, path: &str) -> bool {
+    folder(root, path).is_ok_and(|folder| matches!(nameless_in(&folder), Ok(_) | Err(Errno::NOSPC)))
+}
+
+fn nameless_in(folder: &OwnedFd) -> Result<File, Errno> {
+    let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
+    let made = rustix::fs::openat(folder, ".", flags | OFlags::TMPFILE, mode);
+    let made = match made {
+        Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => {
+            let new = flags | OFlags::CREATE | OFlags::EXCL;
+            let made = rustix::fs::openat(folder, NAME, new, mode);
+            let _ = unlinkat(folder, NAME, AtFlags::empty());
+            made
+        }
+        made => made,
+    };
+    made.map(File::from)
+}

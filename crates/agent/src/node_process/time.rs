@@ -1,0 +1,177 @@
+//! Keeps the clocks of the node's processes skewed, and measures the offset.
+//!
+//! Invariant: a skew that is not renewed expires after [`LEASE`], so the clocks heal even if the agent is killed.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, spawn_blocking};
+
+use super::clock::{Held, Skewer, Witness};
+use super::protocol::Clocks;
+use firedrill_core::condition::ClockSkew;
+
+/// How long processes see the wrong time after the last renewal.
+const LEASE: Duration = Duration::from_secs(2);
+/// Tolerance for the witness's offset, in addition to the duration of its measurement.
+const SLACK: Duration = Duration::from_millis(1);
+
+/// Keeps a clock skew active.
+#[derive(Debug, Default)]
+pub(super) struct Timekeeper {
+    /// Created when first needed.
+    skewer: Option<Arc<Skewer>>,
+    skew: ClockSkew,
+    /// Time of the last renewal; `None` without an active skew.
+    renewed: Option<Instant>,
+    lapses: Vec<String>,
+    aside: Aside,
+}
+
+/// Runs blocking jobs one at a time.
+///
+/// A job continues even if its caller is dropped, as happens to an order when its runner is gone. Without this
+/// serialization, such a job could skew clocks again after they were restored.
+#[derive(Debug, Default)]
+struct Aside {
+    /// The latest job, unless it is known to have ended.
+    latest: Option<JoinHandle<()>>,
+}
+
+impl Aside {
+    async fn run<T: Send + 'static>(
+        &mut self,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, String> {
+        if let Some(before) = &mut self.latest {
+            let _ = before.await; // its caller has already received any error
+            self.latest = None;
+        }
+        let (tell, told) = oneshot::channel();
+        // The caller may be gone.
+        self.latest = Some(spawn_blocking(move || drop(tell.send(job()))));
+        told.await.map_err(|_| "the thread that skews clocks panicked".to_string())
+    }
+}
+
+impl Timekeeper {
+    pub(super) fn is_idle(&self) -> bool {
+        self.skew.is_none()
+    }
+
+    /// Replaces the clock offset of all processes.
+    pub(super) async fn hold(&mut self, skew: ClockSkew) -> Result<(), String> {
+        if self.skewer.is_none() && skew.is_none() {
+            return Ok(());
+        }
+        if self.skewer.is_none() {
+            let all = Skewer::new("/proc", |_| true).map_err(|e| e.to_string())?;
+            self.skewer = Some(Arc::new(all));
+        }
+        self.skew = skew;
+        self.renewed = None;
+        let held = self.renew().await?;
+        match held.refused.first() {
+            None => Ok(()),
+            Some(first) => Err(format!(
+                "cannot skew the clock of {} of {} processes; {} (process {}): {}",
+                held.refused.len(),
+                held.refused.len() + held.skewed,
+                first.name,
+                first.pid,
+                first.why
+            )),
+        }
+    }
+
+    /// Renews the skew, and records a failure as an interruption.
+    pub(super) async fn keep(&mut self) {
+        if let Err(why) = self.renew().await {
+            self.lapse(why);
+        }
+    }
+
+    /// Returns the interruptions of the skew since the last call.
+    pub(super) fn lapses(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.lapses)
+    }
+
+    fn lapse(&mut self, why: String) {
+        if !self.lapses.contains(&why) {
+            self.lapses.push(why);
+        }
+    }
+
+    /// Renews the lease of all processes, and skews new ones.
+    async fn renew(&mut self) -> Result<Held, String> {
+        let Some(skewer) = self.skewer.clone() else { return Ok(Held::default()) };
+        let skew = self.skew;
+        if self.renewed.is_some_and(|last| last.elapsed() >= LEASE) {
+            self.lapse(format!(
+                "its clock skew was interrupted: it was not renewed within {LEASE:?}"
+            ));
+        }
+        // Restoring clocks may have to wait for threads.
+        let held = self.aside.run(move || skewer.hold(skew, LEASE)).await?;
+        let held = held.map_err(|e| e.to_string())?;
+        self.renewed = (!skew.is_none()).then(Instant::now);
+        Ok(held)
+    }
+
+    /// Measures the clocks, both from the processes' memory and with a newly started process.
+    pub(super) async fn measure(&mut self) -> Result<Option<Clocks>, String> {
+        let Some(skewer) = self.skewer.clone() else { return Ok(None) };
+        let skew = self.skew;
+        let measured = self.aside.run(move || {
+            let own = std::env::current_exe()
+                .map_err(|e| format!("cannot find the agent's binary: {e}"))?;
+            let mut witness = Command::new(own);
+            witness.arg("clock-witness");
+            let said = |e: std::io::Error| format!("cannot measure the clock: {e}");
+            let mut witness = Witness::start(witness).map_err(said)?;
+            // After its first answer, the witness has finished exec and has its final vDSO.
+            witness.measure().map_err(said)?;
+            let held = skewer.hold(skew, LEASE).map_err(|e| e.to_string())?;
+            let seen = witness.measure().map_err(said)?;
+            let pid = witness.pid();
+            let readings = skewer.measure().map_err(|e| e.to_string())?;
+            let readings: Vec<_> = readings.into_iter().filter(|r| r.pid != pid).collect();
+            let odd = readings.iter().filter(|r| r.offset != skew || r.patched == skew.is_none());
+            let odd = odd.map(|r| format!("{} (process {}) by {}", r.name, r.pid, r.offset));
+            let refused = held.refused.iter();
+            let odd =
+                odd.chain(refused.map(|r| format!("{} (process {}): {}", r.name, r.pid, r.why)));
+            let (wall, width) = (seen.wall, seen.width);
+            let off = wall.abs_diff(skew.nanoseconds());
+            let bound = u64::try_from((width + SLACK).as_nanos()).unwrap_or(u64::MAX);
+            let as_asked = off <= bound;
+            let (odd, processes) = (odd.collect(), readings.len());
+            Ok(Some(Clocks { processes, odd, wall, width, as_asked }))
+        });
+        measured.await?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn next_job_waits_for_the_abandoned_one() {
+        let (mut aside, ended) = (Aside::default(), Arc::new(AtomicBool::new(false)));
+        let ends = ended.clone();
+        let slow = move || {
+            std::thread::sleep(Duration::from_millis(100));
+            ends.store(true, Ordering::Relaxed);
+        };
+        assert!(timeout(Duration::from_millis(10), aside.run(slow)).await.is_err(), "it was quick");
+        assert_eq!(aside.run(move || ended.load(Ordering::Relaxed)).await, Ok(true));
+        assert_eq!(aside.run(|| 7).await, Ok(7), "one that was waited for");
+    }
+}

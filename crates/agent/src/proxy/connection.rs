@@ -1,0 +1,145 @@
+//! One proxied connection: it waits at the gate, then copies data in both directions until either side ends.
+
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use super::pump::{Ended, pump};
+use super::switchboard::Wire;
+use firedrill_core::condition::{Delivery, Link};
+
+/// The live links of a connection, from the client's point of view.
+#[derive(Debug, Clone)]
+pub(super) struct Path {
+    /// From the client to the node.
+    pub there: Wire,
+    /// From the node to the client.
+    pub back: Wire,
+}
+
+impl Path {
+    fn links(&mut self) -> (Link, Link) {
+        (*self.there.link.borrow_and_update(), *self.back.link.borrow_and_update())
+    }
+    fn resets(&mut self) -> bool {
+        let (there, back) = self.links();
+        there.delivery == Delivery::Reset || back.delivery == Delivery::Reset
+    }
+    /// Waits until either link changes. Returns false if there will be no more changes.
+    async fn changed(&mut self) -> bool {
+        tokio::select! {
+            changed = self.there.link.changed() => changed.is_ok(),
+            changed = self.back.link.changed() => changed.is_ok(),
+        }
+    }
+    /// Returns when the connection must be reset.
+    async fn reset(mut self) {
+        while !self.resets() {
+            if !self.changed().await {
+                return;
+            }
+        }
+    }
+}
+
+/// Serves an accepted connection until it ends. If `gated`, the connection first waits until a TCP handshake could
+/// complete over the link.
+pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, gated: bool) {
+    // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only
+    // slower.
+    let _ = dialer.set_nodelay(true);
+    if gated && !gate(&dialer, path.clone()).await {
+        return reset(&[&dialer]);
+    }
+    let mut node = tokio::select! {
+        connected = TcpStream::connect(node) => match connected {
+            Ok(node) => node,
+            Err(_) => {
+                // The refusal must also travel back over the link.
+                gate(&dialer, path).await;
+                return reset(&[&dialer]);
+            }
+        },
+        () = path.clone().reset() => return reset(&[&dialer]),
+    };
+    let _ = node.set_nodelay(true);
+    let (there, back) = (path.there.clone(), path.back.clone());
+    let clean = tokio::select! {
+        biased;
+        () = path.reset() => false,
+        clean = both(&mut dialer, &mut node, there, back) => clean,
+    };
+    if !clean {
+        reset(&[&dialer, &node]);
+    }
+}
+
+/// Copies data in both directions. Returns true if both were closed in an orderly way.
+async fn both(dialer: &mut TcpStream, node: &mut TcpStream, there: Wire, back: Wire) -> bool {
+    let ((from_dialer, to_dialer), (from_node, to_node)) = (dialer.split(), node.split());
+    // Pin the futures in place: moving them would double their memory, and there may be thousands of connections.
+    let mut there = pin!(pump(from_dialer, to_node, there));
+    let mut back = pin!(pump(from_node, to_dialer, back));
+    let (first, mut rest) = tokio::select! {
+        ended = &mut there => (ended, back),
+        ended = &mut back => (ended, there),
+    };
+    match first {
+        Ended::Reset => false,
+        // The side that refuses data may have sent some before: deliver it, and its end of stream.
+        Ended::Refused => {
+            rest.as_mut().await;
+            false
+        }
+        Ended::Closed => rest.as_mut().await == Ended::Closed,
+    }
+}
+
+/// Waits as long as a TCP handshake would take: until both directions pass, plus one round trip of latency. Returns
+/// false if the connection must be reset, either by a link or because the client gave up.
+async fn gate(dialer: &TcpStream, mut path: Path) -> bool {
+    loop {
+        let (there, back) = path.links();
+        if there == Link::default() && back == Link::default() {
+            return true;
+        }
+        let deliveries = [there.delivery, back.delivery];
+        if deliveries.contains(&Delivery::Reset) {
+            return false;
+        }
+        let passes = deliveries == [Delivery::Pass; 2];
+        let round_trip = there.latency.0.saturating_add(back.latency.0);
+        tokio::select! {
+            () = tokio::time::sleep(round_trip), if passes => return true,
+            changed = path.changed() => if !changed { return false },
+            // On a link that only has latency, the client may have sent everything and closed its side; it has not
+            // given up.
+            () = closed(dialer), if !passes => return false,
+        }
+    }
+}
+
+/// Returns when the peer has closed or reset the connection, even if unread data remains.
+async fn closed(stream: &TcpStream) {
+    let interest = tokio::io::Interest::READABLE;
+    loop {
+        match stream.ready(interest).await {
+            Ok(ready) if !ready.is_read_closed() => {
+                // The socket stays readable while data is buffered, so poll.
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+            _ => return,
+        }
+    }
+}
+
+/// Makes the streams close with a reset when they are dropped (`SO_LINGER` of zero), so that the peer notices
+/// immediately.
+fn reset(streams: &[&TcpStream]) {
+    for stream in streams {
+        // If this fails, the stream closes in an orderly way, which is the best alternative.
+        let _ = stream.set_zero_linger();
+    }
+}

@@ -1,0 +1,348 @@
+//! Network faults of a node, by the peer of each link.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::de::{self, Deserializer};
+use serde::{Deserialize, Serialize, Serializer};
+
+use super::resources::smaller;
+use firedrill_check::inventory::NodeId;
+use firedrill_check::quantity::{Bandwidth, Ratio, Span};
+
+/// The peer of a link.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum Peer {
+    /// Another node of the system.
+    Node(NodeId),
+    /// The clients of the workload.
+    Clients,
+    /// A host that is not a node: an address, or a host name that the node resolves when the fault is injected.
+    Outside(String),
+}
+
+const CLIENTS: &str = "(clients)";
+const OUTSIDE: &str = "(outside) ";
+
+impl From<String> for Peer {
+    fn from(name: String) -> Self {
+        match name.strip_prefix(OUTSIDE) {
+            Some(host) => Peer::Outside(host.to_string()),
+            None if name == CLIENTS => Peer::Clients,
+            None => Peer::Node(NodeId::new(name)),
+        }
+    }
+}
+
+impl From<Peer> for String {
+    fn from(peer: Peer) -> Self {
+        peer.to_string()
+    }
+}
+
+impl std::fmt::Display for Peer {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        match self {
+            Peer::Node(id) => f.pad(id.as_str()),
+            Peer::Clients => f.pad(CLIENTS),
+            Peer::Outside(host) => f.pad(&format!("{OUTSIDE}{host}")),
+        }
+    }
+}
+
+/// Faults of a node's links, by peer. Peers without an entry are healthy; no entry is healthy itself.
+///
+/// A cut between `a` and `b` is set at both nodes: at `a` for traffic to `b`, and at `b` for traffic from `a`. It
+/// therefore remains in effect while either node is recreated.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Links {
+    /// Faults of the traffic from each peer.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub from: BTreeMap<Peer, Link>,
+    /// Faults of the traffic to each peer.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub to: BTreeMap<Peer, Link>,
+    /// Ports whose traffic from each peer is cut, whichever end listens on them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ports_from: BTreeMap<Peer, BTreeSet<Port>>,
+    /// Ports whose traffic to each peer is cut.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ports_to: BTreeMap<Peer, BTreeSet<Port>>,
+    /// Whether the node is also cut off from all hosts that are neither nodes nor clients, except its machine. Only
+    /// the Kubernetes target applies this.
+    #[serde(default, skip_serializing_if = "super::is_false")]
+    pub confined: bool,
+}
+
+impl Links {
+    /// Returns true if no fault is set.
+    pub fn is_healthy(&self) -> bool {
+        *self == Links::default()
+    }
+    /// Returns true if there is a fault between the node and this peer.
+    pub fn names(&self, peer: &Peer) -> bool {
+        let ports = self.ports_from.contains_key(peer) || self.ports_to.contains_key(peer);
+        ports || self.from.contains_key(peer) || self.to.contains_key(peer)
+    }
+    /// Adds a fault to the traffic to this peer.
+    pub fn send(&mut self, to: Peer, link: Link) {
+        add_link(&mut self.to, to, link);
+    }
+    /// Adds a fault to the traffic from this peer.
+    pub fn receive(&mut self, from: Peer, link: Link) {
+        add_link(&mut self.from, from, link);
+    }
+    /// Combines the faults of both sides.
+    #[must_use]
+    pub fn join(self, other: Links) -> Links {
+        Links {
+            from: join_links(self.from, other.from),
+            to: join_links(self.to, other.to),
+            ports_from: join_ports(self.ports_from, other.ports_from),
+            ports_to: join_ports(self.ports_to, other.ports_to),
+            confined: self.confined || other.confined,
+        }
+    }
+}
+
+type Ports = BTreeMap<Peer, BTreeSet<Port>>;
+
+fn join_ports(mut a: Ports, b: Ports) -> Ports {
+    for (peer, mut ports) in b {
+        a.entry(peer).or_default().append(&mut ports);
+    }
+    a.retain(|_, ports| !ports.is_empty());
+    a
+}
+
+/// A port, given as a number or as the name that the target defines for it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Port {
+    /// A number from 1 to 65535.
+    Number(NonZeroU16),
+    /// A name from the target's `ports`.
+    Name(String),
+}
+
+const PORT: &str = "a port from 1 to 65535, or the name of one of the target's ports";
+
+impl Serialize for Port {
+    fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Port::Number(number) => s.serialize_u16(number.get()),
+            Port::Name(name) => s.serialize_str(name),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Port {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        struct Ports;
+        impl de::Visitor<'_> for Ports {
+            type Value = Port;
+            fn expecting(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+                f.write_str(PORT)
+            }
+            fn visit_u64<E: de::Error>(self, n: u64) -> Result<Port, E> {
+                let number = u16::try_from(n).ok().and_then(NonZeroU16::new);
+                let wrong = || E::invalid_value(de::Unexpected::Unsigned(n), &self);
+                number.map(Port::Number).ok_or_else(wrong)
+            }
+            fn visit_i64<E: de::Error>(self, n: i64) -> Result<Port, E> {
+                match u64::try_from(n) {
+                    Ok(n) => self.visit_u64(n),
+                    Err(_) => Err(E::invalid_value(de::Unexpected::Signed(n), &self)),
+                }
+            }
+            fn visit_str<E: de::Error>(self, name: &str) -> Result<Port, E> {
+                match (name.parse(), name.trim().is_empty()) {
+                    (Ok(n), _) => self.visit_u64(n),
+                    (Err(_), false) => Ok(Port::Name(name.to_string())),
+                    (Err(_), true) => Err(E::invalid_value(de::Unexpected::Str(name), &self)),
+                }
+            }
+        }
+        d.deserialize_any(Ports)
+    }
+}
+
+impl JsonSchema for Port {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Port".into()
+    }
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({
+            "description": PORT,
+            "anyOf": [
+                {"type": "integer", "minimum": 1, "maximum": 65535},
+                {"type": "string", "minLength": 1},
+            ],
+        })
+    }
+}
+
+impl std::fmt::Display for Port {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        match self {
+            Port::Number(number) => number.fmt(f),
+            Port::Name(name) => name.fmt(f),
+        }
+    }
+}
+
+fn join_links(mut a: BTreeMap<Peer, Link>, b: BTreeMap<Peer, Link>) -> BTreeMap<Peer, Link> {
+    b.into_iter().for_each(|(peer, link)| add_link(&mut a, peer, link));
+    a.retain(|_, link| *link != Link::default());
+    a
+}
+
+fn add_link(links: &mut BTreeMap<Peer, Link>, peer: Peer, link: Link) {
+    if !link.is_healthy() {
+        let held = links.entry(peer).or_default();
+        *held = held.join(link);
+    }
+}
+
+/// Faults of one direction of a link.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Link {
+    /// Whether traffic is delivered.
+    #[serde(default, skip_serializing_if = "Delivery::passes")]
+    pub delivery: Delivery,
+    /// Delay added to each packet or chunk, one way.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub latency: Span,
+    /// Maximum variation of the delay in either direction, uniformly distributed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub jitter: Span,
+    /// Maximum bandwidth; `None` is unlimited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<Bandwidth>,
+    /// Share of packets that are lost.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub loss: Ratio,
+    /// Share of packets that arrive twice.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub duplicate: Ratio,
+    /// Share of packets in which one bit is flipped.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub corrupt: Ratio,
+    /// Share of packets that skip the delay, and therefore overtake others.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub reorder: Ratio,
+    /// Probability that a packet has the same fate as the previous one, for each of the shares above. A higher value
+    /// causes bursts; the shares stay the same.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub correlation: Ratio,
+}
+
+fn is_zero(span: &Span) -> bool {
+    span.0 == Duration::ZERO
+}
+
+fn is_none(share: &Ratio) -> bool {
+    share.fraction() == 0.0
+}
+
+impl Link {
+    /// A link that silently drops all traffic.
+    pub const CUT: Link = Link {
+        delivery: Delivery::Drop,
+        latency: Span::millis(0),
+        jitter: Span::millis(0),
+        bandwidth: None,
+        loss: Ratio::NONE,
+        duplicate: Ratio::NONE,
+        corrupt: Ratio::NONE,
+        reorder: Ratio::NONE,
+        correlation: Ratio::NONE,
+    };
+
+    /// Returns only the delivery. Unlike the other faults, it can be applied at both ends of a link without adding
+    /// up.
+    #[must_use]
+    pub fn delivery_alone(self) -> Link {
+        Link { delivery: self.delivery, ..Link::default() }
+    }
+
+    /// Returns true if no fault is set.
+    pub fn is_healthy(&self) -> bool {
+        *self == Link::default()
+    }
+
+    /// Returns the faults to apply to a node's answers so that the peer sees the delays of both directions. Needed
+    /// for peers whose own traffic cannot be delayed.
+    #[must_use]
+    pub fn answering(self, asked: Link) -> Link {
+        let sum = |a: Span, b: Span| Span(a.0 + b.0);
+        Link {
+            delivery: self.delivery,
+            latency: sum(self.latency, asked.latency),
+            jitter: sum(self.jitter, asked.jitter),
+            ..self.join(asked)
+        }
+    }
+
+    /// Combines both links. In each field the stronger fault applies: the larger delay, the smaller bandwidth.
+    pub fn join(self, other: Link) -> Link {
+        Link {
+            delivery: self.delivery.max(other.delivery),
+            latency: self.latency.max(other.latency),
+            jitter: self.jitter.max(other.jitter),
+            bandwidth: smaller(self.bandwidth, other.bandwidth),
+            loss: self.loss.max(other.loss),
+            duplicate: self.duplicate.max(other.duplicate),
+            corrupt: self.corrupt.max(other.corrupt),
+            reorder: self.reorder.max(other.reorder),
+            correlation: self.correlation.max(other.correlation),
+        }
+    }
+
+    /// Returns true if a packet filter alone cannot apply the fault: delays, bandwidth limits, modified packets or
+    /// bursts.
+    pub fn is_shaped(&self) -> bool {
+        let Link { latency, jitter, bandwidth, duplicate, corrupt, reorder, .. } = self;
+        let timed = !is_zero(latency) || !is_zero(jitter) || bandwidth.is_some();
+        let bursts = !is_none(&self.loss) && !is_none(&self.correlation);
+        timed || bursts || [duplicate, corrupt, reorder].into_iter().any(|share| !is_none(share))
+    }
+
+    /// Returns true if the fault affects packets at random, which requires control over single packets.
+    pub fn draws_lots(&self) -> bool {
+        let shares = [self.loss, self.duplicate, self.corrupt, self.reorder];
+        shares.iter().any(|share| !is_none(share))
+    }
+}
+
+/// What happens to traffic, from the weakest fault to the strongest. Each lets through at most as much as the
+/// previous one.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Delivery {
+    /// Traffic passes.
+    #[default]
+    Pass,
+    /// Existing and new TCP connections are reset. Other traffic passes.
+    Reset,
+    /// As `Reset`. Other traffic is also rejected, with an ICMP error to the sender.
+    Reject,
+    /// Traffic is silently dropped, as in a partition.
+    Drop,
+}
+
+impl Delivery {
+    fn passes(&self) -> bool {
+        *self == Delivery::Pass
+    }
+    /// Returns true if the sender is notified that its traffic is blocked.
+    pub fn is_refusal(self) -> bool {
+        matches!(self, Delivery::Reset | Delivery::Reject)
+    }
+}

@@ -1,0 +1,135 @@
+//! Computes the faults that several links have in common: the counterpart of
+//! [`Condition::join`](super::Condition::join) for links.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::links::{Link, Links, Peer, Port};
+use firedrill_check::inventory::NodeId;
+
+impl Link {
+    /// Returns the faults that both links have. In each field the weaker one applies.
+    #[must_use]
+    pub fn meet(self, other: Link) -> Link {
+        Link {
+            delivery: self.delivery.min(other.delivery),
+            latency: self.latency.min(other.latency),
+            jitter: self.jitter.min(other.jitter),
+            bandwidth: self.bandwidth.zip(other.bandwidth).map(|(a, b)| a.max(b)),
+            loss: self.loss.min(other.loss),
+            duplicate: self.duplicate.min(other.duplicate),
+            corrupt: self.corrupt.min(other.corrupt),
+            reorder: self.reorder.min(other.reorder),
+            correlation: self.correlation.min(other.correlation),
+        }
+    }
+}
+
+impl Links {
+    /// Returns the faults that all these nodes have in common. A node has no link to itself, so faults between these
+    /// nodes are not included.
+    #[must_use]
+    pub fn in_common<'a>(all: impl IntoIterator<Item = &'a Links>) -> Links {
+        let all = all.into_iter().cloned();
+        all.reduce(|a, b| Links {
+            from: both(&a.from, &b.from),
+            to: both(&a.to, &b.to),
+            ports_from: both(&a.ports_from, &b.ports_from),
+            ports_to: both(&a.ports_to, &b.ports_to),
+            confined: a.confined && b.confined,
+        })
+        .unwrap_or_default()
+    }
+
+    /// Returns the faults that the links to all of these nodes have in common, as faults of the link to `peer`.
+    #[must_use]
+    pub fn alike(&self, nodes: &[&NodeId], peer: &Peer) -> Links {
+        Links {
+            from: toward(&self.from, nodes, peer),
+            to: toward(&self.to, nodes, peer),
+            ports_from: toward(&self.ports_from, nodes, peer),
+            ports_to: toward(&self.ports_to, nodes, peer),
+            confined: false,
+        }
+    }
+}
+
+/// Faults whose common part can be computed.
+trait Common: Clone {
+    fn common(&self, other: &Self) -> Self;
+    fn is_nothing(&self) -> bool;
+}
+
+impl Common for Link {
+    fn common(&self, other: &Link) -> Link {
+        self.meet(*other)
+    }
+    fn is_nothing(&self) -> bool {
+        self.is_healthy()
+    }
+}
+
+impl Common for BTreeSet<Port> {
+    fn common(&self, other: &BTreeSet<Port>) -> BTreeSet<Port> {
+        self & other
+    }
+    fn is_nothing(&self) -> bool {
+        self.is_empty()
+    }
+}
+
+fn both<T: Common>(a: &BTreeMap<Peer, T>, b: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
+    let common = a.iter().filter_map(|(peer, own)| Some((peer.clone(), own.common(b.get(peer)?))));
+    common.filter(|(_, common)| !common.is_nothing()).collect()
+}
+
+fn toward<T: Common>(
+    links: &BTreeMap<Peer, T>,
+    nodes: &[&NodeId],
+    peer: &Peer,
+) -> BTreeMap<Peer, T> {
+    let of = |node: &&NodeId| links.get(&Peer::Node((*node).clone())).cloned();
+    let all: Option<Vec<T>> = nodes.iter().map(of).collect();
+    let common = all.and_then(|all| all.into_iter().reduce(|a, b| a.common(&b)));
+    common.filter(|common| !common.is_nothing()).map(|it| (peer.clone(), it)).into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_check::quantity::Span;
+
+    fn links(toward: &[(&str, Link)]) -> Links {
+        let mut links = Links::default();
+        for (node, link) in toward {
+            links.send(Peer::Node((*node).into()), *link);
+            links.receive(Peer::Node((*node).into()), *link);
+        }
+        links
+    }
+
+    fn late(ms: u64) -> Link {
+        Link { latency: Span::millis(ms), ..Link::default() }
+    }
+
+    #[test]
+    fn isolated_zone_has_only_the_isolation_in_common() {
+        let late_and_cut = Link::CUT.join(late(5));
+        let n1 = links(&[("n3", late_and_cut), ("n4", Link::CUT), ("n2", late(5))]);
+        let n2 = links(&[("n3", Link::CUT), ("n4", Link::CUT), ("n1", late(5))]);
+        let both = Links::in_common([&n1, &n2]);
+        assert_eq!(both, links(&[("n3", Link::CUT), ("n4", Link::CUT)]));
+        assert_eq!(Links::in_common([&n1]), n1);
+        assert_eq!(Links::in_common([&n1, &Links::default()]), Links::default());
+        assert_eq!(Links::in_common([]), Links::default());
+    }
+
+    #[test]
+    fn fault_toward_a_zone_applies_to_its_nodes() {
+        let (n1, n2, n3): (NodeId, NodeId, NodeId) = ("n1".into(), "n2".into(), "n3".into());
+        let guest = Peer::Node("guest".into());
+        let seen = links(&[("n1", Link::CUT), ("n2", Link::CUT.join(late(5)))]);
+        assert_eq!(seen.alike(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));
+        assert_eq!(seen.alike(&[&n1, &n3], &guest), Links::default());
+        assert_eq!(seen.alike(&[], &guest), Links::default());
+    }
+}

@@ -1,0 +1,145 @@
+//! The condition that a node should be in now. Each fault contributes to conditions. The drill passes each node its
+//! complete new condition. Applying a condition is idempotent, and healing means applying `Condition::default()`.
+//!
+//! Invariant: [`Condition::join`] is commutative, associative and idempotent, has the default as its neutral element,
+//! and is never weaker than either side in any field. Property tests check this.
+//!
+//! Pure. The targets apply the conditions; the faults request them.
+
+mod clock;
+mod dns;
+pub mod finding;
+mod links;
+mod machine;
+mod meet;
+mod replaced;
+mod resources;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+pub use clock::ClockSkew;
+pub use dns::{Dns, NamePattern, NotAPattern, Resolution};
+pub use links::{Delivery, Link, Links, Peer, Port};
+pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
+pub use replaced::Replaced;
+pub use replaced::Revision;
+pub use resources::{Disk, Limit, Resources};
+
+/// All faults of a node at one point in time. The default is healthy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Condition {
+    /// Whether its process runs.
+    #[serde(default, skip_serializing_if = "Life::is_running")]
+    pub life: Life,
+    /// Whether its eviction is expected to be refused: [`Life::Evicted`] is then in effect while it is.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub expect_refusal: bool,
+    /// Network faults.
+    #[serde(default, skip_serializing_if = "Links::is_healthy")]
+    pub links: Links,
+    /// Faults of processors, memory and disk throughput.
+    #[serde(default, skip_serializing_if = "Resources::is_healthy")]
+    pub load: Resources,
+    /// File system faults.
+    #[serde(default, skip_serializing_if = "Disk::is_healthy")]
+    pub disk: Disk,
+    /// Offset of its wall clock.
+    #[serde(default, skip_serializing_if = "ClockSkew::is_none")]
+    pub clock: ClockSkew,
+    /// DNS faults.
+    #[serde(default, skip_serializing_if = "Dns::is_healthy")]
+    pub dns: Dns,
+    /// Faults of the machine it runs on.
+    #[serde(default, skip_serializing_if = "Machine::is_healthy")]
+    pub machine: Machine,
+    /// Faults of the controller that manages it.
+    #[serde(default, skip_serializing_if = "Controller::is_healthy")]
+    pub controller: Controller,
+    /// User-defined faults of this node.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub commands: BTreeSet<UserCommand>,
+}
+
+/// State of a node's process, from the weakest fault to the strongest.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Life {
+    /// The process runs.
+    #[default]
+    Running,
+    /// The process was killed once (SIGKILL). It may be restarted.
+    Crashed,
+    /// The process exists but is stopped (SIGSTOP).
+    Paused,
+    /// The pod was evicted through the eviction API, which may refuse because of a disruption budget. It may be
+    /// restarted.
+    Evicted,
+    /// The process was asked to exit (SIGTERM, then SIGKILL), and stays down.
+    Stopped,
+    /// The process was killed (SIGKILL), and stays down.
+    Killed,
+}
+
+fn is_false(value: &bool) -> bool {
+    !value
+}
+
+impl Life {
+    fn is_running(&self) -> bool {
+        *self == Life::Running
+    }
+    /// Returns true if a process exists in this state, or may exist.
+    pub fn has_process(self) -> bool {
+        self <= Life::Paused
+    }
+}
+
+/// A user-defined fault: commands to inject, prove and heal it. Each is a list of arguments, not a shell line.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct UserCommand {
+    /// Injects the fault. Written to the journal before it runs.
+    pub inject: Vec<String>,
+    /// Exits with 0 while the fault is in effect, and with another code otherwise.
+    pub prove: Vec<String>,
+    /// Heals the fault. Must also work if `inject` never ran, or ran only partly.
+    pub heal: Vec<String>,
+}
+
+impl Condition {
+    /// Combines the faults of both sides.
+    #[must_use]
+    pub fn join(mut self, mut other: Condition) -> Condition {
+        self.commands.append(&mut other.commands);
+        Condition {
+            life: self.life.max(other.life),
+            expect_refusal: self.expect_refusal || other.expect_refusal,
+            links: self.links.join(other.links),
+            load: self.load.join(other.load),
+            disk: self.disk.join(other.disk),
+            clock: self.clock.join(other.clock),
+            dns: self.dns.join(other.dns),
+            machine: self.machine.join(other.machine),
+            controller: self.controller.join(other.controller),
+            commands: self.commands,
+        }
+    }
+    /// Returns true if the condition requires an orchestrator that places nodes on machines. For a node that stays
+    /// down, the state of its machine does not matter.
+    pub fn wants_orchestrator(&self) -> bool {
+        let placed = !self.machine.is_healthy() && self.life < Life::Stopped;
+        placed || self.life == Life::Evicted || !self.controller.is_healthy()
+    }
+    /// Returns true if no fault is set.
+    pub fn is_healthy(&self) -> bool {
+        *self == Condition::default()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,449 @@
+//! Finds the containers that are nodes, with their names, zones and states.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use bollard::Docker as Api;
+use bollard::models::{
+    ContainerInspectResponse, ContainerStateStatusEnum, ContainerSummary,
+    ContainerSummaryStateEnum, HealthStatusEnum, PortBinding, RestartPolicyNameEnum as Policy,
+};
+use bollard::query_parameters::ListContainersOptionsBuilder;
+
+use super::compose::Service;
+use super::engine::{self, containers, words};
+use firedrill_agent::network::protocol::{Mac, Transport};
+use firedrill_check::inventory::NodeId;
+use firedrill_target::TargetError;
+pub(super) use firedrill_target::restore_docker::PROJECT;
+
+/// Labels that Compose sets on its containers.
+pub(super) const SERVICE: &str = "com.docker.compose.service";
+pub(super) const NUMBER: &str = "com.docker.compose.container-number";
+/// Set to `True` on containers of `docker compose run`.
+pub(super) const ONE_OFF: &str = "com.docker.compose.oneoff";
+/// The zone of a node if the scenario sets none.
+const ZONE: &str = "default";
+
+/// Selects the containers that are nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Which {
+    /// The containers of a Compose project, or only those of some services.
+    Project {
+        /// Its name.
+        project: String,
+        /// The services that are nodes. Empty: all services.
+        services: Vec<String>,
+    },
+    /// The containers with all these labels (`key` or `key=value`).
+    Labels(Vec<String>),
+    /// The containers with these names.
+    Names(Vec<String>),
+}
+
+impl Which {
+    /// Whether the user named each node or its service. If so, a container that has completed is still a node.
+    fn names_each(&self) -> bool {
+        match self {
+            Which::Project { services, .. } => !services.is_empty(),
+            Which::Labels(_) => false,
+            Which::Names(_) => true,
+        }
+    }
+}
+
+/// Sets the zones of nodes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Zones {
+    /// The container label that names the zone.
+    pub label: Option<String>,
+    /// Zones by node name. They take precedence over the label.
+    pub of: BTreeMap<String, String>,
+}
+
+impl Zones {
+    fn of(&self, node: &str, labels: &HashMap<String, String>) -> Result<String, TargetError> {
+        if let Some(zone) = self.of.get(node) {
+            return Ok(zone.clone());
+        }
+        match &self.label {
+            None => Ok(ZONE.into()),
+            Some(label) => labels.get(label).cloned().ok_or_else(|| {
+                TargetError::Other(format!(
+                    "node {node} has no label `{label}` to name its zone; add the label, or set \
+                     the zone in `zones`"
+                ))
+            }),
+        }
+    }
+}
+
+/// A container that is a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Found {
+    pub node: NodeId,
+    pub zone: String,
+    pub state: State,
+}
+
+/// The state of a container, as the engine reports it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct State {
+    /// The container's ID.
+    pub container: String,
+    pub name: String,
+    pub running: bool,
+    /// Its process has ended, and the engine is about to restart it.
+    pub restarting: bool,
+    pub paused: bool,
+    /// `None`: it has no health check.
+    pub healthy: Option<bool>,
+    pub pid: i64,
+    pub exit_code: i64,
+    pub addresses: BTreeSet<IpAddr>,
+    /// Its addresses by network name.
+    pub networks: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The host's own addresses on the container's networks. Clients on the host connect from them.
+    pub gateways: BTreeSet<IpAddr>,
+    /// Its IP address is configured, and so survives a restart.
+    pub fixed: bool,
+    /// Its Compose service.
+    pub service: Option<String>,
+    /// The TCP ports that its image or its service exposes.
+    pub declared: BTreeSet<u16>,
+    /// It has exited with 0, and its restart policy does not start it again.
+    pub is_done: bool,
+    /// Published ports: the container's port, and the address that leads to it.
+    pub published: BTreeMap<u16, String>,
+    /// It shares the host's network, so a network fault would affect the host.
+    pub host_network: bool,
+    /// The engine removes it, with its anonymous volumes, when it ends.
+    pub auto_remove: bool,
+    /// The hardware addresses of its interfaces.
+    pub hardware: BTreeSet<Mac>,
+    /// All its published ports, as the engine's host has them.
+    pub bindings: BTreeSet<Binding>,
+    /// The container whose network namespace it joins. It then has that container's addresses and published ports.
+    pub joins: Option<String>,
+    /// Its own time limit after a stop request (`stop_grace_period`).
+    pub stop_timeout: Option<Duration>,
+}
+
+/// A published port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Binding {
+    /// The container's port.
+    pub port: u16,
+    pub transport: Transport,
+    /// The address on the engine's host.
+    pub at: SocketAddr,
+}
+
+/// Explains that a container is not a node, because it shares the network namespace of one.
+pub(super) fn not_a_node(name: &str, node: &str) -> String {
+    format!(
+        "{name} shares the network of {node} (`network_mode`), so it is not a node; to drill it \
+         instead, select it and not {node}"
+    )
+}
+
+fn shared_network(one: &str, other: &str) -> TargetError {
+    TargetError::Other(format!(
+        "{one} and {other} share a network namespace (`network_mode`), so faults cannot separate \
+         them; select only one of them as a node"
+    ))
+}
+
+/// The nodes that a Compose project will have, with their zones.
+pub(super) fn planned(
+    services: &[Service],
+    wanted: &[String],
+    zones: &Zones,
+) -> Result<Vec<(NodeId, String)>, TargetError> {
+    if let Some(unknown) = wanted.iter().find(|name| !services.iter().any(|s| s.name == **name)) {
+        let known: Vec<&str> = services.iter().map(|s| s.name.as_str()).collect();
+        return Err(TargetError::Other(format!(
+            "unknown service `{unknown}`; the Compose file has {} in its active `profiles`",
+            known.join(", ")
+        )));
+    }
+    let (mut nodes, mut namespaces) = (vec![], HashMap::new());
+    for service in services.iter().filter(|s| wanted.is_empty() || wanted.contains(&s.name)) {
+        let namespace = service.joins.as_ref().unwrap_or(&service.name);
+        if let Some(other) = namespaces.insert(namespace, &service.name) {
+            return Err(shared_network(other, &service.name));
+        }
+        for number in 1..=service.containers {
+            let name = name(&service.name, number, service.containers);
+            let labels = service.labels.clone().into_iter().collect();
+            let zone = zones.of(&name, &labels)?;
+            nodes.push((NodeId::new(name), zone));
+        }
+    }
+    Ok(nodes)
+}
+
+fn name(service: &str, number: u32, of: u32) -> String {
+    if of == 1 { service.to_string() } else { format!("{service}-{number}") }
+}
+
+/// Returns the current nodes, sorted by name.
+pub(super) async fn find(
+    api: &Api,
+    which: &Which,
+    zones: &Zones,
+) -> Result<Vec<Found>, TargetError> {
+    Ok(find_all(api, which, zones).await?.0)
+}
+
+/// Like `find`, but also returns notes on the containers that are not nodes.
+pub(super) async fn find_all(
+    api: &Api,
+    which: &Which,
+    zones: &Zones,
+) -> Result<(Vec<Found>, Vec<String>), TargetError> {
+    let labels = match which {
+        Which::Project { project, .. } => vec![format!("{PROJECT}={project}")],
+        Which::Labels(labels) => labels.clone(),
+        Which::Names(_) => vec![],
+    };
+    let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let listed = containers(api, Some(options)).await;
+    let listed = listed.map_err(|e| TargetError::Other(format!("containers: {}", words(&e))))?;
+    let rows = listed.into_iter().map(Row::of).filter(|row| row.is_wanted(which)).collect();
+    let rows = match which {
+        Which::Project { .. } => newest(rows),
+        Which::Labels(_) | Which::Names(_) => rows,
+    };
+    let mut sizes: HashMap<String, u32> = HashMap::new();
+    for row in &rows {
+        *sizes.entry(row.labels.get(SERVICE).cloned().unwrap_or_default()).or_default() += 1;
+    }
+    let (mut found, mut notes) = (vec![], vec![]);
+    for Row { id, name: own, labels, .. } in rows {
+        let node = match (which, labels.get(SERVICE)) {
+            (Which::Project { .. }, Some(service)) => {
+                name(service, number(&labels), sizes.get(service).copied().unwrap_or(1))
+            }
+            _ => own.clone(),
+        };
+        // The container may have been removed since the engine listed it.
+        let Some(state) = inspect(api, &id).await? else { continue };
+        if state.is_done && !which.names_each() {
+            notes.push(format!(
+                "container {own} has exited with code 0, so it is not a node; to include it in the \
+                 drill, start it"
+            ));
+            continue;
+        }
+        let zone = zones.of(&node, &labels)?;
+        found.push(Found { node: NodeId::new(node), zone, state });
+    }
+    let mut found = one_per_namespace(found, which, &mut notes)?;
+    found.sort_by(|a, b| a.node.cmp(&b.node));
+    if let Which::Names(names) = which
+        && let Some(missing) = names.iter().find(|n| !found.iter().any(|f| f.node.as_str() == **n))
+    {
+        return Err(TargetError::Other(format!("container `{missing}` does not exist")));
+    }
+    Ok((found, notes))
+}
+
+/// Keeps one container of each network namespace, if possible its owner.
+fn one_per_namespace(
+    mut all: Vec<Found>,
+    which: &Which,
+    notes: &mut Vec<String>,
+) -> Result<Vec<Found>, TargetError> {
+    all.sort_by_key(|found| (found.state.joins.is_some(), found.node.clone()));
+    let namespace = |state: &State| state.joins.clone().unwrap_or_else(|| state.container.clone());
+    let mut kept: Vec<Found> = vec![];
+    for found in all {
+        let name = found.node.as_str();
+        match kept.iter().find(|other| namespace(&other.state) == namespace(&found.state)) {
+            Some(other) if which.names_each() => {
+                return Err(shared_network(other.node.as_str(), name));
+            }
+            Some(other) => notes.push(not_a_node(name, other.node.as_str())),
+            None => kept.push(found),
+        }
+    }
+    Ok(kept)
+}
+
+/// A container in the engine's list.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Row {
+    id: String,
+    name: String,
+    labels: HashMap<String, String>,
+    running: bool,
+    /// In seconds since 1970.
+    created: i64,
+}
+
+impl Row {
+    fn of(listed: ContainerSummary) -> Row {
+        let names = listed.names.unwrap_or_default();
+        Row {
+            id: listed.id.unwrap_or_default(),
+            name: names.first().map(|n| n.trim_start_matches('/').into()).unwrap_or_default(),
+            labels: listed.labels.unwrap_or_default(),
+            running: listed.state == Some(ContainerSummaryStateEnum::RUNNING),
+            created: listed.created.unwrap_or_default(),
+        }
+    }
+
+    fn is_wanted(&self, which: &Which) -> bool {
+        let one_off = self.labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
+        let is_own = self.labels.contains_key(firedrill_agent::control::RUN_LABEL);
+        !is_own
+            && match which {
+                Which::Labels(_) => !one_off,
+                Which::Names(names) => names.contains(&self.name),
+                Which::Project { services, .. } => {
+                    let service = self.labels.get(SERVICE);
+                    let wanted = service.is_some_and(|service| services.contains(service));
+                    !one_off && (services.is_empty() || wanted)
+                }
+            }
+    }
+}
+
+fn number(labels: &HashMap<String, String>) -> u32 {
+    labels.get(NUMBER).and_then(|number| number.parse().ok()).unwrap_or(1)
+}
+
+/// Keeps one container for each instance of a service. While Compose recreates a container, there are two.
+fn newest(mut rows: Vec<Row>) -> Vec<Row> {
+    rows.sort_by_key(|row| std::cmp::Reverse((row.running, row.created)));
+    let mut places = HashSet::new();
+    rows.retain(|row| {
+        let service = row.labels.get(SERVICE);
+        service.is_none_or(|service| places.insert((service.clone(), number(&row.labels))))
+    });
+    rows
+}
+
+/// Returns the state of a container, or `None` if the container does not exist.
+pub(super) async fn inspect(api: &Api, container: &str) -> Result<Option<State>, TargetError> {
+    let found = engine::inspect(api, container).await.map_err(TargetError::Other)?;
+    let Some(own) = found.map(state) else { return Ok(None) };
+    let Some(owner) = &own.joins else { return Ok(Some(own)) };
+    let owner = engine::inspect(api, owner).await.map_err(TargetError::Other)?;
+    let Some(owner) = owner.map(state) else { return Ok(Some(own)) };
+    Ok(Some(State {
+        joins: Some(owner.container),
+        addresses: owner.addresses,
+        networks: owner.networks,
+        gateways: owner.gateways,
+        fixed: owner.fixed,
+        published: owner.published,
+        host_network: owner.host_network,
+        hardware: owner.hardware,
+        bindings: owner.bindings,
+        ..own
+    }))
+}
+
+fn state(inspected: ContainerInspectResponse) -> State {
+    let state = inspected.state.unwrap_or_default();
+    let host = inspected.host_config.unwrap_or_default();
+    let settings = inspected.network_settings.unwrap_or_default();
+    let networks = settings.networks.unwrap_or_default();
+    let address = |text: &Option<String>| text.as_deref().and_then(|t| t.parse::<IpAddr>().ok());
+    let (mut by_network, mut gateways, mut fixed) = (BTreeMap::new(), BTreeSet::new(), false);
+    for (name, network) in &networks {
+        let own = [&network.ip_address, &network.global_ipv6_address];
+        let own: BTreeSet<IpAddr> = own.into_iter().filter_map(address).collect();
+        by_network.insert(name.clone(), own);
+        gateways.extend(address(&network.gateway));
+        gateways.extend(address(&network.ipv6_gateway));
+        let asked = network.ipam_config.as_ref();
+        fixed |= asked.and_then(|a| a.ipv4_address.as_deref()).is_some_and(|a| !a.is_empty());
+    }
+    // A stopped container has only the ports of its configuration, without those that the engine chooses.
+    let configured = host.port_bindings.unwrap_or_default();
+    let bindings = bindings(configured.into_iter().chain(settings.ports.unwrap_or_default()));
+    // The engine lists the IPv4 address first, and current ports have priority over configured ones.
+    let first = bindings.iter().filter_map(|of_port| of_port.first());
+    let first = first.filter(|binding| binding.transport == Transport::Tcp);
+    let published = first.map(|binding| (binding.port, binding.at.to_string())).collect();
+    let hardware = networks.values().filter_map(|network| mac(network.mac_address.as_deref()?));
+    let joins = host.network_mode.as_deref().and_then(|mode| mode.strip_prefix("container:"));
+    let config = inspected.config.unwrap_or_default();
+    let tcp = |port: &String| port.strip_suffix("/tcp").unwrap_or(port).parse::<u16>().ok();
+    let exposed = config.exposed_ports.iter().flatten();
+    let restarts = host.restart_policy.and_then(|policy| policy.name);
+    let restarts = matches!(restarts, Some(Policy::ALWAYS | Policy::UNLESS_STOPPED));
+    let exited = state.status == Some(ContainerStateStatusEnum::EXITED);
+    let health = state.health.and_then(|h| h.status);
+    State {
+        container: inspected.id.unwrap_or_default(),
+        name: inspected.name.unwrap_or_default().trim_start_matches('/').to_string(),
+        restarting: state.status == Some(ContainerStateStatusEnum::RESTARTING),
+        running: state.running.unwrap_or_default()
+            && state.status != Some(ContainerStateStatusEnum::RESTARTING),
+        paused: state.paused.unwrap_or_default(),
+        healthy: match health {
+            None | Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) => None,
+            Some(status) => Some(status == HealthStatusEnum::HEALTHY),
+        },
+        pid: state.pid.unwrap_or_default(),
+        exit_code: state.exit_code.unwrap_or_default(),
+        addresses: by_network.values().flatten().copied().collect(),
+        networks: by_network,
+        gateways,
+        fixed,
+        service: config.labels.and_then(|labels| labels.get(SERVICE).cloned()),
+        declared: exposed.filter_map(tcp).collect(),
+        is_done: exited && state.exit_code == Some(0) && !restarts,
+        published,
+        auto_remove: host.auto_remove.unwrap_or_default(),
+        host_network: host.network_mode.as_deref() == Some("host"),
+        hardware: hardware.collect(),
+        bindings: bindings.into_iter().flatten().collect(),
+        joins: joins.map(String::from),
+        stop_timeout: config.stop_timeout.and_then(|s| s.try_into().ok()).map(Duration::from_secs),
+    }
+}
+
+fn mac(text: &str) -> Option<Mac> {
+    let bytes = text.split(':').map(|byte| u8::from_str_radix(byte, 16).ok());
+    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
+}
+
+impl State {
+    /// The address at which clients reach one port.
+    pub fn endpoint(&self, port: u16) -> Option<String> {
+        let published = self.published.get(&port).cloned();
+        let own = self.addresses.first().map(|own| SocketAddr::new(*own, port).to_string());
+        // Prefer a fixed address to a published port, because a proxy listens on the published port even if the node
+        // does not.
+        if self.fixed { own.or(published) } else { published.or(own) }
+    }
+}
+
+/// Returns the bindings of each TCP and UDP port.
+fn bindings(ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>) -> Vec<Vec<Binding>> {
+    let of_port = |(own, bindings): (String, Option<Vec<PortBinding>>)| {
+        let (port, transport) = match own.split_once('/').unwrap_or((&own, "tcp")) {
+            (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
+            (port, "udp") => (port.parse().ok()?, Transport::Udp),
+            _ => return None,
+        };
+        let binding = |binding: PortBinding| {
+            let ip = binding.host_ip.filter(|ip| !ip.is_empty());
+            let ip: IpAddr = ip.map_or(Ok(Ipv4Addr::UNSPECIFIED.into()), |ip| ip.parse()).ok()?;
+            let at = SocketAddr::new(ip, binding.host_port?.parse().ok()?);
+            Some(Binding { port, transport, at })
+        };
+        Some(bindings?.into_iter().filter_map(binding).collect())
+    };
+    ports.filter_map(of_port).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,77 @@
+//! Finds what earlier runs left on an engine. It searches by label, so it does not need the run's folder.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use bollard::query_parameters::ListContainersOptionsBuilder;
+
+use super::agent_image;
+use super::engine::{self, is_absent, is_so_already, removal, words};
+use firedrill_agent::control::RUN_LABEL;
+use firedrill_target::api;
+use firedrill_target::restore_docker::PROJECT;
+
+/// The name prefix of Compose projects that firedrill creates.
+pub const PROJECT_PREFIX: &str = "firedrill-";
+
+/// How long a container may take from its creation to its start, in seconds.
+const STARTING: i64 = 60;
+
+/// Containers and projects that earlier runs left on an engine.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Leftover {
+    /// Stopped helper containers, counted by run. `sweep` removes them and the images of their runs.
+    pub removed: BTreeMap<String, usize>,
+    /// Running helper containers, counted by run. They end when their lease expires, unless a runner renews it.
+    pub running: BTreeMap<String, usize>,
+    /// Compose projects that firedrill created, with their number of containers.
+    pub projects: BTreeMap<String, usize>,
+}
+
+/// Lists what earlier runs left, and removes helper containers that have ended. Returns `None` if no engine answers.
+/// Blocks.
+pub fn sweep() -> Option<Result<Leftover, String>> {
+    let swept = api::block_on(async || {
+        let api = engine::connect(None).await.ok()?;
+        Some(look(&api).await)
+    });
+    swept.ok().flatten()
+}
+
+async fn look(api: &bollard::Docker) -> Result<Leftover, String> {
+    let (mut leftover, mut going) = (Leftover::default(), BTreeSet::new());
+    let now = i64::from(engine::now(api).await);
+    for label in [RUN_LABEL, PROJECT] {
+        let filters = HashMap::from([("label", vec![label])]);
+        let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+        for container in engine::containers(api, Some(options)).await.map_err(|e| words(&e))? {
+            let name = container.labels.unwrap_or_default().remove(label).unwrap_or_default();
+            let running = container.state.is_some_and(|state| {
+                use bollard::models::ContainerSummaryStateEnum as S;
+                matches!(state, S::RUNNING | S::PAUSED | S::RESTARTING)
+                    || state == S::CREATED && now < container.created.unwrap_or(0) + STARTING
+            });
+            if label == RUN_LABEL && running {
+                going.insert(agent_image::suffix(&name));
+            }
+            if label == PROJECT {
+                if name.starts_with(PROJECT_PREFIX) {
+                    *leftover.projects.entry(name).or_default() += 1;
+                }
+            } else if running {
+                *leftover.running.entry(name).or_default() += 1;
+            } else {
+                let id = container.id.unwrap_or_default();
+                match api.remove_container(&id, Some(removal())).await {
+                    Ok(()) => *leftover.removed.entry(name).or_default() += 1,
+                    Err(e) if is_absent(&e) || is_so_already(&e) => {}
+                    Err(e) => return Err(words(&e)),
+                }
+            }
+        }
+    }
+    // A run that is about to start loads its image again.
+    for run in agent_image::owners(api).await?.difference(&going) {
+        agent_image::release(api, run).await?;
+    }
+    Ok(leftover)
+}

@@ -1,0 +1,166 @@
+//! Resolves the port names of a scenario to the port numbers of each node. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU16;
+
+use super::discover::Found;
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Links, Peer, Port};
+use firedrill_target::TargetError;
+
+/// The number of a named port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PortNumber {
+    /// The same number for all nodes, except for those that declare other ports.
+    Same(u16),
+    /// The number by service or by node. Other nodes have no port of this name.
+    Of(BTreeMap<String, u16>),
+}
+
+impl From<u16> for PortNumber {
+    fn from(number: u16) -> PortNumber {
+        PortNumber::Same(number)
+    }
+}
+
+/// The port numbers of one node, by name.
+pub(super) type Ports = BTreeMap<String, u16>;
+
+/// Returns the ports of each node.
+pub(super) fn of_nodes(
+    named: &BTreeMap<String, PortNumber>,
+    found: &[Found],
+) -> BTreeMap<NodeId, Ports> {
+    let of = |node: &Found| -> Ports {
+        let number = |number: &PortNumber| match number {
+            PortNumber::Same(number) => (!lacks(node, *number, found)).then_some(*number),
+            PortNumber::Of(numbers) => {
+                let service = node.state.service.as_ref();
+                let own = numbers.get(node.node.as_str());
+                own.or_else(|| numbers.get(service?)).copied()
+            }
+        };
+        named.iter().filter_map(|(name, port)| Some((name.clone(), number(port)?))).collect()
+    };
+    found.iter().map(|node| (node.node.clone(), of(node))).collect()
+}
+
+/// Whether other nodes declare this port, and this node declares ports that they do not have. A node that declares a
+/// subset of their ports may run the same service, with fewer ports published.
+fn lacks(node: &Found, port: u16, all: &[Found]) -> bool {
+    let own = &node.state.declared;
+    let mut declaring = all.iter().map(|other| &other.state.declared).filter(|d| d.contains(&port));
+    let first = declaring.next();
+    first.is_some_and(|first| !own.is_subset(first)) && declaring.all(|d| !own.is_subset(d))
+}
+
+/// Fails if `ports` names a service that has no node.
+pub(super) fn check(
+    named: &BTreeMap<String, PortNumber>,
+    nodes: &[&NodeId],
+) -> Result<(), TargetError> {
+    let is_of = |service: &str, node: &NodeId| {
+        let rest = node.as_str().strip_prefix(service);
+        rest.is_some_and(|rest| {
+            let number = rest.strip_prefix('-').unwrap_or("-");
+            rest.is_empty() || number.bytes().all(|byte| byte.is_ascii_digit())
+        })
+    };
+    for (name, port) in named {
+        let PortNumber::Of(numbers) = port else { continue };
+        if let Some(unknown) = numbers.keys().find(|key| !nodes.iter().any(|n| is_of(key, n))) {
+            let nodes: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
+            return Err(TargetError::Other(format!(
+                "port `{name}` is defined for `{unknown}`, which is not a node or service; the \
+                 nodes are {}",
+                nodes.join(", ")
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Replaces each port name with the numbers that it has at the two ends of a link.
+pub(super) fn number(links: &mut Links, own: &NodeId, ports: &BTreeMap<NodeId, Ports>) {
+    for by_peer in [&mut links.ports_from, &mut links.ports_to] {
+        for (peer, cut) in by_peer.iter_mut() {
+            let ends: Vec<&Ports> = match peer {
+                Peer::Node(peer) => [own, peer].into_iter().filter_map(|n| ports.get(n)).collect(),
+                Peer::Clients => ports.get(own).into_iter().collect(),
+                Peer::Outside(_) => ports.values().collect(),
+            };
+            let numbers = |port: &Port| -> BTreeSet<Port> {
+                match port {
+                    Port::Number(_) => [port.clone()].into(),
+                    Port::Name(name) => {
+                        let named = ends.iter().filter_map(|ports| ports.get(name));
+                        named.filter_map(|n| NonZeroU16::new(*n)).map(Port::Number).collect()
+                    }
+                }
+            };
+            *cut = cut.iter().flat_map(numbers).collect();
+        }
+        // An empty set would mean all ports.
+        by_peer.retain(|_, cut| !cut.is_empty());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::discover::State;
+
+    fn node(name: &str, declared: &[u16]) -> Found {
+        let service = name.split('-').next().map(String::from);
+        let declared = declared.iter().copied().collect();
+        let state = State { service, declared, ..State::default() };
+        Found { node: name.into(), zone: "z".into(), state }
+    }
+
+    fn with_client(port: PortNumber, found: &[Found]) -> String {
+        let all = of_nodes(&[("client".to_string(), port)].into(), found);
+        let all =
+            all.iter().filter_map(|(node, own)| Some(format!("{node}:{}", own.get("client")?)));
+        all.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn node_with_other_declared_ports_lacks_the_port() {
+        let found = [node("web", &[8000]), node("balancer", &[80]), node("worker", &[])];
+        assert_eq!(with_client(8000.into(), &found), "web:8000 worker:8000");
+        assert_eq!(with_client(9000.into(), &found), "balancer:9000 web:9000 worker:9000");
+        let twins = [node("a", &[8000, 9000]), node("b", &[9000])];
+        assert_eq!(with_client(8000.into(), &twins), "a:8000 b:8000");
+    }
+
+    #[test]
+    fn port_by_service_applies_only_to_its_nodes() {
+        let found = ["web-1", "web-2", "db"].map(|name| node(name, &[]));
+        let of = |all: &[(&str, u16)]| {
+            PortNumber::Of(all.iter().map(|(key, port)| (key.to_string(), *port)).collect())
+        };
+        assert_eq!(with_client(of(&[("web", 80)]), &found), "web-1:80 web-2:80");
+        assert_eq!(with_client(of(&[("web", 80), ("web-2", 81)]), &found), "web-1:80 web-2:81");
+        let ids = found.each_ref().map(|found| &found.node);
+        let checked = |key| check(&[("client".to_string(), of(&[(key, 1)]))].into(), &ids);
+        assert!(checked("web").is_ok() && checked("web-2").is_ok() && checked("db").is_ok());
+        assert!(checked("we").unwrap_err().to_string().contains("`we`"));
+    }
+
+    #[test]
+    fn named_port_is_cut_by_its_numbers_at_both_ends() {
+        let port = |n| Port::Number(NonZeroU16::new(n).unwrap());
+        let own = |n| Ports::from([("client".to_string(), n)]);
+        let ports =
+            [("a".into(), own(80)), ("b".into(), own(81)), ("c".into(), Ports::new())].into();
+        let cut = || BTreeSet::from([Port::Name("client".into())]);
+        let ports_to = [(Peer::Node("b".into()), cut()), (Peer::Clients, cut())].into();
+        let mut links = Links { ports_to, ..Links::default() };
+        number(&mut links, &"a".into(), &ports);
+        assert_eq!(links.ports_to[&Peer::Node("b".into())], [port(80), port(81)].into());
+        assert_eq!(links.ports_to[&Peer::Clients], [port(80)].into());
+        links.ports_to = [(Peer::Clients, cut())].into();
+        number(&mut links, &"c".into(), &ports);
+        assert!(links.ports_to.is_empty(), "it has no such port");
+    }
+}

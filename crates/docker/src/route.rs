@@ -1,0 +1,235 @@
+//! Finds out how clients reach the nodes: at the containers' own addresses, or only over published ports, as with
+//! Docker Desktop, a rootless or a remote engine.
+//!
+//! In the second case, an agent in the network namespace of the engine's host measures the clients' links. The
+//! published ports lead through the same namespace.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::time::{sleep, timeout};
+
+use super::discover::State;
+use super::engine;
+use super::ports::Ports;
+use firedrill_agent::control::Agent;
+use firedrill_agent::network::connect::connect;
+use firedrill_agent::network::protocol::{Connect, Done, Order};
+
+/// Timeout of a connection to a container's own address.
+const REACHED: Duration = Duration::from_secs(1);
+/// The same timeout if a network of the engine is on this machine, which may be busy.
+const REACHED_HERE: Duration = Duration::from_secs(10);
+/// How often a node is asked for the source of a connection, and the delay in between. An engine's proxy accepts a
+/// connection before it connects to the node.
+const LOOKS: usize = 20;
+const LOOK: Duration = Duration::from_millis(25);
+/// Why faults do not affect clients of rootless Podman.
+const BYPASSED: &str = "the engine forwards published ports to within the containers, past their \
+                        links; run firedrill in a container on the nodes' network";
+/// How many connections must have the same source. Other clients may connect at the same time.
+const CONNECTIONS: usize = 3;
+
+/// How clients reach the nodes of one engine.
+#[derive(Debug)]
+pub(super) struct Route {
+    /// The engine's host, as the runner reaches it.
+    host: String,
+    /// Whether the engine has a socket on this machine.
+    is_local: bool,
+    path: OnceCell<Path>,
+    /// The source addresses of the runner's connections, as the nodes see them.
+    sources: Mutex<BTreeSet<IpAddr>>,
+    /// The agent that measures the clients' links, or why there is none.
+    pub client: Mutex<Option<Result<Arc<Agent>, String>>>,
+    /// Locked while that agent is being started.
+    pub starting: tokio::sync::Mutex<()>,
+}
+
+/// The path from the runner to the containers' own addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Path {
+    /// The engine's networks are on this machine, so connections come from their gateways.
+    Bridge,
+    /// Over a router.
+    Routed,
+    /// None: only published ports can be reached.
+    Published,
+}
+
+impl Route {
+    /// Returns the route to the engine at the address `engine`, or else at the one that Docker's client uses.
+    pub fn to(engine: Option<&str>) -> Route {
+        let (host, is_local) = engine::machine(engine);
+        Route {
+            host,
+            is_local,
+            path: OnceCell::new(),
+            sources: Mutex::default(),
+            client: Mutex::default(),
+            starting: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Whether the runner reaches the containers' own addresses. True until it has been tested.
+    pub fn is_direct(&self) -> bool {
+        self.path.get() != Some(&Path::Published)
+    }
+
+    /// Changes a container's state to the runner's view: at which addresses its ports can be reached, and from which
+    /// addresses clients connect. Idempotent.
+    pub fn adapt(&self, now: &mut State) {
+        let published = std::mem::take(&mut now.published).into_iter();
+        let reachable = published.filter_map(|(port, at)| Some((port, self.reachable(at)?)));
+        now.published = reachable.collect();
+        now.fixed &= self.is_direct();
+        now.gateways.extend(self.sources.lock().unwrap_or_else(PoisonError::into_inner).iter());
+    }
+
+    /// Returns where the runner reaches a port that the engine's host publishes at this address. `None`: only that host
+    /// itself reaches it.
+    fn reachable(&self, at: String) -> Option<String> {
+        let Ok(address) = at.parse::<SocketAddr>() else { return Some(at) };
+        match address.ip() {
+            ip if ip.is_unspecified() => {
+                let v6 = self.host.contains(':') && !self.host.starts_with('[');
+                let host = if v6 { format!("[{}]", self.host) } else { self.host.clone() };
+                Some(format!("{host}:{}", address.port()))
+            }
+            ip if ip.is_loopback() && !self.is_local && self.host != ip.to_string() => None,
+            _ => Some(at),
+        }
+    }
+
+    /// Tests, once for all nodes, whether the runner reaches a container's own address. The node's links must not have
+    /// faults yet. Then adapts the node's state.
+    pub async fn test(&self, agent: &Agent, now: &mut State) {
+        if let Some(address) = now.addresses.first() {
+            let to = SocketAddr::new(*address, agent.hello.connect_port);
+            let here = source_to(to).is_some_and(|source| now.gateways.contains(&source));
+            let test = || async move {
+                let wait = if here { REACHED_HERE } else { REACHED };
+                match connect(to, wait).await.0 {
+                    Connect::Accepted if here => Path::Bridge,
+                    Connect::Accepted => Path::Routed,
+                    Connect::Refused | Connect::Silent => Path::Published,
+                }
+            };
+            self.path.get_or_init(test).await;
+        }
+        self.adapt(now);
+    }
+
+    /// Explains why clients cannot reach a port of a ready node, if the reason is the engine's network.
+    pub fn unpublished(&self, now: &State, port: u16) -> Option<String> {
+        let lacks = !self.is_direct() && !now.published.contains_key(&port);
+        lacks.then(|| {
+            format!(
+                "this machine reaches neither its address nor a published port: publish port \
+                 {port} on all addresses of the engine's host (`ports` in the Compose file), or \
+                 run firedrill in a container on that host"
+            )
+        })
+    }
+
+    /// Finds the address from which the runner's connections to a node come. Does nothing if they come from a gateway
+    /// of the engine's networks. `nodes`: the addresses of all nodes, which may connect at the same time.
+    pub async fn find_source(
+        &self,
+        agent: &Agent,
+        now: &mut State,
+        ports: &Ports,
+        nodes: &BTreeSet<IpAddr>,
+    ) {
+        if self.path.get().is_none_or(|path| *path == Path::Bridge) {
+            return;
+        }
+        for port in ports.values() {
+            let Some(at) = now.endpoint(*port) else { continue };
+            let mut common: Option<BTreeSet<IpAddr>> = None;
+            for _ in 0..CONNECTIONS {
+                let Some(found) = sources(agent, &at, *port).await else { break };
+                common = Some(match common {
+                    Some(before) => before.intersection(&found).copied().collect(),
+                    None => found,
+                });
+            }
+            let Some(common) = common.filter(|common| !common.is_empty()) else { continue };
+            if common.iter().all(|ip| ip.is_loopback() || now.addresses.contains(ip)) {
+                let bypassed = Some(Err(BYPASSED.to_string()));
+                *self.client.lock().unwrap_or_else(PoisonError::into_inner) = bypassed;
+                break;
+            }
+            let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+            sources.extend(common.difference(nodes));
+            break;
+        }
+        self.adapt(now);
+    }
+
+    /// Returns the agent that measures the clients' links. `None`: the runner measures them, or nothing can.
+    pub fn client(&self) -> Option<Arc<Agent>> {
+        let client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        client.as_ref().and_then(|client| client.clone().ok())
+    }
+
+    /// Returns why nothing can measure the clients' links.
+    pub fn unmeasurable(&self) -> Option<String> {
+        let client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        client.as_ref().and_then(|client| client.as_ref().err().cloned())
+    }
+}
+
+/// Returns this machine's source address for packets to an address. Sends nothing.
+fn source_to(to: SocketAddr) -> Option<IpAddr> {
+    let any = if to.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let socket = UdpSocket::bind(any).ok()?;
+    socket.connect(to).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Connects to a node, and returns the sources of the connections that have appeared there. `None`: none appeared.
+async fn sources(agent: &Agent, at: &str, port: u16) -> Option<BTreeSet<IpAddr>> {
+    let callers = || async {
+        match agent.ask(Order::Callers { port }).await {
+            Ok(Done::Callers(callers)) => Some(callers),
+            _ => None,
+        }
+    };
+    let before = callers().await?;
+    let _open = timeout(REACHED, TcpStream::connect(at)).await.ok()?.ok()?;
+    for _ in 0..LOOKS {
+        let now = callers().await?;
+        let new: BTreeSet<IpAddr> = now.difference(&before).map(SocketAddr::ip).collect();
+        if !new.is_empty() {
+            return Some(new);
+        }
+        sleep(LOOK).await;
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn published_port_is_reached_at_the_engines_host() {
+        let at = |engine: &str, published: &str| {
+            Route::to(Some(engine)).reachable(published.into()).unwrap_or_default()
+        };
+        let (local, remote) = ("unix:///run/docker.sock", "tcp://docker:2375");
+        assert_eq!(at(local, "0.0.0.0:7000"), "127.0.0.1:7000");
+        assert_eq!(at(local, "127.0.0.2:7000"), "127.0.0.2:7000");
+        assert_eq!(at(remote, "0.0.0.0:7000"), "docker:7000");
+        assert_eq!(at(remote, "[::]:7000"), "docker:7000");
+        assert_eq!(at(remote, "192.0.2.1:7000"), "192.0.2.1:7000");
+        assert_eq!(at(remote, "127.0.0.1:7000"), "", "only the engine's host reaches it");
+        assert_eq!(at(remote, "docker:7000"), "docker:7000", "it is adapted once");
+        assert_eq!(at("tcp://[fd00::1]:2375", "0.0.0.0:7000"), "[fd00::1]:7000");
+    }
+}

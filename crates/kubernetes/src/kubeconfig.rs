@@ -1,0 +1,110 @@
+//! Reads from a kubeconfig file, before connecting, which cluster it selects and which program obtains the
+//! credentials. Never runs that program.
+
+use kube::config::{AuthInfo, Cluster, Kubeconfig};
+
+use super::cluster::Which;
+
+/// The parts of a kubeconfig file that one context uses.
+struct Chosen {
+    context: String,
+    cluster_name: String,
+    cluster: Option<Cluster>,
+    user: Option<AuthInfo>,
+}
+
+fn chosen(config: Kubeconfig, context: Option<&str>) -> Option<Chosen> {
+    let name = context.map(String::from).or(config.current_context)?;
+    let context = config.contexts.into_iter().find(|context| context.name == name)?.context?;
+    let cluster = config.clusters.into_iter().find(|cluster| cluster.name == context.cluster);
+    let user = config.auth_infos.into_iter().find(|user| Some(&user.name) == context.user.as_ref());
+    Some(Chosen {
+        context: name,
+        cluster_name: context.cluster,
+        cluster: cluster.and_then(|cluster| cluster.cluster),
+        user: user.and_then(|user| user.auth_info),
+    })
+}
+
+/// The program and arguments that obtain a user's credentials, if a program does.
+fn login(user: AuthInfo) -> Option<Vec<String>> {
+    if let Some(exec) = user.exec {
+        return Some(exec.command.into_iter().chain(exec.args.into_iter().flatten()).collect());
+    }
+    let config = user.auth_provider?.config;
+    let arguments = config.get("cmd-args").into_iter().flat_map(|all| all.split_whitespace());
+    Some(
+        [config.get("cmd-path")?.as_str()].into_iter().chain(arguments).map(String::from).collect(),
+    )
+}
+
+fn selection(which: &Which) -> Option<Chosen> {
+    let read = match &which.kubeconfig {
+        Some(path) => Kubeconfig::read_from(path),
+        None => Kubeconfig::read(),
+    };
+    // Connecting reports an unreadable file.
+    chosen(read.ok()?, which.context.as_deref())
+}
+
+/// The program that obtains the credentials for this cluster, with its arguments, if there is one.
+pub fn login_program(which: &Which) -> Option<Vec<String>> {
+    login(selection(which)?.user?)
+}
+
+/// Whether a kubeconfig file selects this cluster. Otherwise firedrill runs in the cluster.
+pub(super) fn is_in_a_file(which: &Which) -> bool {
+    selection(which).is_some()
+}
+
+/// The proxy that the kubeconfig file names for this cluster.
+pub(super) fn proxy_url(which: &Which) -> Option<String> {
+    selection(which)?.cluster?.proxy_url.filter(|proxy| !proxy.is_empty())
+}
+
+/// Describes the context, cluster and namespace.
+pub fn describe_cluster(which: &Which) -> String {
+    let namespace = &which.namespace;
+    let Some(chosen) = selection(which) else {
+        return format!("the cluster that this pod runs in, namespace {namespace}");
+    };
+    let Chosen { context, cluster_name, cluster, .. } = chosen;
+    let server = cluster.and_then(|cluster| cluster.server).unwrap_or_default();
+    format!("context {context}, cluster {cluster_name} ({server}), namespace {namespace}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "
+current-context: a
+contexts:
+- {name: a, context: {cluster: lab, user: certified}}
+- {name: b, context: {cluster: lab, user: plugin}}
+- {name: c, context: {cluster: lab, user: old}}
+clusters: [{name: lab, cluster: {server: 'https://10.0.0.1:6443'}}]
+users:
+- {name: certified, user: {client-certificate: a.crt}}
+- {name: plugin, user: {exec: {command: aws, args: [eks, get-token]}}}
+- {name: old, user: {auth-provider: {name: gcp, config: {cmd-path: gcloud, cmd-args: config helper}}}}
+";
+
+    #[test]
+    fn login_program_depends_on_the_context() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("config");
+        std::fs::write(&path, FILE).unwrap();
+        let of = |context: Option<&str>| Which {
+            kubeconfig: Some(path.clone()),
+            context: context.map(String::from),
+            namespace: "db".into(),
+        };
+        assert_eq!(login_program(&of(None)), None);
+        assert_eq!(login_program(&of(Some("b"))).unwrap(), ["aws", "eks", "get-token"]);
+        assert_eq!(login_program(&of(Some("c"))).unwrap(), ["gcloud", "config", "helper"]);
+        assert_eq!(login_program(&of(Some("d"))), None, "no such context");
+        let words = "context a, cluster lab (https://10.0.0.1:6443), namespace db";
+        assert_eq!(describe_cluster(&of(None)), words);
+    }
+}

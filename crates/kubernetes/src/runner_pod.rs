@@ -1,0 +1,85 @@
+//! The pod in which firedrill itself runs. A fault of its machine could end the drill, and leave no process to heal it.
+
+use kube::api::ListParams;
+
+use super::cluster::{Cluster, words};
+use super::discover::own_pod;
+use super::objects::{PodSpec, Toleration};
+use firedrill_core::condition::{Machine, Taint, TaintEffect};
+use firedrill_target::TargetError;
+
+/// The specification of firedrill's own pod. The default stands for a runner outside the drilled namespace.
+#[derive(Debug, Default)]
+pub(super) struct RunnerPod(PodSpec);
+
+impl RunnerPod {
+    /// Reads the pod, with the permission that finds the nodes.
+    pub async fn find(cluster: &Cluster) -> Result<RunnerPod, TargetError> {
+        let Some(name) = own_pod(cluster.namespace()) else { return Ok(RunnerPod::default()) };
+        let params = ListParams::default().fields(&format!("metadata.name={name}"));
+        let pods = cluster.pods().list(&params).await.map_err(|e| {
+            TargetError::Other(format!("cannot read firedrill's own pod {name}: {}", words(&e)))
+        })?;
+        Ok(RunnerPod(pods.into_iter().find_map(|pod| pod.spec).unwrap_or_default()))
+    }
+
+    /// Why a fault of this machine would end the runner, if it would. `commanded`: a command takes the machine away.
+    pub fn refuses(&self, machine: &str, fault: &Machine, commanded: bool) -> Option<String> {
+        if self.0.node_name.as_deref() != Some(machine) {
+            return None;
+        }
+        if commanded {
+            return Some(format!(
+                "firedrill's own pod runs on machine {machine}, and could not heal it: run this \
+                 drill from outside the cluster"
+            ));
+        }
+        let evicts = |taint: &&Taint| {
+            let mut tolerations = self.0.tolerations.iter().flatten();
+            taint.effect == TaintEffect::NoExecute && !tolerations.any(|t| tolerates(t, taint))
+        };
+        let taint = fault.taints.iter().find(evicts)?;
+        Some(format!(
+            "taint {taint} would evict firedrill's own pod from machine {machine}: give the pod a \
+             toleration, as `firedrill manifests cronjob` does"
+        ))
+    }
+}
+
+/// Whether a toleration keeps a pod on a machine with this NoExecute taint, without a time limit.
+fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
+    let Toleration { key, operator, value, effect, toleration_seconds } = toleration;
+    ["", "NoExecute"].contains(&effect.as_str())
+        && (key.is_empty() || *key == taint.key)
+        && (operator == "Exists" || *value == taint.value)
+        && toleration_seconds.is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[test]
+    fn faults_that_would_end_the_runner_are_refused() {
+        let taint = Taint { key: "k".into(), value: "v".into(), effect: TaintEffect::NoExecute };
+        let tainted = Machine { taints: [taint].into(), ..Machine::default() };
+        let pod = |toleration: Value| {
+            let spec = json!({"nodeName": "n1", "tolerations": [toleration]});
+            RunnerPod(serde_json::from_value(spec).unwrap())
+        };
+        for (toleration, is_refused) in [
+            (json!({"key": "k", "value": "v", "effect": "NoExecute"}), false),
+            (json!({"operator": "Exists"}), false),
+            (json!({"key": "k", "value": "other"}), true),
+            (json!({"key": "k", "operator": "Exists", "effect": "NoSchedule"}), true),
+            (json!({"key": "k", "operator": "Exists", "tolerationSeconds": 5}), true),
+        ] {
+            let pod = pod(toleration.clone());
+            assert_eq!(pod.refuses("n1", &tainted, false).is_some(), is_refused, "{toleration}");
+            assert_eq!(pod.refuses("n2", &tainted, true), None);
+            assert!(pod.refuses("n1", &Machine::default(), true).is_some());
+        }
+    }
+}

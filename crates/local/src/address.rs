@@ -1,0 +1,132 @@
+//! Allocates the addresses of a run: three /24 networks of the loopback range, chosen at random, tested and reserved.
+//!
+//! A node has the same last byte in all three networks, and each of its ports has the same number there. The first
+//! network has the node's own address, where it listens. The second has the proxy address for its peers, the third
+//! the proxy address for clients. Two runs on one machine never share addresses, because the proxies stay bound for
+//! the whole run.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
+
+use super::Options;
+use firedrill_agent::proxy::{Front, Fronts, Listening};
+use firedrill_check::inventory::NodeId;
+use firedrill_target::TargetError;
+
+/// The maximum number of nodes.
+pub(super) const MOST_NODES: usize = 250;
+/// The maximum number of ports of a node.
+pub(super) const MOST_PORTS: usize = 16;
+const TRIES: usize = 50;
+
+/// The addresses of one port of one node.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Port {
+    /// The address on which the node listens.
+    pub own: SocketAddr,
+    /// The proxy address at which the other nodes reach it.
+    pub peer: SocketAddr,
+    /// The proxy address at which clients reach it.
+    pub client: SocketAddr,
+}
+
+/// The ports of each node by name.
+pub(super) type Addresses = BTreeMap<NodeId, BTreeMap<String, Port>>;
+
+/// Allocates addresses for all nodes, and starts their proxies.
+pub(super) fn take(options: &Options, fronts: &Fronts) -> Result<Addresses, TargetError> {
+    let mut last = String::new();
+    for _ in 0..TRIES {
+        let addresses = draw(options);
+        match hold(&addresses, fronts) {
+            Ok(listening) => {
+                listening.into_iter().for_each(|l| fronts.serve(l));
+                return Ok(addresses);
+            }
+            Err(why) => last = why,
+        }
+    }
+    Err(TargetError::Other(format!(
+        "found no free loopback addresses after {TRIES} attempts: {last}; check that 127.0.0.0/8 \
+         is available, and that the limit of open files is high enough (`ulimit -n`)"
+    )))
+}
+
+fn draw(options: &Options) -> Addresses {
+    // Three consecutive networks outside 127.0, which other programs use. The ports are below the kernel's ephemeral
+    // range.
+    let (x, y) = (rand::random_range(1..=254u8), rand::random_range(0..=251u8));
+    let base = rand::random_range(10_000..30_000u16);
+    let address = |network: u8, node: usize, port: usize| {
+        let host = u8::try_from(node + 1).unwrap_or(u8::MAX);
+        let port = base.saturating_add(u16::try_from(port).unwrap_or(u16::MAX));
+        SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::new(127, x, y + network, host), port))
+    };
+    let ports_of = |node: usize| {
+        let ports = options.ports.iter().enumerate().map(|(p, name)| {
+            let [own, peer, client] = [0, 1, 2].map(|network| address(network, node, p));
+            (name.clone(), Port { own, peer, client })
+        });
+        ports.collect()
+    };
+    let nodes = options.nodes.iter().enumerate();
+    nodes.map(|(i, (id, _))| (id.clone(), ports_of(i))).collect()
+}
+
+/// Binds every proxy address, and tests whether every node address is free.
+fn hold(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listening>, String> {
+    let mut listening = Vec::new();
+    for (node, ports) in addresses {
+        for port in ports.values() {
+            TcpListener::bind(port.own).map_err(|e| format!("{}: {e}", port.own))?;
+            for (address, for_clients) in [(port.peer, false), (port.client, true)] {
+                let front = Front { address, node: node.clone(), backend: port.own, for_clients };
+                listening.push(fronts.listen(&front).map_err(|e| e.to_string())?);
+            }
+        }
+    }
+    Ok(listening)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use firedrill_agent::process::Roster;
+    use firedrill_agent::proxy::{Dialers, Switchboard};
+
+    fn options() -> Options {
+        Options {
+            run: "none".into(),
+            folder: "/nowhere".into(),
+            data: "/nowhere".into(),
+            nodes: ["n1", "n2"].map(|n| (n.into(), "dc1".into())).into(),
+            command: Vec::new(),
+            env: BTreeMap::new(),
+            ports: vec!["client".into(), "peer".into()],
+            peers: "".parse().unwrap(),
+            ready_port: "peer".into(),
+            ready_timeout: Duration::ZERO,
+            stop_timeout: Duration::ZERO,
+            binary: "/nowhere".into(),
+        }
+    }
+
+    #[tokio::test]
+    async fn occupied_address_is_refused_and_the_others_are_released() {
+        let board = Arc::new(Switchboard::new(&["n1".into(), "n2".into()]));
+        let dialers = Arc::new(Dialers::new(Arc::new(Roster::new("none"))));
+        let fronts = Fronts::new(board, dialers);
+        let addresses = draw(&options());
+        let Port { own, peer, client } = addresses["n2"]["peer"];
+        for taken in [own, peer, client] {
+            let occupant = TcpListener::bind(taken).unwrap();
+            let why = hold(&addresses, &fronts).unwrap_err();
+            assert!(why.contains(&taken.to_string()), "{why}");
+            drop(occupant);
+        }
+        assert_eq!(hold(&addresses, &fronts).unwrap().len(), 8);
+    }
+}

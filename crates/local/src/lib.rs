@@ -1,0 +1,405 @@
+//! Runs nodes as child processes of the runner on loopback addresses, with a proxy on every link. It needs no
+//! privileges and no other software.
+//!
+//! Invariant: no process of a run outlives its runner. The kernel kills a node's main process when the runner dies
+//! (parent death signal). Its descendants are killed by [`Target::stop`], by dropping the target, or by the watchdog
+//! with [`firedrill_agent::process::reap`].
+//!
+//! This module does not use network namespaces or containers, and does not schedule faults.
+
+mod address;
+mod node;
+mod probe;
+mod prove;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use address::{Addresses, MOST_NODES, MOST_PORTS};
+use firedrill_agent::process::{self, Launch, Roster, Spawner};
+use firedrill_agent::proxy::{Dialers, Fronts, Switchboard};
+use firedrill_check::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Replaced};
+use firedrill_core::secret::files;
+use firedrill_scenario::{Part, Template, Variable};
+use firedrill_target::handle::Handle;
+use firedrill_target::{self as target, Notice, Proof, Target, TargetError};
+use node::LocalNode;
+
+/// The nodes to run, and the settings for them.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The run's ID, with which its processes are marked.
+    pub run: String,
+    /// The run's folder. Logs are written to `nodes/NAME.log` in it, and appended after a restart.
+    pub folder: PathBuf,
+    /// Each node's data folder is created in this folder, and remains after a restart. The creator of this folder
+    /// removes it.
+    pub data: PathBuf,
+    /// The nodes and their zones.
+    pub nodes: Vec<(NodeId, String)>,
+    /// The program and its arguments.
+    pub command: Vec<Template>,
+    /// Environment variables to add.
+    pub env: BTreeMap<String, Template>,
+    /// The names of each node's ports.
+    pub ports: Vec<String>,
+    /// The text for each node, including the node itself, in `{peers}`. The texts are joined with commas.
+    pub peers: Template,
+    /// The name of the port that accepts connections once the node is ready.
+    pub ready_port: String,
+    /// How long a node may take to become ready.
+    pub ready_timeout: Duration,
+    /// How long a node may take to end after a stop request, before it is killed.
+    pub stop_timeout: Duration,
+    /// The firedrill binary, which also runs as the guard of each process.
+    pub binary: PathBuf,
+}
+
+/// Returns why this target cannot apply a condition, and which target can.
+pub fn cannot(condition: &Condition) -> Option<String> {
+    let Condition { links, load, disk, clock, dns, .. } = condition;
+    let docker = |why: &str| Some(format!("{why}, such as docker"));
+    if condition.wants_orchestrator() {
+        return Some(
+            "its nodes are local processes, without machines or controllers; target kubernetes \
+             has both"
+                .into(),
+        );
+    }
+    if !clock.is_none() || !dns.is_healthy() {
+        return docker(
+            "its nodes share this machine's clock and resolvers; use a target with containers",
+        );
+    }
+    if !load.is_healthy() {
+        return docker(
+            "its nodes have no resource limits of their own; use a target with containers",
+        );
+    }
+    if !disk.is_healthy() {
+        return docker("its nodes share this machine's file systems; use a target with containers");
+    }
+    let mut peers = links.from.keys().chain(links.to.keys());
+    let outside = peers.any(|peer| matches!(peer, Peer::Outside(_)));
+    if outside || !links.ports_from.is_empty() || !links.ports_to.is_empty() {
+        return docker(
+            "its proxies can only cut entire links; for ports and outside hosts, use a target \
+             with network namespaces",
+        );
+    }
+    let mut all = links.from.values().chain(links.to.values());
+    let sees_packets = |link: &Link| link.draws_lots() || link.delivery == Delivery::Reject;
+    match all.any(sees_packets) {
+        true => {
+            docker("its proxies forward streams, not packets; use a target with network namespaces")
+        }
+        false => None,
+    }
+}
+
+/// The local target.
+///
+/// When several nodes heal at once, apply their conditions concurrently, because some nodes become ready only when
+/// enough of the others are up. A node that advertises its own address (`{listen.NAME}`) instead of its proxy address
+/// (`{address.NAME}`) bypasses the proxies, which then cannot cut it off.
+#[derive(Debug)]
+pub struct Local {
+    options: Options,
+    handle: Handle<RunningTarget>,
+}
+
+/// The state of the target while its nodes run.
+#[derive(Debug)]
+struct RunningTarget {
+    addresses: Addresses,
+    board: Arc<Switchboard>,
+    dialers: Arc<Dialers>,
+    fronts: Fronts,
+    nodes: BTreeMap<NodeId, LocalNode>,
+    ending: CancellationToken,
+    /// Each node's earlier link faults that are not yet proven to be gone.
+    replaced: Mutex<BTreeMap<NodeId, Replaced<Links>>>,
+}
+
+impl Local {
+    /// Returns a target with these options, without starting anything. Fails for invalid options: no nodes, duplicate
+    /// names, or a ready port that is not one of the ports.
+    pub fn new(options: Options) -> Result<Local, TargetError> {
+        check(&options).map_err(TargetError::Other)?;
+        Ok(Local { options, handle: Handle::new() })
+    }
+
+    async fn bring_up(&self) -> Result<Inventory, TargetError> {
+        if self.handle.up().is_ok() {
+            return Err(TargetError::Other("the nodes are already started".into()));
+        }
+        let up = Arc::new(self.prepare()?);
+        let book = self.handle.book();
+        for (node, ports) in &up.addresses {
+            for (name, port) in ports {
+                for address in [port.own, port.peer] {
+                    book.write_inner(node, name, address.to_string());
+                }
+            }
+        }
+        self.handle.begin(up.clone());
+        // Start all nodes concurrently, because some become ready only after others.
+        let starts = up.nodes.values().map(|node| node.live(Life::Running, true));
+        match try_join_all(starts).await {
+            Ok(_) => Ok(self.known(Some(&up.addresses))),
+            Err(why) => {
+                drop(up);
+                self.take_down(Duration::ZERO).await;
+                Err(why)
+            }
+        }
+    }
+
+    /// Prepares everything except the processes.
+    fn prepare(&self) -> Result<RunningTarget, TargetError> {
+        let options = &self.options;
+        let ids: Vec<NodeId> = options.nodes.iter().map(|(id, _)| id.clone()).collect();
+        let other = |e: std::io::Error| {
+            TargetError::Other(format!("cannot start the thread that starts nodes: {e}"))
+        };
+        let spawner = Spawner::start().map_err(other)?;
+        let roster = Arc::new(Roster::new(&options.run));
+        let board = Arc::new(Switchboard::new(&ids));
+        let dialers = Arc::new(Dialers::new(roster.clone()));
+        let fronts = Fronts::new(board.clone(), dialers.clone());
+        let addresses = address::take(options, &fronts)?;
+        let ending = CancellationToken::new();
+        let node = |id: &NodeId| self.node(id, &addresses, &spawner, &roster, &ending);
+        let nodes = ids.iter().map(|id| Ok((id.clone(), node(id)?)));
+        let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
+        Ok(RunningTarget {
+            addresses,
+            board,
+            dialers,
+            fronts,
+            nodes,
+            ending,
+            replaced: Mutex::default(),
+        })
+    }
+
+    fn node(
+        &self,
+        id: &NodeId,
+        addresses: &Addresses,
+        spawner: &Spawner,
+        roster: &Arc<Roster>,
+        ending: &CancellationToken,
+    ) -> Result<LocalNode, TargetError> {
+        let options = &self.options;
+        let failed = |why: String| TargetError::Node { node: id.clone(), why };
+        let fill = |template: &Template, values: &BTreeMap<Variable, String>| {
+            let filled = template.expand(|variable| values.get(variable).cloned());
+            filled.map_err(|e| failed(e.to_string()))
+        };
+        let make = |folder: PathBuf| match files::create_folder(&folder) {
+            Ok(()) => Ok(folder),
+            Err(e) => Err(failed(format!("cannot create its folder {}: {e}", folder.display()))),
+        };
+        let data = make(options.data.join(id.as_str()))?;
+        let logs = make(options.folder.join("nodes"))?;
+        let mut values = self.values(id, addresses);
+        let mut texts = options.command.iter().chain(options.env.values());
+        if texts.any(|text| text.variables().any(|v| *v == Variable::Peers)) {
+            let peers = options.nodes.iter();
+            let peers = peers.map(|(peer, _)| fill(&options.peers, &self.values(peer, addresses)));
+            let peers = peers.collect::<Result<Vec<_>, _>>()?.join(",");
+            values.insert(Variable::Peers, peers);
+        }
+        values.insert(Variable::Data, data.to_string_lossy().into_owned());
+        let argv =
+            options.command.iter().map(|t| fill(t, &values)).collect::<Result<Vec<_>, _>>()?;
+        let env = options.env.iter().map(|(k, v)| Ok((k.clone(), fill(v, &values)?)));
+        let ready = addresses.get(id).and_then(|ports| ports.get(&options.ready_port));
+        Ok(LocalNode {
+            launch: Launch {
+                guard: options.binary.clone(),
+                run: options.run.clone(),
+                node: id.clone(),
+                argv,
+                env: env.collect::<Result<_, TargetError>>()?,
+                log: logs.join(format!("{id}.log")),
+            },
+            ready: ready.ok_or_else(|| failed("no ready port is defined".into()))?.own,
+            ready_port: options.ready_port.clone(),
+            ready_timeout: options.ready_timeout,
+            stop_timeout: options.stop_timeout,
+            spawner: spawner.clone(),
+            roster: roster.clone(),
+            notices: self.handle.notices.clone(),
+            ending: ending.clone(),
+            state: Default::default(),
+        })
+    }
+
+    /// The values of the template variables for a node.
+    fn values(&self, id: &NodeId, addresses: &Addresses) -> BTreeMap<Variable, String> {
+        let place = self.options.nodes.iter().position(|(node, _)| node == id).unwrap_or_default();
+        let zone = self.options.nodes.get(place).map(|(_, zone)| zone.clone()).unwrap_or_default();
+        let mut values = BTreeMap::from([
+            (Variable::Name, id.to_string()),
+            (Variable::Zone, zone),
+            (Variable::Index, (place + 1).to_string()),
+        ]);
+        for (name, at) in addresses.get(id).into_iter().flatten() {
+            for part in Part::ALL {
+                let port = name.clone();
+                values.insert(Variable::Listen { port, part }, part.of(at.own));
+                let port = name.clone();
+                values.insert(Variable::Address { port, part }, part.of(at.peer));
+            }
+        }
+        values
+    }
+
+    fn known(&self, addresses: Option<&Addresses>) -> Inventory {
+        let endpoints = |id: &NodeId| {
+            let ports = addresses.and_then(|a| a.get(id)).into_iter().flatten();
+            ports.map(|(name, port)| (name.clone(), port.client.to_string())).collect()
+        };
+        let nodes = self.options.nodes.iter().map(|(id, zone)| Node {
+            id: id.clone(),
+            zone: zone.clone(),
+            endpoints: endpoints(id),
+        });
+        Inventory::new(nodes.collect())
+    }
+
+    /// Ends all processes. `patience`: how long nodes may take to end by themselves.
+    async fn take_down(&self, patience: Duration) -> Vec<String> {
+        let Some(up) = self.handle.end() else { return Vec::new() };
+        up.ending.cancel();
+        up.board.heal();
+        let life = if patience.is_zero() { Life::Killed } else { Life::Stopped };
+        // The sweep below finds processes that could not be ended here.
+        let _ = join_all(up.nodes.values().map(|node| node.live(life, true))).await;
+        let run = self.options.run.clone();
+        let sweep = move || process::reap(&run, Duration::from_secs(5));
+        let left = tokio::task::spawn_blocking(sweep).await.unwrap_or_default();
+        up.fronts.close().await;
+        let words = |pid: rustix::process::Pid| {
+            let pid = pid.as_raw_nonzero();
+            format!("process {pid} of the run is still running: kill -9 {pid}")
+        };
+        left.into_iter().map(words).collect()
+    }
+}
+
+impl Drop for Local {
+    /// Kills the processes that were not stopped, as far as possible. Blocks for at most 2 s.
+    fn drop(&mut self) {
+        if let Some(up) = self.handle.end() {
+            drop(up);
+            process::reap(&self.options.run, Duration::from_secs(2));
+        }
+    }
+}
+
+impl RunningTarget {
+    fn node(&self, id: &NodeId) -> Result<&LocalNode, TargetError> {
+        target::node(&self.nodes, id)
+    }
+
+    fn peers(&self) -> impl Iterator<Item = Peer> {
+        self.nodes.keys().cloned().map(Peer::Node).chain([Peer::Clients])
+    }
+
+    fn all_links_healthy(&self, node: &NodeId) -> bool {
+        let own = Peer::Node(node.clone());
+        self.peers().all(|peer| {
+            let healthy = Link::default();
+            self.board.asked(&own, &peer) == healthy && self.board.asked(&peer, &own) == healthy
+        })
+    }
+}
+
+impl Target for Local {
+    fn inventory(&self) -> Inventory {
+        let up = self.handle.up().ok();
+        self.known(up.as_ref().map(|up| &up.addresses))
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        self.bring_up().boxed()
+    }
+
+    fn keep_addresses(&self, book: AddressBook) {
+        self.handle.keep_addresses(book);
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        self.handle.notices()
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move {
+            let up = self.handle.up()?;
+            let local = up.node(node)?;
+            up.set_links(node, &condition.links);
+            let life = match condition.life {
+                Life::Crashed => Life::Killed, // this target does not restart processes
+                life => life,
+            };
+            local.live(life, up.all_links_healthy(node)).await
+        }
+        .boxed()
+    }
+
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
+        let proof = async { self.handle.up()?.prove(node).await };
+        proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        self.take_down(self.options.stop_timeout.max(Duration::from_millis(1))).boxed()
+    }
+}
+
+/// Returns the first error in the options.
+fn check(options: &Options) -> Result<(), String> {
+    let names: BTreeSet<&NodeId> = options.nodes.iter().map(|(id, _)| id).collect();
+    let ports: BTreeSet<&String> = options.ports.iter().collect();
+    let plain = |name: &str| {
+        !name.is_empty()
+            && !name.starts_with('.')
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
+    };
+    match options {
+        o if o.nodes.is_empty() => Err("no nodes are defined; name at least one".into()),
+        o if o.nodes.len() > MOST_NODES => {
+            Err(format!("expected at most {MOST_NODES} nodes, found {}", o.nodes.len()))
+        }
+        o if names.len() < o.nodes.len() => Err("two nodes have the same name".into()),
+        o if ports.len() < o.ports.len() || ports.len() > MOST_PORTS => {
+            Err(format!("expected at most {MOST_PORTS} ports, all with different names"))
+        }
+        o if o.command.is_empty() => Err("the nodes' command is empty; name a program".into()),
+        o if !ports.contains(&o.ready_port) => Err(format!(
+            "the ready port `{}` is not one of the ports: {}",
+            o.ready_port,
+            o.ports.join(", ")
+        )),
+        o => match o.nodes.iter().find(|(id, _)| !plain(id.as_str())) {
+            Some((id, _)) => Err(format!(
+                "invalid name for a node, `{id}`: use letters, digits, `-`, `_` and `.`"
+            )),
+            None => Ok(()),
+        },
+    }
+}

@@ -1,0 +1,278 @@
+//! Measures whether a node's condition is in effect. Its processes and its port show its life, and probes through the
+//! proxies show the state of its links.
+//!
+//! It measures links that have a fault, and those whose heal is not proven yet. If the node has a process, it also
+//! measures one healthy link, to show that the measurement itself works.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::MutexGuard;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::RunningTarget;
+use super::node::{LocalNode, State};
+use super::probe::{self, Asked, ms};
+use firedrill_agent::process::{Member, stopped_threads};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::finding::{Finding, right, wrong};
+use firedrill_core::condition::{Life, Link, Links, Peer, Replaced};
+use firedrill_target::{Proof, TargetError};
+
+/// How long a connection on the loopback interface may take before it counts as unanswered.
+const CONNECT: Duration = Duration::from_millis(1_000);
+
+impl RunningTarget {
+    /// Sets the links in a node's condition. The next proof also measures the previous ones.
+    pub(super) fn set_links(&self, id: &NodeId, links: &Links) {
+        let previous = self.board.set(id, links);
+        self.replaced().entry(id.clone()).or_default().record(&previous, links);
+    }
+
+    fn replaced(&self) -> MutexGuard<'_, BTreeMap<NodeId, Replaced<Links>>> {
+        self.replaced.lock().unwrap_or_else(|p| p.into_inner())
+    }
+
+    /// Measures whether the condition of a node is in effect.
+    pub(super) async fn prove(&self, id: &NodeId) -> Result<Proof, TargetError> {
+        let node = self.node(id)?;
+        let linked = self.all_links_healthy(id);
+        if linked {
+            // The last fault on its links may have healed at the other end, after this node's condition was applied.
+            node.settle().await?;
+        }
+        let up = node.state.lock().await.life.is_some_and(Life::has_process);
+        let (life, links) = tokio::join!(prove_life(node, linked), self.prove_links(id, up));
+        Ok(Proof::of(life.into_iter().chain(links).collect(), vec![]))
+    }
+
+    /// `control`: also measure one healthy link.
+    async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Finding> {
+        let own = Peer::Node(id.clone());
+        let asked = |from: &Peer, to: &Peer| Asked {
+            from: from.clone(),
+            to: to.clone(),
+            link: self.board.asked(from, to),
+        };
+        let replaced = self.replaced().get(id).cloned().unwrap_or_default();
+        let settled = |(there, back): &(Asked, Asked)| {
+            let healed = replaced.iter().any(|old| old.names(&there.from));
+            there.link == Link::default() && back.link == Link::default() && !healed
+        };
+        let pairs = self.peers().filter(|p| *p != own).map(|p| (asked(&p, &own), asked(&own, &p)));
+        let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(settled);
+        due.extend(idle.pop().filter(|_| control));
+        let measured = due.iter().filter_map(|(there, back)| {
+            let front = self.front(id, &there.from)?;
+            Some(async move { probe::measure(&self.dialers, front, there, back).await })
+        });
+        let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
+        if findings.iter().all(|f| f.as_asked) {
+            self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
+        }
+        findings
+    }
+
+    /// Returns the proxy address at which `peer` connects to the node.
+    fn front(&self, id: &NodeId, peer: &Peer) -> Option<SocketAddr> {
+        let port = self.addresses.get(id)?.values().next()?;
+        Some(if *peer == Peer::Clients { port.client } else { port.peer })
+    }
+}
+
+async fn prove_life(node: &LocalNode, linked: bool) -> Vec<Finding> {
+    // Use a copy, so that a measurement does not delay the next change.
+    let state = node.state.lock().await.clone();
+    let members = node.roster.of(&node.launch.node);
+    match state.life {
+        None => vec![wrong("it was never started".into())],
+        Some(Life::Running) => {
+            let (port, is_open) = port_open(node, linked).await;
+            vec![alive(&state, &members, is_open), port]
+        }
+        Some(Life::Paused) => vec![alive(&state, &members, false), paused(&members)],
+        Some(Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed) => {
+            vec![gone(&members), port_closed(node).await]
+        }
+    }
+}
+
+fn pids(members: &[Member]) -> String {
+    let pids: Vec<String> = members.iter().map(|m| m.pid.as_raw_nonzero().to_string()).collect();
+    pids.join(", ")
+}
+
+/// `is_open`: the node's port accepts connections. If its own process has ended, a user's command may have started
+/// another one.
+fn alive(state: &State, members: &[Member], is_open: bool) -> Finding {
+    let Some(process) = &state.process else { return wrong("it has no process".into()) };
+    let pid = process.pid.as_raw_nonzero();
+    let stopped = stopped_threads(process.pid).0;
+    match process.ended() {
+        Some(how) if is_open => right(format!("process {pid} ended ({how}), and another one runs")),
+        Some(how) => wrong(format!("process {pid} died unexpectedly: {how}")),
+        None if !members.iter().any(|m| m.pid == process.pid) => {
+            wrong(format!("process {pid} does not exist"))
+        }
+        None if state.life == Some(Life::Running) && stopped > 0 => {
+            wrong(format!("process {pid} is alive, but {stopped} of its threads are stopped"))
+        }
+        None => right(format!("process {pid} is alive")),
+    }
+}
+
+fn paused(members: &[Member]) -> Finding {
+    let threads = members.iter().map(|m| stopped_threads(m.pid));
+    let (stopped, all) = threads.fold((0, 0), |(s, a), (stopped, all)| (s + stopped, a + all));
+    let text =
+        format!("{stopped} of {all} threads in {} processes are stopped (state T)", members.len());
+    Finding { text, as_asked: stopped == all && all > 0 }
+}
+
+fn gone(members: &[Member]) -> Finding {
+    match members {
+        [] => right("none of its processes is left".into()),
+        some => wrong(format!("processes are still running: {}", pids(some))),
+    }
+}
+
+/// Also returns whether the port accepts connections.
+async fn port_open(node: &LocalNode, linked: bool) -> (Finding, bool) {
+    let began = Instant::now();
+    let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
+    let (took, is_open) = (ms(began.elapsed()), matches!(answer, Ok(Ok(_))));
+    let finding = match answer {
+        Ok(Ok(_)) => right(format!("connection accepted after {took}")),
+        Ok(Err(e)) if !linked => right(format!("{e}: not ready, because its links have faults")),
+        Ok(Err(e)) => wrong(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
+        Err(_) => wrong(format!("port `{}` at {}: no answer", node.ready_port, node.ready)),
+    };
+    (finding, is_open)
+}
+
+async fn port_closed(node: &LocalNode) -> Finding {
+    let began = Instant::now();
+    let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
+    let took = ms(began.elapsed());
+    match answer {
+        Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => {
+            right(format!("connection refused after {took}"))
+        }
+        Ok(Err(e)) => wrong(format!("connection to {} failed unexpectedly: {e}", node.ready)),
+        Ok(Ok(_)) => wrong(format!("{} still accepts connections, expected a refusal", node.ready)),
+        Err(_) => wrong(format!("connection to {} timed out, expected a refusal", node.ready)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Local, Options};
+    use firedrill_check::quantity::{Bandwidth, Span};
+    use firedrill_core::condition::Delivery;
+
+    /// Proxies, links and probes of two nodes that are never started.
+    fn up(folder: &std::path::Path) -> RunningTarget {
+        let options = Options {
+            run: "none".into(),
+            folder: folder.into(),
+            data: folder.into(),
+            nodes: ["n1", "n2"].map(|n| (n.into(), "dc1".into())).into(),
+            command: vec!["true".parse().unwrap()],
+            env: BTreeMap::new(),
+            ports: vec!["peer".into()],
+            peers: "".parse().unwrap(),
+            ready_port: "peer".into(),
+            ready_timeout: Duration::ZERO,
+            stop_timeout: Duration::ZERO,
+            binary: "/nowhere".into(),
+        };
+        Local::new(options).unwrap().prepare().unwrap()
+    }
+
+    /// Returns the finding for `n1 -> n2` if `asked` is requested, but the proxy does `done`.
+    async fn verdict(asked: Link, done: Link) -> (String, bool) {
+        let folder = tempfile::tempdir().unwrap();
+        let up = up(folder.path());
+        let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
+        let links = Links { from: [(n1.clone(), asked)].into(), ..Links::default() };
+        up.board.set(&"n2".into(), &links);
+        up.board.sabotage(&n1, &n2, done);
+        let findings = up.prove_links(&"n2".into(), true).await;
+        let finding = findings.into_iter().find(|f| f.text.starts_with("n1 -> n2")).unwrap();
+        (finding.text, finding.as_asked)
+    }
+
+    fn delivery(delivery: Delivery) -> Link {
+        Link { delivery, ..Link::default() }
+    }
+    fn late(ms: u64) -> Link {
+        Link { latency: Span::millis(ms), ..Link::default() }
+    }
+    fn slow(bits: u64) -> Link {
+        Link { bandwidth: Some(Bandwidth::bits(bits)), ..Link::default() }
+    }
+
+    #[tokio::test]
+    async fn working_proxy_is_proven() {
+        let all = [Link::CUT, delivery(Delivery::Reset), late(30), slow(1_000_000), slow(8)];
+        for link in all {
+            let (text, as_asked) = verdict(link, link).await;
+            assert!(as_asked, "{link:?}: {text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn proxy_with_a_weaker_fault_is_unproven() {
+        let fine = Link::default();
+        for (asked, done, why) in [
+            (Link::CUT, fine, "expected none"),
+            (Link::CUT, late(20), "expected none"),
+            (delivery(Delivery::Reset), fine, "no reset within"),
+            (late(100), fine, "expected 100.0 ms"),
+            (late(100), late(50), "expected 100.0 ms"),
+            (slow(1_000_000), fine, "limit 1mbit"),
+            (slow(1_000_000), slow(2_000_000), "limit 1mbit"),
+        ] {
+            let (text, as_asked) = verdict(asked, done).await;
+            assert!(!as_asked && text.contains(why), "{asked:?}, but {done:?}: {text}");
+        }
+    }
+
+    #[tokio::test]
+    async fn link_with_a_fault_after_its_heal_is_unproven() {
+        let folder = tempfile::tempdir().unwrap();
+        let up = up(folder.path());
+        let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
+        let cut = Links { from: [(n1.clone(), Link::CUT)].into(), ..Links::default() };
+        for injection_is_proven in [false, true] {
+            up.set_links(&"n2".into(), &cut);
+            if injection_is_proven {
+                assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.as_asked));
+            }
+            up.set_links(&"n2".into(), &Links::default());
+            up.board.sabotage(&n1, &n2, Link::CUT);
+            let findings = up.prove_links(&"n2".into(), true).await;
+            let wrong: Vec<_> = findings.iter().filter(|f| !f.as_asked).collect();
+            assert_eq!(wrong.len(), 1);
+            assert!(wrong[0].text.contains("n1 -> n2: no data within"), "{wrong:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn healthy_link_is_measured_only_if_the_node_has_a_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let up = up(folder.path());
+        let id = "n2".into();
+        assert_eq!(up.prove_links(&id, true).await.len(), 2, "there and back");
+        assert_eq!(up.prove_links(&id, false).await, []);
+        let cut = Links { from: [(Peer::Clients, Link::CUT)].into(), ..Links::default() };
+        up.board.set(&id, &cut);
+        assert_eq!(up.prove_links(&id, true).await.len(), 4);
+        assert_eq!(up.prove_links(&id, false).await.len(), 2);
+    }
+}

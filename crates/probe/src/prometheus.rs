@@ -1,0 +1,206 @@
+//! Instant queries to Prometheus' HTTP API, which Thanos, Mimir and VictoriaMetrics have as well.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use futures::future::BoxFuture;
+
+use super::api::{Api, Failure};
+use super::server::Data;
+use super::{Probe, Reading, lag};
+use firedrill_check::history::{SampleValue, Timing};
+use firedrill_core::secret::Secret;
+use firedrill_http::client::Access;
+
+/// Parameters of each query. By default, VictoriaMetrics answers with data that is 30 s old. Other servers ignore them.
+const FRESH: [(&str, &str); 2] = [("nocache", "1"), ("latency_offset", "1ms")];
+
+const NO_RATIO: &str = "no data; a counter has no series before it has counted anything, so write \
+                        a ratio as `(sum(...) or vector(0)) / sum(...)`";
+
+/// A query whose result is a number for each series.
+#[derive(Debug)]
+pub struct Query {
+    api: Api,
+    query: String,
+    /// A query that has no result once the metrics in this query's ranges are not scraped any more.
+    scraped: OnceLock<String>,
+    /// The coverage of the last sample before the first fault.
+    usual: Mutex<Coverage>,
+    has_faults: AtomicBool,
+}
+
+/// How much of the system a result describes.
+#[derive(Debug, Clone, Copy, Default)]
+struct Coverage {
+    series: usize,
+    /// `None`: unknown.
+    is_scraped: Option<bool>,
+}
+
+impl Coverage {
+    /// Returns why a result that looks good may hide an outage.
+    fn gap(self, usual: Coverage) -> Option<String> {
+        let Coverage { series, is_scraped } = self;
+        if series > 0 && usual.is_scraped == Some(true) && is_scraped == Some(false) {
+            return Some(
+                "no target of its metrics can be scraped: its range has older data".into(),
+            );
+        }
+        (1..usual.series).contains(&series).then(|| {
+            let usual = usual.series;
+            format!(
+                "only {series} of {usual} series are left; if that is fine, aggregate them, \
+                 as max(...)"
+            )
+        })
+    }
+}
+
+impl Query {
+    /// Creates a probe for the server with this URL.
+    pub fn new(access: &Access, url: Secret, query: String) -> Result<Query, String> {
+        let (scraped, usual, has_faults) = Default::default();
+        Ok(Query { api: Api::new(access, url)?, query, scraped, usual, has_faults })
+    }
+
+    async fn ask(&self, query: &str) -> Result<Data, Failure> {
+        self.api.get("query", &[("query", query), FRESH[0], FRESH[1]]).await
+    }
+
+    /// Asks whether a metric is current. After a failed scrape, Prometheus omits the target's series from instant
+    /// queries at once, but not from ranges.
+    async fn is_scraped(&self) -> Option<bool> {
+        Some(series_in(&self.ask(self.scraped.get()?).await.ok()?) > 0)
+    }
+}
+
+impl Probe for Query {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+        Box::pin(async {
+            let is_before_faults = !self.has_faults.load(Ordering::Relaxed);
+            let (data, is_scraped) = futures::join!(self.ask(&self.query), self.is_scraped());
+            let data = match data {
+                Ok(data) => data,
+                Err(failure) => return failure.into_reading(),
+            };
+            let coverage = Coverage { series: series_in(&data), is_scraped };
+            let mut usual = self.usual.lock().unwrap_or_else(PoisonError::into_inner);
+            if is_before_faults {
+                *usual = Coverage { is_scraped: is_scraped.max(usual.is_scraped), ..coverage };
+            }
+            let mut reading = read(&self.query, data)?;
+            reading.values.extend(coverage.gap(*usual).map(SampleValue::Unknown));
+            Ok(reading)
+        })
+    }
+
+    fn faults_begin(&self) {
+        self.has_faults.store(true, Ordering::Relaxed);
+    }
+
+    fn estimated_timing(&self) -> Timing {
+        lag::estimate(&self.query)
+    }
+
+    fn timing(&self) -> BoxFuture<'_, Option<Timing>> {
+        Box::pin(async {
+            let (timing, selectors) = lag::discover(&self.api, &self.query).await.ok()?;
+            let counts: Vec<_> =
+                selectors.iter().map(|selector| format!("count({selector})")).collect();
+            if !counts.is_empty() {
+                self.scraped.get_or_init(|| counts.join(" or "));
+                let is_scraped = self.is_scraped().await;
+                self.usual.lock().unwrap_or_else(PoisonError::into_inner).is_scraped = is_scraped;
+            }
+            Some(timing)
+        })
+    }
+}
+
+fn series_in(data: &Data) -> usize {
+    match data {
+        Data::Vector(series) => series.len(),
+        _ => 1,
+    }
+}
+
+/// Reads a result. Of several series, it keeps those that decide about any limit: the lowest, the highest, and one
+/// without a number. `Err`: each further answer will be the same.
+fn read(query: &str, data: Data) -> Result<Reading, String> {
+    let all = match data {
+        Data::Scalar(value) => vec![Some(value)],
+        Data::Vector(series) => series.into_iter().map(|series| series.value).collect(),
+        Data::Matrix(_) | Data::String(_) => {
+            return Err("the query has no number as its result: a range or a text".into());
+        }
+    };
+    let (mut numbers, mut unknown) = (vec![], None);
+    for value in all {
+        // Prometheus writes `+Inf`.
+        match value.map(|(_, text)| (text.trim_start_matches('+').parse::<f64>(), text)) {
+            Some((Ok(number), _)) if !number.is_nan() => numbers.push(number),
+            Some((_, text)) => unknown = Some(format!("the value is {text}")),
+            None => unknown = Some("a histogram instead of a number".into()),
+        }
+    }
+    numbers.sort_by(f64::total_cmp);
+    let extremes = numbers.first().into_iter().chain(numbers.last().filter(|_| numbers.len() > 1));
+    let mut values: Vec<_> = extremes.map(|number| SampleValue::number(*number)).collect();
+    values.extend(unknown.map(SampleValue::Unknown));
+    if values.is_empty() {
+        let is_bare_ratio = query.contains('/') && !query.contains("vector(");
+        values.push(SampleValue::Unknown(if is_bare_ratio { NO_RATIO } else { "no data" }.into()));
+    }
+    Ok(Reading { values, age: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_check::quantity::Level;
+
+    fn of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
+        let data = serde_json::from_str(&format!(r#"{{"resultType":"{kind}","result":{result}}}"#));
+        read(query, data.unwrap()).map(|reading| reading.values)
+    }
+
+    fn vector(values: &[&str]) -> Vec<SampleValue> {
+        let series: Vec<_> = values
+            .iter()
+            .map(|value| format!(r#"{{"metric":{{}},"value":[1.5,"{value}"]}}"#))
+            .collect();
+        of("up", "vector", &format!("[{}]", series.join(","))).unwrap()
+    }
+
+    #[test]
+    fn result_has_the_series_that_decide() {
+        use SampleValue::{Number, Unknown};
+        assert_eq!(vector(&["0.25"]), [Number(0.25)]);
+        assert_eq!(vector(&[]), [Unknown("no data".into())]);
+        assert_eq!(vector(&["+Inf"]), [Number(Level::INFINITY)]);
+        assert_eq!(
+            vector(&["2", "NaN", "-Inf", "3"]),
+            [Number(-Level::INFINITY), Number(3.0), Unknown("the value is NaN".into())]
+        );
+        assert_eq!(of("3", "scalar", r#"[1,"3"]"#), Ok(vec![Number(3.0)]));
+        assert!(of("up[1m]", "matrix", "[]").is_err());
+    }
+
+    #[test]
+    fn lost_series_and_failing_scrapes_are_no_result() {
+        let of = |series, is_scraped| Coverage { series, is_scraped: Some(is_scraped) };
+        assert_eq!(of(3, true).gap(of(2, true)), None);
+        assert!(of(1, true).gap(of(2, true)).unwrap().contains("only 1 of 2 series"));
+        assert!(of(1, false).gap(of(1, true)).unwrap().contains("older data"));
+        assert_eq!(of(1, false).gap(of(1, false)), None, "no error was ever counted");
+    }
+
+    #[test]
+    fn ratio_without_data_names_the_remedy() {
+        assert_eq!(
+            of("errors / all", "vector", "[]"),
+            Ok(vec![SampleValue::Unknown(NO_RATIO.into())])
+        );
+    }
+}

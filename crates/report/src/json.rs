@@ -1,0 +1,89 @@
+//! The report as a JSON document. `docs/report.md` describes each field with its unit and its stability guarantee.
+
+use serde::{Deserialize, Serialize};
+
+use super::ReportError;
+use super::run::{RunReport, Status};
+
+/// The version of the document's format. It increases when a field is removed or changes its meaning, but not when a
+/// field is added, so readers must ignore unknown fields.
+pub const FORMAT: u32 = 1;
+
+/// The document.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Document {
+    /// [`FORMAT`].
+    pub format: u32,
+    /// The version of firedrill that wrote the document. The record may be from an older one.
+    pub firedrill: String,
+    /// The worst verdict of all runs.
+    pub verdict: Status,
+    /// The program's exit code.
+    pub exit_code: u8,
+    /// The runs, in the order of the report.
+    pub runs: Vec<RunReport>,
+}
+
+/// Renders the runs as formatted JSON with a final line break. `exit_code` is the program's exit code.
+pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> {
+    let document = Document {
+        format: FORMAT,
+        firedrill: env!("CARGO_PKG_VERSION").into(),
+        verdict: Status::worst(runs.iter().map(|run| run.verdict)),
+        exit_code,
+        runs: runs.to_vec(),
+    };
+    Ok(serde_json::to_string_pretty(&document)? + "\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::specimen;
+    use firedrill_check::check::Code;
+
+    #[test]
+    fn document_round_trips() {
+        let mut runs =
+            [specimen::failed(), specimen::passed(), RunReport::broke_off("x", "x", "y")];
+        // Only text reports contain the reasons.
+        runs.iter_mut().flat_map(|run| &mut run.operations).for_each(|o| o.reasons.clear());
+        let document: Document = serde_json::from_str(&render(&runs, 1).unwrap()).unwrap();
+        assert_eq!(document.runs, runs);
+        assert_eq!((document.format, document.exit_code, document.verdict), (1, 1, Status::Fail));
+    }
+
+    #[test]
+    fn no_runs_are_inconclusive() {
+        let document: Document = serde_json::from_str(&render(&[], 3).unwrap()).unwrap();
+        assert_eq!(document.verdict, Status::Inconclusive);
+    }
+
+    #[test]
+    fn documentation_lists_all_codes() {
+        let page = include_str!("../../../docs/report.md").replace("\r\n", "\n");
+        let rows = Code::all().map(|code| {
+            let status = match code {
+                Code::Other => "any",
+                Code::Skipped => "skipped",
+                code => Status::from(code.verdict()).word(),
+            };
+            let meaning = code.meaning().trim_end_matches('.');
+            format!("| `{code}` | {status} | {meaning} |\n")
+        });
+        let table = rows.collect::<String>();
+        assert!(page.contains(&table), "write this table to docs/report.md:\n{table}");
+    }
+
+    #[test]
+    fn documentation_example_is_current() {
+        let page = include_str!("../../../docs/report.md").replace("\r\n", "\n");
+        let shown = page.split_once("```json\n").and_then(|(_, rest)| rest.split_once("```"));
+        let document = render(&[specimen::failed()], 1).unwrap();
+        assert_eq!(
+            shown.map(|(json, _)| json),
+            Some(document.as_str()),
+            "write it to docs/report.md"
+        );
+    }
+}

@@ -1,0 +1,152 @@
+//! Formats text for 80 columns: wrapping with a hanging indent, numbers with units, optional colours.
+
+use anstyle::{AnsiColor, Style};
+
+/// Line width. It is fixed, so that a report in a file or log does not depend on the current window.
+pub(super) const COLUMNS: usize = 80;
+
+/// Whether to use terminal colours. The text is the same without them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Colour {
+    /// Use colours.
+    Yes,
+    /// Use no colours.
+    No,
+}
+
+/// Extra indentation of wrapped evidence lines.
+const FURTHER: usize = 4;
+
+pub(super) const GOOD: Style = AnsiColor::Green.on_default();
+pub(super) const BAD: Style = AnsiColor::Red.on_default().bold();
+pub(super) const UNSURE: Style = AnsiColor::Yellow.on_default().bold();
+pub(super) const FAINT: Style = Style::new().dimmed();
+pub(super) const STRONG: Style = Style::new().bold();
+
+impl Colour {
+    /// The text in this style, if colours are enabled.
+    pub(super) fn paint(self, style: Style, text: &str) -> String {
+        match self {
+            Colour::Yes => format!("{style}{text}{style:#}"),
+            Colour::No => text.to_string(),
+        }
+    }
+}
+
+/// Wraps `text` after the prefix `first` to [`COLUMNS`], with further lines indented by the width of `first`. A word
+/// that exceeds the line is not split, so that a path can still be copied.
+pub(super) fn hang(first: &str, text: &str) -> Vec<String> {
+    let indent = first.chars().count();
+    let room = COLUMNS.saturating_sub(indent).max(20);
+    let mut lines: Vec<String> = vec![];
+    let mut line = String::new();
+    for word in text.split_whitespace() {
+        let width = line.chars().count() + 1 + word.chars().count();
+        if !line.is_empty() && width > room {
+            lines.push(std::mem::take(&mut line));
+        }
+        if !line.is_empty() {
+            line.push(' ');
+        }
+        line.push_str(word);
+    }
+    lines.push(line);
+    let prefix = |i: usize| if i == 0 { first.to_string() } else { " ".repeat(indent) };
+    lines.iter().enumerate().map(|(i, l)| format!("{}{l}", prefix(i)).trim_end().into()).collect()
+}
+
+/// Wraps a line of evidence. Its own indentation is kept, because evidence contains tables and histories.
+/// Continuation lines are indented further, so that the start of each line remains visible.
+pub(super) fn evidence(indent: &str, line: &str) -> Vec<String> {
+    let own = line.len() - line.trim_start_matches(' ').len();
+    let first = format!("{indent}{}", &line[..own]);
+    match first.chars().count() + line[own..].chars().count() <= COLUMNS {
+        true => vec![format!("{first}{}", &line[own..]).trim_end().to_string()],
+        false => {
+            let rest = format!("{first}{}", " ".repeat(FURTHER));
+            let mut lines = hang(&rest, line);
+            if let Some(line) = lines.first_mut() {
+                *line = format!("{first}{}", line.trim_start());
+            }
+            lines
+        }
+    }
+}
+
+/// Seconds with milliseconds: `12.345 s`.
+pub(super) fn seconds(s: f64) -> String {
+    format!("{s:.3} s")
+}
+
+/// Milliseconds rounded for reading: `0.42 ms`, `35 ms`, `41.2 s`.
+pub(super) fn millis(ms: f64) -> String {
+    match ms {
+        ms if ms < 10.0 => format!("{} ms", number((ms * 1e2).round() / 1e2)),
+        ms if ms < 1_000.0 => format!("{ms:.0} ms"),
+        ms => format!("{} s", number((ms / 10.0).round() / 1e2)),
+    }
+}
+
+/// A count with thousands separators: `12,000`.
+pub(super) fn count(n: u64) -> String {
+    let digits = n.to_string();
+    let groups: Vec<&str> = digits
+        .as_bytes()
+        .rchunks(3)
+        .rev()
+        .map(|group| std::str::from_utf8(group).unwrap_or_default())
+        .collect();
+    groups.join(",")
+}
+
+/// A number with at most three decimals and no trailing zeros: `41200`, `99.873`.
+pub(super) fn number(x: f64) -> String {
+    let rounded = format!("{x:.3}");
+    rounded.trim_end_matches('0').trim_end_matches('.').to_string()
+}
+
+/// `1 node`, `2 nodes`.
+pub fn plural(n: usize, noun: &str) -> String {
+    format!("{} {noun}{}", count(n as u64), if n == 1 { "" } else { "s" })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrapped_text_has_a_hanging_indent() {
+        let lines = hang("  ok  ", &"word ".repeat(30));
+        assert!(lines.len() > 1);
+        assert!(lines.iter().all(|l| l.chars().count() <= COLUMNS), "{lines:#?}");
+        assert!(lines[1].starts_with("      word"), "{lines:#?}");
+    }
+
+    #[test]
+    fn long_words_are_not_split() {
+        let path = "p".repeat(120);
+        assert_eq!(hang("at ", &format!("a {path} b")), ["at a", &format!("   {path}"), "   b"]);
+    }
+
+    #[test]
+    fn evidence_keeps_its_own_indentation() {
+        assert_eq!(evidence("    ", "  w 1  -> ok"), ["      w 1  -> ok"]);
+    }
+
+    #[test]
+    fn wrapped_evidence_is_indented_further() {
+        let lines = evidence("  ", &"word ".repeat(30));
+        assert!(
+            lines.len() > 1 && lines.iter().all(|l| l.chars().count() <= COLUMNS),
+            "{lines:#?}"
+        );
+        assert!(lines[0].starts_with("  word") && lines[1].starts_with("      word"), "{lines:#?}");
+    }
+
+    #[test]
+    fn numbers_are_rounded_for_reading() {
+        assert_eq!((millis(0.421).as_str(), millis(41_200.0).as_str()), ("0.42 ms", "41.2 s"));
+        assert_eq!((count(1_234_567).as_str(), count(12).as_str()), ("1,234,567", "12"));
+        assert_eq!((number(41_200.0).as_str(), number(99.8734).as_str()), ("41200", "99.873"));
+    }
+}

@@ -1,0 +1,222 @@
+//! Sends notifications about a drill to webhooks, Slack, Grafana, Elasticsearch and a Pushgateway.
+//!
+//! Invariant: no receiver can delay a fault or change a verdict. Each has its own queue and task. A failed delivery is
+//! tried again with increasing pauses, and reported in the end.
+
+mod deliver;
+mod elasticsearch;
+mod grafana;
+mod plain;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+pub use deliver::{Delivery, Outbox};
+pub use elasticsearch::Elasticsearch;
+pub use firedrill_core::notification::Kind;
+pub use grafana::Grafana;
+pub use plain::{Slack, Webhook};
+
+use firedrill_core::secret::scrub;
+
+/// The drill that a notification is about.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct About {
+    /// The name of the run. Empty if the drill did not start.
+    pub run: String,
+    /// The name of the scenario.
+    pub scenario: String,
+    /// `local`, `docker` or `kubernetes`.
+    pub target: String,
+    /// The user's labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+}
+
+/// The fault that a notification is about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    /// Its number in the plan, from 1.
+    pub number: u64,
+    /// What it does to which nodes.
+    pub what: String,
+    /// When it was in effect on all nodes, in milliseconds of Unix time.
+    pub injected_ms: i64,
+    /// When it was healed on all nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub healed_ms: Option<i64>,
+}
+
+/// A notification.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Notice {
+    /// What happened.
+    pub event: Kind,
+    /// When it happened, in milliseconds of Unix time.
+    pub time_ms: i64,
+    /// One sentence for people.
+    pub text: String,
+    /// The drill.
+    #[serde(flatten)]
+    pub about: About,
+    /// The fault, if the notification is about one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fault: Option<Fault>,
+    /// The verdict: `pass`, `fail`, `inconclusive` or `skipped`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<&'static str>,
+    /// The duration of the drill in seconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seconds: Option<f64>,
+    /// The figures of the report.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub figures: BTreeMap<String, f64>,
+    /// The changes that could not be reverted, each with the command that restores it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_behind: Vec<String>,
+    /// The metrics of the drill in Prometheus' text format, without `last_pass`.
+    #[serde(skip)]
+    pub metrics: String,
+    /// The metric with the time of the last pass. Empty if the drill did not pass.
+    #[serde(skip)]
+    pub last_pass: String,
+}
+
+impl Notice {
+    /// A notification without a fault or a result.
+    pub fn new(event: Kind, time_ms: i64, text: String, about: &About) -> Notice {
+        Notice {
+            event,
+            time_ms,
+            text,
+            about: about.clone(),
+            fault: None,
+            verdict: None,
+            seconds: None,
+            figures: BTreeMap::new(),
+            left_behind: vec![],
+            metrics: String::new(),
+            last_pass: String::new(),
+        }
+    }
+
+    /// Redacts all known secrets.
+    #[must_use]
+    pub fn scrubbed(mut self) -> Notice {
+        let texts = [&mut self.text].into_iter().chain(self.about.labels.values_mut());
+        let fault = self.fault.iter_mut().map(|fault| &mut fault.what);
+        for text in texts.chain(fault).chain(&mut self.left_behind) {
+            *text = scrub(text).into_owned();
+        }
+        self
+    }
+
+    /// Whether a receiver that selected these events wants the notification.
+    fn is_wanted(&self, on: &[Kind]) -> bool {
+        let has_failed =
+            matches!(self.verdict, Some("fail" | "inconclusive")) || !self.left_behind.is_empty();
+        on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
+    }
+}
+
+/// The method of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Method {
+    /// Adds the body.
+    Post,
+    /// Replaces the resource with the body.
+    Put,
+}
+
+/// An HTTP request to a receiver.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Request {
+    /// The method.
+    pub method: Method,
+    /// The path to append to that of the receiver's URL; empty for none.
+    pub path: String,
+    /// The type of the body.
+    pub content_type: &'static str,
+    /// The body.
+    pub body: String,
+}
+
+impl Request {
+    fn json(path: String, body: String) -> Request {
+        Request { method: Method::Post, path, content_type: "application/json", body }
+    }
+}
+
+/// Turns notifications into requests.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum Receiver {
+    /// A webhook.
+    Webhook(Webhook),
+    /// Slack.
+    Slack(Slack),
+    /// Grafana.
+    Grafana(Grafana),
+    /// Elasticsearch or OpenSearch.
+    Elasticsearch(Elasticsearch),
+    /// A Pushgateway, which gets the metrics of each drill.
+    Pushgateway,
+}
+
+impl Receiver {
+    /// Returns the requests for a notification, in order. Empty if the receiver does not want it.
+    pub fn requests(&self, notice: &Notice) -> Vec<Request> {
+        match self {
+            Receiver::Webhook(webhook) => Vec::from_iter(webhook.request(notice)),
+            Receiver::Slack(slack) => Vec::from_iter(slack.request(notice)),
+            Receiver::Grafana(grafana) => Vec::from_iter(grafana.request(notice)),
+            Receiver::Elasticsearch(elasticsearch) => vec![elasticsearch.request(notice)],
+            Receiver::Pushgateway => plain::push(notice),
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A notification about a fault whose description contains characters that receivers escape.
+    pub(crate) fn healed() -> Notice {
+        Notice {
+            event: Kind::Healed,
+            time_ms: 1_766_505_605_000,
+            text: "fault 1 healed: kill <n1> & \"n2\"".into(),
+            about: About {
+                run: "r-1".into(),
+                scenario: "s".into(),
+                target: "docker".into(),
+                labels: [("tier".to_string(), "nightly".to_string())].into(),
+            },
+            fault: Some(Fault {
+                number: 1,
+                what: "kill <n1> & \"n2\"".into(),
+                injected_ms: 1_766_505_600_000,
+                healed_ms: Some(1_766_505_605_000),
+            }),
+            verdict: None,
+            seconds: None,
+            figures: BTreeMap::new(),
+            left_behind: vec![],
+            metrics: String::new(),
+            last_pass: String::new(),
+        }
+    }
+
+    pub(crate) fn finished(verdict: &'static str) -> Notice {
+        Notice {
+            event: Kind::Finished,
+            text: format!("{verdict}: s"),
+            fault: None,
+            verdict: Some(verdict),
+            seconds: Some(12.5),
+            figures: [("recovery.recovery_ms".to_string(), 438.0)].into(),
+            metrics: "firedrill_duration_seconds{scenario=\"s\"} 12.5\n".into(),
+            ..healed()
+        }
+    }
+}

@@ -1,0 +1,454 @@
+//! The report of one run of one scenario, even if the run was interrupted or never started. `report::json` serialises
+//! these types field by field, and `docs/report.md` describes them. All times count from the beginning of the drill.
+//!
+//! The operations are not included; they are in the run's folder.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use firedrill_check::check::explanation::Explanation;
+use firedrill_check::check::{CaseKind, Code, Verdict};
+use firedrill_core::secret::scrub;
+
+/// The result of a case or a run, from best to worst. The worst one wins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Status {
+    /// Not tried, because it is not possible here, for example due to a missing program or an unsupported fault.
+    Skipped,
+    /// The requirement is met.
+    Pass,
+    /// The result is unknown.
+    Inconclusive,
+    /// The requirement is violated.
+    Fail,
+}
+
+impl From<Verdict> for Status {
+    fn from(verdict: Verdict) -> Status {
+        match verdict {
+            Verdict::Pass => Status::Pass,
+            Verdict::Inconclusive => Status::Inconclusive,
+            Verdict::Fail => Status::Fail,
+        }
+    }
+}
+
+impl Status {
+    /// The name in reports: `pass`, `fail`, `inconclusive`, `skipped`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Status::Skipped => "skipped",
+            Status::Pass => "pass",
+            Status::Inconclusive => "inconclusive",
+            Status::Fail => "fail",
+        }
+    }
+    /// The worst status. Without any, inconclusive.
+    pub fn worst(all: impl IntoIterator<Item = Status>) -> Status {
+        all.into_iter().max().unwrap_or(Status::Inconclusive)
+    }
+}
+
+/// One run of one scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RunReport {
+    /// The scenario's name, or its file's name if the scenario could not be read.
+    pub scenario: String,
+    /// The scenario's file, as given on the command line.
+    pub file: String,
+    /// The configuration file. `None`: there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<String>,
+    /// The result of the run.
+    pub verdict: Status,
+    /// The name of the run. `None`: it did not start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run: Option<String>,
+    /// The run's folder, as a path that the reader can open. `None`: there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folder: Option<String>,
+    /// A file to attach to failures (GitLab shows it), as a path that the reader can open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attachment: Option<String>,
+    /// The seed of the plan. `None`: planning failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
+    /// The overrides from the command line, as `path=value`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub set: Vec<String>,
+    /// `local`, `docker` or `kubernetes`. `None`: unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// The version of firedrill that wrote the record.
+    pub version: String,
+    /// The digest of the plan. Equal plans have equal digests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan_digest: Option<String>,
+    /// Wall-clock time at which the drill began, in RFC 3339 format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began: Option<String>,
+    /// Duration of the run in seconds, up to the last event in the record.
+    pub seconds: f64,
+    /// The user's labels.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
+    /// The nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<NodeReport>,
+    /// The workload. `None`: the users are the load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub workload: Option<WorkloadReport>,
+    /// How the drill's traffic differs from that of users, which limits what the figures show.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// Statistics of the clients' operations during the load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operations: Option<Operations>,
+    /// When the load began, in seconds. The plan's times count from here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_began_s: Option<f64>,
+    /// The faults, in the order of the plan.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<FaultReport>,
+    /// Other events in chronological order: crashes, leader changes, changes of a member's replication state.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<EventReport>,
+    /// The results: first of the drill, then of the faults, then of the checks.
+    pub cases: Vec<CaseReport>,
+    /// The measured values of all cases, as `case.figure` with the unit last (`recovery.recovery_ms`).
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub figures: BTreeMap<String, f64>,
+    /// Why the run ended before its plan was complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aborted: Option<String>,
+    /// What could not be restored, each with the command that restores it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_behind: Vec<String>,
+    /// Notifications that could not be delivered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undelivered: Vec<String>,
+}
+
+/// A node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// Its name.
+    pub name: String,
+    /// Its zone.
+    pub zone: String,
+}
+
+/// The workload.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WorkloadReport {
+    /// The client's name.
+    pub client: String,
+    /// The model's name.
+    pub model: String,
+    /// Maximum number of concurrent operations.
+    pub workers: u32,
+    /// The target rate, in operations per second.
+    pub rate_per_s: f64,
+    /// The number of objects.
+    pub keys: u32,
+    /// Timeout of an operation, in milliseconds.
+    pub timeout_ms: f64,
+}
+
+/// Statistics of the operations during the load, without the warm-up and the final reads.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Operations {
+    /// Operations that started.
+    pub invoked: u64,
+    /// Operations that certainly took effect.
+    pub ok: u64,
+    /// Operations that certainly had no effect.
+    pub failed: u64,
+    /// Operations with an unknown outcome.
+    pub unknown: u64,
+    /// Operations that were due but not started, because no worker was free.
+    pub dropped: u64,
+    /// Operations that were due while the drill waited for the steady state. No other figure includes them.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub warm_up: u64,
+    /// Latency of the `ok` operations, from the intended start to the response. `None`: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency_ms: Option<LatencyMs>,
+    /// The most frequent reasons of failed and unknown operations with their counts, most frequent first. Only in
+    /// text reports.
+    #[serde(skip)]
+    pub reasons: Vec<(String, u64)>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
+}
+
+impl Operations {
+    /// Successful operations divided by due ones, from 0 to 1. `None`: none were due.
+    pub fn availability(&self) -> Option<f64> {
+        let due = self.invoked + self.dropped;
+        (due > 0).then(|| self.ok as f64 / due as f64)
+    }
+}
+
+/// Exact latency percentiles in milliseconds: the smallest value that this share of the operations does not exceed.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct LatencyMs {
+    /// The median.
+    pub p50: f64,
+    /// The 99th percentile.
+    pub p99: f64,
+    /// The maximum.
+    pub max: f64,
+}
+
+/// A planned fault and its outcome.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct FaultReport {
+    /// Its index in the plan, from 0.
+    pub id: u32,
+    /// Its name in the catalogue.
+    pub fault: String,
+    /// Description of the fault and the affected nodes.
+    pub what: String,
+    /// Its line in the scenario, from 1.
+    pub line: u32,
+    /// The affected nodes.
+    pub nodes: Vec<String>,
+    /// Planned start, in seconds.
+    pub planned_at_s: f64,
+    /// Planned duration, in seconds.
+    pub planned_for_s: f64,
+    /// The injection. `None`: the fault was not injected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub injected: Option<Applied>,
+    /// The heal. `None`: the fault was not healed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healed: Option<Applied>,
+    /// What the orchestrator detected, with the delay in seconds, as `node: text`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub noticed: Vec<String>,
+}
+
+/// An injection or a heal.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Applied {
+    /// When it started, in seconds.
+    pub issued_s: f64,
+    /// When it was complete on all nodes, in seconds.
+    pub effective_s: f64,
+    /// The measurements that prove it, as `node: text`.
+    pub proof: Vec<String>,
+    /// Why the effect is not proven. `None`: it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unproven: Option<String>,
+}
+
+/// An event of a node.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct EventReport {
+    /// When it was observed, in seconds.
+    pub at_s: f64,
+    /// Description of the event.
+    pub what: String,
+}
+
+/// A requirement and the result of checking it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct CaseReport {
+    /// Unique in a run, and the same for all seeds and runs of a scenario.
+    pub name: String,
+    /// What the case checks: the drill, a fault or the history.
+    pub kind: CaseKind,
+    /// Its line in the scenario, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
+    /// The result.
+    pub status: Status,
+    /// The kind of the result.
+    #[serde(default)]
+    pub code: Code,
+    /// The object that the result is about: `k5`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<String>,
+    /// The operations that the result is about: their IDs in the history of a drill, or their lines or positions in
+    /// another history.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<u64>,
+    /// The number of the fault that the result is about, from 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<u32>,
+    /// The result in one line, most important part first.
+    pub summary: String,
+    /// The evidence, line by line.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub evidence: Vec<String>,
+    /// Measured values by name, with the unit last.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub figures: BTreeMap<String, f64>,
+    /// Diagrams that explain the result.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub explanations: Vec<Explanation>,
+    /// Duration in seconds.
+    pub seconds: f64,
+}
+
+impl CaseReport {
+    /// A case about the drill or the scenario that needs no record. Its code is `ok`, `skipped` or `other`.
+    pub fn new(name: impl Into<String>, status: Status, summary: impl Into<String>) -> CaseReport {
+        let code = match status {
+            Status::Pass => Code::Ok,
+            Status::Skipped => Code::Skipped,
+            Status::Inconclusive | Status::Fail => Code::Other,
+        };
+        CaseReport {
+            name: name.into(),
+            kind: CaseKind::Drill,
+            line: None,
+            status,
+            code,
+            object: None,
+            operations: vec![],
+            fault: None,
+            summary: summary.into(),
+            evidence: vec![],
+            figures: BTreeMap::new(),
+            explanations: vec![],
+            seconds: 0.0,
+        }
+    }
+
+    /// Sets the code.
+    #[must_use]
+    pub fn with_code(mut self, code: Code) -> CaseReport {
+        self.code = code;
+        self
+    }
+}
+
+impl RunReport {
+    /// The report of a run that ended before there was a record, for example because of an invalid scenario or a
+    /// target that did not start. It is inconclusive, with a single case `drill begins`. `why`: lines of text, the
+    /// summary first.
+    pub fn broke_off(scenario: &str, file: &str, why: &str) -> RunReport {
+        RunReport::unrecorded(scenario, file, Status::Inconclusive, why)
+    }
+
+    /// The report of a run that was not tried, because it is not possible here.
+    pub fn skipped(scenario: &str, file: &str, why: &str) -> RunReport {
+        RunReport::unrecorded(scenario, file, Status::Skipped, why)
+    }
+
+    pub(super) fn unrecorded(scenario: &str, file: &str, status: Status, why: &str) -> RunReport {
+        let (summary, evidence) = why.split_once('\n').unwrap_or((why, ""));
+        let mut case = CaseReport::new("drill begins", status, summary);
+        if status == Status::Inconclusive {
+            case.code = Code::NoRecord;
+        }
+        case.evidence = evidence.lines().map(String::from).collect();
+        RunReport {
+            scenario: scenario.into(),
+            file: file.into(),
+            config: None,
+            verdict: status,
+            run: None,
+            folder: None,
+            attachment: None,
+            seed: None,
+            set: vec![],
+            target: None,
+            version: env!("CARGO_PKG_VERSION").into(),
+            plan_digest: None,
+            began: None,
+            seconds: 0.0,
+            labels: BTreeMap::new(),
+            nodes: vec![],
+            workload: None,
+            notes: vec![],
+            operations: None,
+            load_began_s: None,
+            faults: vec![],
+            events: vec![],
+            cases: vec![case],
+            figures: BTreeMap::new(),
+            aborted: None,
+            left_behind: vec![],
+            undelivered: vec![],
+        }
+    }
+
+    /// Sets the seed of the run's plan, even if planning failed.
+    #[must_use]
+    pub fn with_seed(mut self, seed: u64) -> RunReport {
+        self.seed = Some(seed);
+        self
+    }
+
+    /// Sets the name of the configuration file.
+    #[must_use]
+    pub fn with_config(mut self, config: Option<String>) -> RunReport {
+        self.config = config;
+        self
+    }
+
+    /// Sets the overrides from the command line.
+    #[must_use]
+    pub fn with_set(mut self, set: &[(String, String)]) -> RunReport {
+        self.set = set.iter().map(|(path, value)| format!("{path}={value}")).collect();
+        self
+    }
+
+    /// Redacts all known secrets, because external error messages may quote them.
+    #[must_use]
+    pub fn scrubbed(mut self) -> RunReport {
+        let clean = |text: &mut String| {
+            if let Cow::Owned(clean) = scrub(text) {
+                *text = clean;
+            }
+        };
+        self.labels.values_mut().chain(&mut self.set).for_each(clean);
+        self.aborted.iter_mut().chain(&mut self.left_behind).for_each(clean);
+        self.undelivered.iter_mut().for_each(clean);
+        self.events.iter_mut().for_each(|event| clean(&mut event.what));
+        for fault in &mut self.faults {
+            clean(&mut fault.what);
+            fault.noticed.iter_mut().for_each(clean);
+            for applied in fault.injected.iter_mut().chain(&mut fault.healed) {
+                applied.proof.iter_mut().chain(&mut applied.unproven).for_each(clean);
+            }
+        }
+        self.operations.iter_mut().flat_map(|o| &mut o.reasons).for_each(|(why, _)| clean(why));
+        for case in &mut self.cases {
+            clean(&mut case.summary);
+            case.object.iter_mut().for_each(clean);
+            case.evidence.iter_mut().for_each(clean);
+        }
+        self
+    }
+
+    /// Sets the file to attach to failures.
+    #[must_use]
+    pub fn with_attachment(mut self, path: impl Into<String>) -> RunReport {
+        self.attachment = Some(path.into());
+        self
+    }
+
+    /// Sets the run's target.
+    #[must_use]
+    pub fn with_target(mut self, target: impl Into<String>) -> RunReport {
+        self.target = Some(target.into());
+        self
+    }
+
+    /// Adds a case and updates the verdict.
+    #[must_use]
+    pub fn with_case(mut self, case: CaseReport) -> RunReport {
+        self.verdict = self.verdict.max(case.status);
+        self.cases.push(case);
+        self
+    }
+}

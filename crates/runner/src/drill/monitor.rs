@@ -1,0 +1,359 @@
+//! Writes each operation to the history, and keeps the statistics for the live view, the steady state and the guards.
+//! Memory use depends on the length of the time windows, not on the length of the drill.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use super::event::Progress;
+use super::live_checker::Sender;
+use firedrill_check::history::file::{Invocation, Writer};
+use firedrill_check::history::{Outcome, Sample, SampleValue, Stage, Steady, Time};
+use firedrill_check::quantity::Ratio;
+use firedrill_workload::{Clock, Sink};
+
+/// Resolution of the time windows.
+const BUCKET: Duration = Duration::from_millis(100);
+/// How long counts are kept. This is the maximum window of a guard or a steady state.
+pub const WINDOW_MAX: Duration = Duration::from_secs(600);
+/// How long latencies are kept.
+const LATENCY_WINDOW: Duration = Duration::from_secs(1);
+
+/// Failures of one kind of operation are an outage if none succeeds for this time.
+const KIND_OUTAGE: Duration = Duration::from_millis(500);
+
+/// Records operations and keeps statistics of the load.
+#[derive(Debug)]
+pub struct Monitor {
+    writer: std::sync::Arc<Writer>,
+    clock: Clock,
+    looking: Option<Sender>,
+    figures: Mutex<Figures>,
+}
+
+#[derive(Debug, Default)]
+struct Figures {
+    total: Counts,
+    buckets: VecDeque<(u64, Counts)>,
+    latencies: VecDeque<(Time, Duration)>,
+    /// The kind of each operation of the load that is in flight, by ID.
+    in_flight: HashMap<u64, u32>,
+    kinds: BTreeMap<u32, KindStatus>,
+}
+
+/// The latest outcomes of one kind of operation, by the times at which the operations were due.
+#[derive(Debug, Default)]
+struct KindStatus {
+    success: Time,
+    failure: Time,
+    /// The latest success that ended an outage of this kind.
+    back: Time,
+}
+
+impl KindStatus {
+    fn note(&mut self, due: Time, is_ok: bool) {
+        if !is_ok {
+            self.failure = self.failure.max(due);
+        } else if due > self.success {
+            if self.failure > self.success && due.since(self.success) > KIND_OUTAGE {
+                self.back = due;
+            }
+            self.success = due;
+        }
+    }
+}
+
+/// Operations by outcome.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Successful.
+    pub ok: u64,
+    /// Certainly failed.
+    pub failed: u64,
+    /// With an unknown outcome.
+    pub unknown: u64,
+    /// Not started, because no worker was free.
+    pub dropped: u64,
+}
+
+impl Counts {
+    fn add(&mut self, other: Counts) {
+        self.ok += other.ok;
+        self.failed += other.failed;
+        self.unknown += other.unknown;
+        self.dropped += other.dropped;
+    }
+    /// The total number.
+    pub fn all(&self) -> u64 {
+        self.ok + self.failed + self.unknown + self.dropped
+    }
+    /// Successful operations divided by all. `None`: there are none.
+    pub fn success(&self) -> Option<Ratio> {
+        (self.all() > 0).then(|| Ratio::new(self.ok as f64 / self.all() as f64))
+    }
+}
+
+impl Monitor {
+    /// Creates a monitor that writes to this history, and forwards the load's operations to `looking`.
+    pub(super) fn new(
+        writer: std::sync::Arc<Writer>,
+        clock: Clock,
+        looking: Option<Sender>,
+    ) -> Monitor {
+        Monitor { writer, clock, looking, figures: Mutex::default() }
+    }
+
+    fn figures(&self) -> std::sync::MutexGuard<'_, Figures> {
+        self.figures.lock().unwrap_or_else(|p| p.into_inner())
+    }
+
+    /// Counts the operations that ended during `window` before `now`, with a resolution of 100 ms.
+    pub fn over_last(&self, now: Time, window: Duration) -> Counts {
+        let (from, to) = (bucket_of(now - window), bucket_of(now));
+        let mut counts = Counts::default();
+        for (at, bucket) in self.figures().buckets.iter().rev() {
+            match *at {
+                at if at >= to => {} // not complete yet
+                at if at < from => break,
+                _ => counts.add(*bucket),
+            }
+        }
+        counts
+    }
+
+    /// Measures the steady state over `window`.
+    pub fn steady(&self, now: Time, window: Duration, success: Ratio, rate: f64) -> Steady {
+        let counts = self.over_last(now, window);
+        let ratio = counts.success().unwrap_or_default();
+        let returned = (counts.all() - counts.dropped) as f64 / window.as_secs_f64().max(1e-3);
+        let held = counts.ok > 0 && ratio >= success && returned >= rate;
+        Steady { from: now - window, to: now, success: ratio, rate: returned, held }
+    }
+
+    /// Whether each kind of operation has succeeded after `origin` and after its last failure, and has had no outage
+    /// after `stable`.
+    pub fn is_each_kind_back(&self, origin: Time, stable: Time) -> bool {
+        let is_back =
+            |kind: &KindStatus| kind.success >= origin.max(kind.failure) && kind.back <= stable;
+        let kinds = &self.figures().kinds;
+        kinds.len() < 2 || kinds.values().all(is_back)
+    }
+
+    /// The current statistics.
+    pub fn progress(&self, elapsed: Duration) -> Progress {
+        let now = self.clock.now();
+        let last = self.over_last(now, Duration::from_secs(1));
+        let mut figures = self.figures();
+        figures.forget_latencies(now);
+        let mut latencies: Vec<Duration> = figures.latencies.iter().map(|(_, l)| *l).collect();
+        latencies.sort_unstable();
+        let quantile = |q: f64| {
+            let rank = (latencies.len() as f64 * q).ceil() as usize;
+            latencies.get(rank.saturating_sub(1)).copied()
+        };
+        let total = figures.total;
+        Progress {
+            elapsed,
+            ok: total.ok,
+            failed: total.failed,
+            unknown: total.unknown,
+            dropped: total.dropped,
+            in_flight: figures.in_flight.len() as u64,
+            rate: (last.all() - last.dropped) as f64,
+            success: last.success(),
+            p50: quantile(0.50),
+            p99: quantile(0.99),
+        }
+    }
+
+    fn count(&self, at: Time, counts: Counts, latency: Option<Duration>) {
+        let mut figures = self.figures();
+        figures.total.add(counts);
+        let bucket = bucket_of(at);
+        match figures.buckets.back_mut() {
+            // Other threads may report times slightly older than the newest bucket.
+            Some((newest, last)) if *newest >= bucket => last.add(counts),
+            _ => figures.buckets.push_back((bucket, counts)),
+        }
+        let oldest = bucket_of(at - WINDOW_MAX);
+        while figures.buckets.front().is_some_and(|(at, _)| *at < oldest) {
+            figures.buckets.pop_front();
+        }
+        if let Some(latency) = latency {
+            figures.latencies.push_back((at, latency));
+            figures.forget_latencies(at);
+        }
+    }
+}
+
+impl Figures {
+    fn forget_latencies(&mut self, now: Time) {
+        while self.latencies.front().is_some_and(|(at, _)| now.since(*at) > LATENCY_WINDOW) {
+            self.latencies.pop_front();
+        }
+    }
+}
+
+fn bucket_of(at: Time) -> u64 {
+    at.0 / BUCKET.as_nanos() as u64
+}
+
+impl Sink for Monitor {
+    fn invoked(&self, start: Invocation) -> u64 {
+        let load = start.stage == Stage::Load;
+        let shown = self.looking.as_ref().filter(|_| load).map(|sender| {
+            let Invocation { process, invoked, call, .. } = &start;
+            (sender, *process, *invoked, call.clone())
+        });
+        let kind = start.call.kind();
+        let id = self.writer.invoked(start);
+        if let Some((sender, process, at, call)) = shown {
+            sender.invoked(id, process, at, call);
+        }
+        if load {
+            self.figures().in_flight.insert(id, kind);
+        }
+        id
+    }
+
+    fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome) {
+        let counts = match &outcome {
+            Outcome::Ok(_) => Counts { ok: 1, ..Counts::default() },
+            Outcome::Fail(_) => Counts { failed: 1, ..Counts::default() },
+            Outcome::Unknown(_) => Counts { unknown: 1, ..Counts::default() },
+        };
+        let is_ok = outcome.is_ok();
+        let latency = is_ok.then(|| at.since(intended));
+        let shown = self.looking.as_ref().map(|sender| (sender, outcome.clone()));
+        self.writer.returned(id, at, outcome);
+        if let Some((sender, outcome)) = shown {
+            sender.returned(id, at, outcome);
+        }
+        let mut figures = self.figures();
+        // Final reads do not count as load.
+        let Some(kind) = figures.in_flight.remove(&id) else { return };
+        figures.kinds.entry(kind).or_default().note(intended, is_ok);
+        drop(figures);
+        self.count(at, counts, latency);
+    }
+
+    fn dropped(&self, intended: Time) {
+        self.writer.dropped(intended);
+        self.count(self.clock.now(), Counts { dropped: 1, ..Counts::default() }, None);
+    }
+
+    fn saturated(&self, at: Time, returned: Time, delay: Duration) {
+        let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(delay.as_secs_f64()));
+        self.writer.sample(&Sample { probe, at, returned, value });
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use firedrill_check::history::{Call, Header, Reply, WorkloadFacts};
+    use firedrill_check::inventory::Inventory;
+
+    /// A monitor that writes to a temporary folder.
+    pub(in crate::drill) fn monitor() -> (tempfile::TempDir, Monitor) {
+        let folder = tempfile::tempdir().unwrap();
+        let header = Header {
+            run: "run".into(),
+            scenario: "s".into(),
+            file: "s.yaml".into(),
+            config: None,
+            labels: BTreeMap::new(),
+            seed: 1,
+            plan_digest: String::new(),
+            target: "local".into(),
+            version: "0".into(),
+            began: "2026-11-23T00:00:00Z".into(),
+            inventory: Inventory::default(),
+            workload: WorkloadFacts {
+                client: "store".into(),
+                model: "register".into(),
+                workers: 1,
+                rate: "10/s".parse().unwrap(),
+                keys: 1,
+                timeout: "1s".parse().unwrap(),
+            },
+        };
+        let writer = Writer::create(&folder.path().join("history.jsonl"), &header).unwrap();
+        (folder, Monitor::new(writer.into(), Clock::start(), None))
+    }
+
+    /// Reports an operation that was due at this time and returned 1 ms later.
+    pub(in crate::drill) fn returns(monitor: &Monitor, due: Time, ok: bool) {
+        let id = invoke(monitor, due, Stage::Load);
+        let outcome = match ok {
+            true => Outcome::Ok(Reply::Done),
+            false => Outcome::Fail("refused".into()),
+        };
+        monitor.returned(id, due, due + Duration::from_millis(1), outcome);
+    }
+
+    fn invoke(monitor: &Monitor, due: Time, stage: Stage) -> u64 {
+        let call = Call::Read { key: 1 };
+        let (intended, invoked) = (due, due);
+        monitor.invoked(Invocation { process: 0, node: None, intended, invoked, stage, call })
+    }
+
+    fn second(n: u64) -> Time {
+        Time(n * 1_000_000_000)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn steady_state_requires_success_and_rate() {
+        let (_folder, monitor) = monitor();
+        (0..100).for_each(|i| returns(&monitor, Time(i * 20_000_000), i % 10 != 0));
+        let window = Duration::from_secs(2);
+        let steady =
+            |success: f64, rate| monitor.steady(second(2), window, Ratio::new(success), rate).held;
+        assert!(steady(0.9, 50.0));
+        assert!(!steady(0.91, 50.0), "a tenth failed");
+        assert!(!steady(0.9, 51.0), "50 a second returned");
+        assert!(!monitor.steady(second(9), window, Ratio::new(0.0), 0.0).held, "nothing succeeded");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dropped_operations_reduce_success() {
+        let (_folder, monitor) = monitor();
+        returns(&monitor, Time(0), true);
+        monitor.dropped(Time(0));
+        let counts = monitor.over_last(second(1), Duration::from_secs(1));
+        assert_eq!(counts, Counts { ok: 1, dropped: 1, ..Counts::default() });
+        assert_eq!(counts.success(), Some(Ratio::new(0.5)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_kind_must_succeed_again() {
+        let (_folder, monitor) = monitor();
+        let send = |request, at, outcome| {
+            let (due, call) = (second(at), Call::Read { key: 1 }.for_request(request));
+            let (process, node, stage) = (0, None, Stage::Load);
+            let start = Invocation { process, node, intended: due, invoked: due, stage, call };
+            monitor.returned(monitor.invoked(start), due, due, outcome);
+        };
+        let is_back = |stable| monitor.is_each_kind_back(second(2), second(stable));
+        send(1, 1, Outcome::Ok(Reply::Done));
+        send(0, 3, Outcome::Ok(Reply::Done));
+        assert!(!is_back(3), "request 1 was not sent after the origin");
+        send(1, 4, Outcome::Fail("refused".into()));
+        assert!(!is_back(4));
+        send(1, 6, Outcome::Ok(Reply::Done));
+        assert_eq!([is_back(5), is_back(6)], [false, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn final_reads_do_not_count_as_load() {
+        let (_folder, monitor) = monitor();
+        let id = invoke(&monitor, Time(0), Stage::Final);
+        assert_eq!(monitor.progress(Duration::ZERO).in_flight, 0);
+        monitor.returned(id, Time(0), Time(1), Outcome::Ok(Reply::Done));
+        assert_eq!(monitor.progress(Duration::ZERO).ok, 0);
+        let id = invoke(&monitor, Time(0), Stage::Load);
+        assert_eq!(monitor.progress(Duration::ZERO).in_flight, 1);
+        monitor.returned(id, Time(0), Time(1), Outcome::Ok(Reply::Done));
+        assert_eq!(monitor.progress(Duration::ZERO).ok, 1);
+    }
+}

@@ -1,0 +1,179 @@
+//! Samples the probes during the load, and records the samples.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use super::samples::Samples;
+use super::{Drill, Options};
+use firedrill_check::history::file::Writer;
+use firedrill_check::history::{Detail, Sample, SampleValue, Time, Timing};
+use firedrill_core::runtime;
+use firedrill_probe::instances::{Instances, Selector};
+use firedrill_probe::{Probe, Reading};
+use firedrill_workload::Clock;
+
+/// A probe with its schedule.
+#[derive(Debug, Clone)]
+pub struct Probing {
+    /// The probe's name.
+    pub name: String,
+    /// The time between the starts of two samples. A sample that takes longer delays the next one.
+    pub every: Duration,
+    /// The lag that the scenario states. `None`: the probe derives it.
+    pub lag: Option<Duration>,
+    /// The probe.
+    pub probe: Arc<dyn Probe>,
+}
+
+/// Notifications to wait for, with the names of their samples.
+#[derive(Debug, Clone)]
+pub struct Receiver {
+    /// The address to listen on, as HOST:PORT.
+    pub address: String,
+    /// The alerts, each with the name of its samples.
+    pub alerts: Vec<(String, Selector)>,
+}
+
+/// Passes samples to the record and to the drill.
+#[derive(Clone)]
+struct Recorder {
+    samples: Arc<Samples>,
+    writer: Arc<Writer>,
+    clock: Clock,
+}
+
+impl Recorder {
+    fn reading(&self, probe: &str, at: Time, returned: Time, reading: Reading) {
+        if let Some(age) = reading.age {
+            self.writer.sample(&Sample { returned, ..Detail::Age.sample(probe, at, age) });
+        }
+        for value in reading.values.iter().cloned() {
+            self.writer.sample(&Sample { probe: probe.into(), at, returned, value });
+        }
+        self.samples.with(probe, |series| {
+            series.readings.push((at, reading.values));
+            series.started_at = None;
+        });
+    }
+
+    fn timing(&self, probing: &Probing, derived: Timing) {
+        // A query that averages over a range misses nothing between two scrapes.
+        let refresh = if derived.min_lag.is_zero() { derived.refresh } else { Duration::ZERO };
+        let timing = probing.lag.map_or(derived, |lag| Timing::new(lag, lag, refresh));
+        let name = &probing.name;
+        if self.samples.with(name, |series| std::mem::replace(&mut series.timing, timing)) != timing
+        {
+            timing.samples(name, self.clock.now()).iter().for_each(|s| self.writer.sample(s));
+        }
+    }
+
+    /// Samples a probe until the future is dropped.
+    async fn sample(&self, probing: &Probing) {
+        let Probing { name, every, probe, .. } = probing;
+        let request = self.samples.with(name, |series| series.request.clone());
+        let mut tick = tokio::time::interval(*every);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut is_timing_known = false;
+        loop {
+            tokio::select! {
+                biased;
+                _ = tick.tick() => {}
+                () = request.notified() => tick.reset(),
+            }
+            let at = self.clock.now();
+            self.samples.with(name, |series| series.started_at = Some(at));
+            let reading =
+                probe.sample().await.unwrap_or_else(|why| SampleValue::Unknown(why).into());
+            let has_result = matches!(reading.values.first(), Some(SampleValue::Number(_)));
+            self.reading(name, at, self.clock.now(), reading);
+            // With a result, the server is ready and has the metrics.
+            if has_result
+                && !is_timing_known
+                && let Some(timing) = probe.timing().await
+            {
+                self.timing(probing, timing);
+                is_timing_known = true;
+            }
+        }
+    }
+
+    /// Records the notifications until `end`.
+    async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), String> {
+        let (sender, mut notifications) = tokio::sync::mpsc::unbounded_channel();
+        firedrill_probe::receiver::listen(&receiver.address, sender).await?;
+        let alerts = receiver.alerts.iter().cloned().map(|alert| (alert, Instances::default()));
+        let mut alerts: Vec<_> = alerts.collect();
+        runtime::spawn(end.run_until_cancelled_owned(async move {
+            while let Some(notification) = notifications.recv().await {
+                for ((name, selector), instances) in &mut alerts {
+                    let Some(reading) = notification.apply(selector, instances) else { continue };
+                    let at = self.clock.now();
+                    self.reading(name, at, at, reading);
+                }
+            }
+        }));
+        Ok(())
+    }
+}
+
+/// Takes one sample of each probe, to find those that can never have a result.
+async fn try_all(options: &Options) -> Result<(), String> {
+    let tried = join_all(options.probes.iter().map(|Probing { name, probe, .. }| async move {
+        let reading = probe.sample().await.map_err(|why| format!("probe {name}: {why}"))?;
+        let guards =
+            options.probe_guards.iter().map(|g| (&g.limits, "`above` or `below` to its guard"));
+        let steady = options.steady_probes.iter();
+        let steady = steady.map(|limits| (limits, "`at_most` or `at_least` in `steady_state`"));
+        let mut uses = guards.chain(steady).filter(|(limits, _)| limits.name == *name);
+        match uses.find(|(limits, _)| reading.values.iter().any(|value| limits.lacks_limit(value)))
+        {
+            Some((_, fields)) => {
+                Err(format!("probe {name} returns a number, which needs a limit: add {fields}"))
+            }
+            None => Ok(()),
+        }
+    }));
+    tried.await.into_iter().collect()
+}
+
+impl Drill {
+    fn recorder(&self) -> Recorder {
+        Recorder { samples: self.samples.clone(), writer: self.writer.clone(), clock: self.clock }
+    }
+
+    /// Tries each probe, and listens for notifications until `end`.
+    pub(super) async fn prepare_probes(&self, end: &CancellationToken) -> Result<(), String> {
+        try_all(&self.options).await?;
+        for receiver in &self.options.receivers {
+            self.recorder().receive(receiver, end.clone()).await?;
+        }
+        Ok(())
+    }
+
+    /// Samples all probes until `end`.
+    pub(super) fn start_probes(&self, end: &CancellationToken) {
+        for probing in self.options.probes.iter().cloned() {
+            let recorder = self.recorder();
+            recorder.timing(&probing, probing.probe.estimated_timing());
+            let sample = async move { recorder.sample(&probing).await };
+            runtime::spawn(end.clone().run_until_cancelled_owned(sample));
+        }
+    }
+
+    /// Records for how long each guard had no result since `began`.
+    pub(super) fn record_guards(&self, began: Time) {
+        let now = self.clock.now();
+        let mut guards: Vec<_> = self.options.probe_guards.iter().collect();
+        guards.sort_by_key(|guard| &guard.limits.name);
+        guards.dedup_by_key(|guard| &guard.limits.name);
+        for guard in guards {
+            let name = &guard.limits.name;
+            let unguarded = self.samples.with(name, |series| guard.unguarded(series, began, now));
+            self.writer.sample(&Detail::Unguarded.sample(name, now, unguarded));
+        }
+    }
+}

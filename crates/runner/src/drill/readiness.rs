@@ -1,0 +1,96 @@
+//! Decides whether the system is ready for the next fault: by the steady state, and by the guards.
+
+use std::time::Duration;
+
+use super::{Drill, guard};
+use firedrill_check::history::{Steady, Time};
+use firedrill_check::quantity::Ratio;
+
+/// How much longer than a guard's `for` a fault waits, so that the guard itself can end the drill.
+const MARGIN: Duration = Duration::from_secs(1);
+
+impl Drill {
+    /// The number of operations that must return each second in the steady state.
+    fn steady_rate(&self) -> f64 {
+        self.options.header.workload.rate.per_second() * self.options.steady.rate.fraction()
+    }
+
+    /// Measures the steady state of the clients. Without clients, it holds.
+    pub(super) fn steady_load(&self, now: Time) -> Steady {
+        let required = self.options.steady;
+        match self.options.workload {
+            Some(_) => {
+                self.monitor.steady(now, required.window, required.success, self.steady_rate())
+            }
+            None => Steady { from: now, to: now, success: Ratio::new(1.0), rate: 0.0, held: true },
+        }
+    }
+
+    /// Compares the clients' figures with those of the steady state.
+    pub(super) fn describe_unsteady(&self, steady: &Steady) -> String {
+        format!(
+            "within {}, {} succeeded (expected {}), at {:.1} operations/s (expected {:.1})",
+            humantime::format_duration(self.options.steady.window),
+            steady.success.rounded(),
+            self.options.steady.success,
+            steady.rate,
+            self.steady_rate(),
+        )
+    }
+
+    /// Returns why a probe of the steady state does not meet its limits. `changed`: the last injection or heal, which
+    /// the probe has to show already.
+    pub(super) fn unsteady_probe(&self, changed: Option<Time>, now: Time) -> Option<String> {
+        self.options.steady_probes.iter().find_map(|limits| {
+            self.samples.with(&limits.name, |series| {
+                let last = series.readings.last().map(|(at, _)| *at);
+                let is_stale = changed.is_some_and(|changed| last < Some(changed + series.lag()));
+                let stale = || {
+                    format!("probe {} may still show the time before the last change", limits.name)
+                };
+                series.missed(limits, now).or_else(|| is_stale.then(stale))
+            })
+        })
+    }
+
+    /// Returns why a fault that is not the first one may not start now. `changed`: the last injection or heal.
+    pub(super) fn objection(&self, changed: Option<Time>, now: Time) -> Option<String> {
+        self.guard_objection(now).or_else(|| {
+            let steady = self.options.steady.before_each.then(|| self.steady_load(now))?;
+            let load = (!steady.held).then(|| self.describe_unsteady(&steady));
+            let why = load.or_else(|| self.unsteady_probe(changed, now))?;
+            Some(format!("no steady state: {why}"))
+        })
+    }
+
+    /// Returns the first guard whose condition holds now, or which has no result.
+    pub(super) fn guard_objection(&self, now: Time) -> Option<String> {
+        let rate = self.options.header.workload.rate.per_second();
+        guard::objection(&self.options.guards, &self.monitor, rate, now).or_else(|| {
+            let mut guards = self.options.probe_guards.iter();
+            guards
+                .find_map(|g| self.samples.with(&g.limits.name, |series| g.objection(series, now)))
+        })
+    }
+
+    /// Returns why a guard aborts the drill, if one does. `began`: the time from which the load counts.
+    pub(super) fn tripped_guard(&self, began: Time, now: Time) -> Option<String> {
+        guard::tripped(&self.options.guards, &self.monitor, began, now).or_else(|| {
+            let startup = self.options.steady.wait;
+            let mut guards = self.options.probe_guards.iter();
+            guards.find_map(|g| self.samples.with(&g.limits.name, |s| g.tripped(s, now, startup)))
+        })
+    }
+
+    /// Returns how long a fault waits for the system to get ready.
+    pub(super) fn longest_wait(&self) -> Duration {
+        let options = &self.options;
+        let lags = options.steady_probes.iter().filter(|_| options.steady.before_each);
+        let lag = lags.map(|limits| self.samples.with(&limits.name, |series| series.lag())).max();
+        let guards = options.guards.iter().map(|guard| guard.window);
+        let guards = guards.chain(options.probe_guards.iter().map(|guard| guard.length));
+        guards
+            .map(|length| length + MARGIN)
+            .fold(options.steady.wait + lag.unwrap_or_default(), Duration::max)
+    }
+}

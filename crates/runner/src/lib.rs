@@ -1,0 +1,3 @@
+//! Runs drills.
+
+pub mod drill;

@@ -1,0 +1,241 @@
+//! Error messages for a scenario: the position, the line with a caret, the expected value and the most similar valid
+//! name.
+//!
+//! Pure: a diagnostic is data, and `render` returns plain text. The command line adds colours.
+
+use std::fmt::Write;
+use std::ops::Range;
+use std::path::Path;
+
+use super::characters;
+use super::lines::lines;
+use super::redact::{Clear, Hidden};
+use crate::fault::Place;
+use firedrill_core::secret::REDACTED;
+
+/// An error in a scenario.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Diagnostic {
+    /// The scenario or the configuration file as given on the command line, or `--set` for an override.
+    pub file: String,
+    /// Line number from 1.
+    pub line: u32,
+    /// Column in characters, from 1.
+    pub column: u32,
+    /// Number of characters to underline, at least 1.
+    pub width: u32,
+    /// The error: a lower-case phrase that contains the invalid value.
+    pub message: String,
+    /// A hint with the valid names or how to fix it.
+    pub help: Option<String>,
+    /// The line as written, with secrets redacted.
+    pub excerpt: String,
+    /// Column of the caret in the excerpt. Differs from `column` if a secret before it was redacted.
+    pub caret: u32,
+}
+
+/// Maximum length of an excerpt, in characters.
+const EXCERPT_CHARS_MAX: usize = 160;
+
+impl Diagnostic {
+    /// Renders a few lines of plain text without a final line break.
+    pub fn render(&self) -> String {
+        let mut text = format!("{}:{}:{}: {}", self.file, self.line, self.column, self.message);
+        let margin = " ".repeat(self.line.to_string().len());
+        let shown: String = self.excerpt.chars().take(EXCERPT_CHARS_MAX).collect();
+        // Keep the caret within the visible part of the line.
+        let column = (self.caret.max(1) as usize - 1).min(shown.chars().count());
+        if !shown.trim().is_empty() {
+            // Keep tabs in the indentation, so that the caret is aligned with its character.
+            let indent: String =
+                shown.chars().take(column).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
+            let room = shown.chars().count().saturating_sub(column).max(1);
+            let carets = "^".repeat((self.width.max(1) as usize).min(room));
+            let _ =
+                write!(text, "\n{margin} |\n{} | {shown}\n{margin} | {indent}{carets}", self.line);
+        }
+        if let Some(help) = &self.help {
+            let _ = write!(text, "\n{margin} = {help}");
+        }
+        text
+    }
+}
+
+impl std::fmt::Display for Diagnostic {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.write_str(&self.render())
+    }
+}
+
+impl std::error::Error for Diagnostic {}
+
+/// The name and the text of a configuration file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ConfigFile {
+    /// Its path, as errors show it. Relative paths in the file start at its folder.
+    pub name: String,
+    /// Its text.
+    pub text: String,
+}
+
+/// The index of the configuration file among the sources.
+pub(super) const CONFIG: u32 = 1;
+
+/// The scenario file, the configuration file and the overrides, with secrets redacted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sources {
+    all: Vec<Source>,
+    has_config: bool,
+    clear: Vec<Clear>,
+    lost: Vec<Clear>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Source {
+    name: String,
+    text: String,
+    cuts: Vec<Cut>,
+}
+
+/// The position of a redacted secret, in characters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Cut {
+    line: u32,
+    column: u32,
+    width: u32,
+    /// The column of its replacement.
+    shown: u32,
+}
+
+impl Source {
+    fn new(name: &str, text: &str, hidden: &[Range<usize>]) -> Source {
+        let (mut clean, mut cuts, mut done) = (String::new(), vec![], 0);
+        let column = |before: &str| {
+            let line = before.rsplit(['\n', '\r']).next().unwrap_or_default();
+            line.chars().count() as u32 + 1
+        };
+        for span in hidden {
+            let (before, secret) = (&text[..span.start], &text[span.clone()]);
+            clean.push_str(&text[done..span.start]);
+            let first = secret.split(['\n', '\r']).next().unwrap_or_default();
+            cuts.push(Cut {
+                line: lines(&format!("{before}x")).count() as u32,
+                column: column(before),
+                width: first.chars().count() as u32,
+                shown: column(&clean),
+            });
+            clean.push_str(REDACTED);
+            // Keep the line breaks, so that the lines after the secret keep their numbers.
+            clean.extend(secret.chars().filter(|c| matches!(c, '\n' | '\r')));
+            done = span.end;
+        }
+        clean.push_str(&text[done..]);
+        Source { name: name.to_string(), text: clean, cuts }
+    }
+
+    /// Converts a position to the column and width in the redacted text.
+    fn shown(&self, place: Place) -> (u32, u32) {
+        let (column, length) = (place.column.max(1), REDACTED.len() as u32);
+        let before = |cut: &&Cut| cut.line == place.line && cut.column <= column;
+        match self.cuts.iter().rfind(before) {
+            Some(cut) if column < cut.column + cut.width => (cut.shown, length),
+            Some(cut) => (cut.shown + length + column - cut.column - cut.width, place.width.max(1)),
+            None => (column, place.width.max(1)),
+        }
+    }
+}
+
+impl Sources {
+    /// Creates the sources with a scenario file.
+    pub(super) fn new(file: &str, text: &str, hidden: Hidden) -> Self {
+        let all = vec![Source::new(file, text, &hidden.spans)];
+        Sources { all, has_config: false, clear: hidden.clear, lost: hidden.lost }
+    }
+    /// The index of the next override.
+    pub(super) fn next(&self) -> u32 {
+        self.all.len() as u32
+    }
+    /// Adds an override.
+    pub(super) fn push(&mut self, name: &str, text: &str, hidden: Hidden) {
+        self.all.push(Source::new(name, text, &hidden.spans));
+        self.clear.extend(hidden.clear);
+        self.lost.extend(hidden.lost);
+    }
+    /// Adds the configuration file, before any override.
+    pub(super) fn push_config(&mut self, name: &str, text: &str, hidden: Hidden) {
+        self.push(name, text, hidden);
+        self.has_config = true;
+    }
+    /// The configuration file. `None`: the scenario has none.
+    pub fn config(&self) -> Option<ConfigFile> {
+        let source = self.all.get(CONFIG as usize).filter(|_| self.has_config)?;
+        Some(ConfigFile { name: source.name.clone(), text: source.text.clone() })
+    }
+    /// The folder of the configuration file, if this position is in it.
+    pub fn config_folder(&self, place: Place) -> Option<&Path> {
+        let is_config = self.has_config && place.is_known() && place.source == CONFIG;
+        let source = self.all.get(CONFIG as usize).filter(|_| is_config)?;
+        Path::new(&source.name).parent()
+    }
+    /// Formats a position as FILE:LINE, or as `--set` for an override.
+    pub fn label(&self, place: Place) -> String {
+        let files = 1 + u32::from(self.has_config);
+        match self.all.get(place.source as usize) {
+            Some(source) if place.source < files => format!("{}:{}", source.name, place.line),
+            _ => "--set".into(),
+        }
+    }
+    /// The name of the scenario file.
+    pub fn file(&self) -> &str {
+        self.all.first().map_or("", |source| &source.name)
+    }
+    /// The text of the scenario file.
+    pub fn text(&self) -> &str {
+        self.all.first().map_or("", |source| &source.text)
+    }
+    /// The overrides as pairs of path and value.
+    pub fn overrides(&self) -> Vec<(String, String)> {
+        let all = self.all.iter().skip(1 + usize::from(self.has_config));
+        let all = all.filter_map(|source| source.text.split_once('='));
+        all.map(|(path, value)| (path.to_string(), value.to_string())).collect()
+    }
+    /// Secrets in clear text that references could replace.
+    pub fn in_clear_text(&self) -> &[Clear] {
+        &self.clear
+    }
+    /// Command arguments that contained secrets. [`Sources::text`] does not contain these.
+    pub fn in_arguments(&self) -> &[Clear] {
+        &self.lost
+    }
+    /// Creates an error at this position. An unknown position refers to the beginning of the file.
+    pub fn diagnose(
+        &self,
+        place: Place,
+        message: impl Into<String>,
+        help: Option<String>,
+    ) -> Diagnostic {
+        let source = self.all.get(place.source as usize);
+        let (file, text) = source.map_or(("", ""), |source| (&source.name, &source.text));
+        let line = place.line.max(1);
+        let (caret, width) = source.map_or((1, 1), |source| source.shown(place));
+        let excerpt = lines(text).nth(line as usize - 1).unwrap_or_default();
+        // A no-break space at the end does not count towards the width.
+        let part: String =
+            excerpt.chars().skip(caret as usize - 1).take(width as usize + 1).collect();
+        let character = characters::found(&part, place.column.max(1) as usize);
+        let help = match (character, help) {
+            (Some(character), Some(help)) => Some(format!("{character}; {help}")),
+            (character, help) => character.or(help),
+        };
+        Diagnostic {
+            file: file.to_string(),
+            line,
+            column: place.column.max(1),
+            caret,
+            width,
+            message: message.into(),
+            help,
+            excerpt: excerpt.trim_end().to_string(),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! Selects the nodes for a fault from the inventory, using seeded random choices and the current leader.
+//!
+//! Pure: the same inventory, leader and seed always give the same nodes.
+
+use super::at::{At, Place};
+use super::draw::Draw;
+use super::nodes::{Nodes, Zone};
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_check::quantity::Ratio;
+
+/// A fault whose nodes cannot be selected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct FaultError {
+    /// The error: a lower-case phrase that contains the invalid value.
+    pub message: String,
+    /// A hint on how to fix it.
+    pub help: Option<String>,
+    /// The position of the invalid value. Unknown if the error concerns the whole fault.
+    pub place: Place,
+    /// An unknown name and the valid ones, for suggesting a similar name.
+    pub unknown: Option<(String, Vec<String>)>,
+}
+
+impl FaultError {
+    /// An error that concerns the whole fault.
+    pub fn new(message: impl Into<String>) -> Self {
+        FaultError { message: message.into(), help: None, place: Place::default(), unknown: None }
+    }
+    /// Adds a hint.
+    #[must_use]
+    pub fn with_help(mut self, help: impl Into<String>) -> Self {
+        self.help = Some(help.into());
+        self
+    }
+    fn unknown(kind: &str, name: &At<String>, known: Vec<String>) -> Self {
+        FaultError {
+            place: name.place,
+            unknown: Some((name.value.clone(), known)),
+            ..FaultError::new(format!("unknown {kind} `{name}`"))
+        }
+    }
+}
+
+/// The information for selecting a fault's nodes.
+pub struct Scene<'a> {
+    /// All nodes.
+    pub inventory: &'a Inventory,
+    /// The current leader. `None` during planning.
+    pub leader: Option<&'a NodeId>,
+    /// The members of the replicated system. `None`: they are unknown, as during planning, and all nodes count.
+    pub members: Option<&'a [NodeId]>,
+    /// The zone of the clients. `None`: they are outside all zones and can reach every node.
+    pub clients_in: Option<&'a str>,
+    /// The seeded random choices.
+    pub draw: Draw,
+}
+
+impl Scene<'_> {
+    /// Selects the nodes, sorted by name. Never empty.
+    pub fn choose(&mut self, nodes: &Nodes) -> Result<Vec<NodeId>, FaultError> {
+        self.choose_among(nodes, &self.inventory.ids().cloned().collect::<Vec<_>>())
+    }
+
+    /// Selects two disjoint sides. Random selections and `all` use the nodes that the other side leaves.
+    pub fn choose_sides(&mut self, sides: &[Nodes; 2]) -> Result<[Vec<NodeId>; 2], FaultError> {
+        let everyone: Vec<NodeId> = self.inventory.ids().cloned().collect();
+        let swap = !sides[0].is_fixed() && sides[1].is_fixed() || sides[0] == Nodes::All;
+        let (first, second) = if swap { (&sides[1], &sides[0]) } else { (&sides[0], &sides[1]) };
+        let a = self.choose_among(first, &everyone)?;
+        let b = match second.is_fixed() {
+            true => self.choose_among(second, &everyone)?,
+            false => {
+                let rest: Vec<_> = everyone.iter().filter(|n| !a.contains(n)).cloned().collect();
+                self.choose_among(second, &rest)?
+            }
+        };
+        if let Some(both) = a.iter().find(|n| b.contains(n)) {
+            return Err(FaultError::new(format!("`{both}` is on both sides"))
+                .with_help("the two sides must not have a node in common"));
+        }
+        Ok(if swap { [b, a] } else { [a, b] })
+    }
+
+    fn choose_among(&mut self, nodes: &Nodes, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
+        let total = self.inventory.nodes().len();
+        let wanted = match nodes {
+            Nodes::Names(names) => return self.named(names),
+            Nodes::Zone(zone) => return Ok(self.zone(zone)?.1),
+            Nodes::Leader => return Ok(vec![self.leader()?.clone()]),
+            Nodes::Follower => {
+                let followers = self.followers(pool)?;
+                // Prefer the node that planning selects, because the target has prepared for it.
+                let planned = self.draw.one_of(&self.others(pool)?).cloned();
+                let planned = planned.filter(|node| followers.contains(node));
+                let follower = planned.or_else(|| self.draw.one_of(&followers).cloned());
+                return Ok(follower.into_iter().collect());
+            }
+            Nodes::Followers => return self.followers(pool),
+            Nodes::One => 1,
+            Nodes::Minority => total.saturating_sub(1) / 2,
+            Nodes::Majority => total / 2 + 1,
+            Nodes::All => pool.len(),
+            Nodes::Count(n) => *n as usize,
+            Nodes::Percent(part) => share(*part, total),
+        };
+        if wanted == 0 || pool.len() < wanted {
+            let (wanted, left) = (wanted.max(1), pool.len());
+            let message =
+                format!("cannot choose {nodes}: {wanted} needed, {left} of {total} available");
+            return Err(FaultError::new(message));
+        }
+        let mut drawn = pool.to_vec();
+        self.draw.shuffle(&mut drawn);
+        drawn.truncate(wanted);
+        drawn.sort();
+        Ok(drawn)
+    }
+
+    fn named(&self, names: &[At<String>]) -> Result<Vec<NodeId>, FaultError> {
+        let mut chosen = vec![];
+        for name in names {
+            match self.inventory.get(name.as_str()) {
+                Some(node) => chosen.push(node.id.clone()),
+                None => {
+                    let known = self.inventory.ids().map(|n| n.to_string()).collect();
+                    return Err(FaultError::unknown("node", name, known));
+                }
+            }
+        }
+        chosen.sort();
+        chosen.dedup();
+        Ok(chosen)
+    }
+
+    /// The name and the nodes of a zone. Never empty.
+    pub fn zone(&mut self, zone: &Zone) -> Result<(String, Vec<NodeId>), FaultError> {
+        let zones: Vec<&str> = self.inventory.zones().into_iter().collect();
+        let name = match zone {
+            Zone::Named(name) if zones.contains(&name.as_str()) => name.value.clone(),
+            Zone::Named(name) => {
+                let known = zones.iter().map(|z| z.to_string()).collect();
+                return Err(FaultError::unknown("zone", name, known));
+            }
+            Zone::One => match self.draw.one_of(&zones) {
+                Some(zone) => zone.to_string(),
+                None => return Err(FaultError::new("the target has no zones")),
+            },
+            Zone::Leader => {
+                let leader = self.leader()?;
+                match self.inventory.get(leader.as_str()) {
+                    Some(node) => node.zone.clone(),
+                    None => {
+                        return Err(FaultError::new(format!(
+                            "unknown leader `{leader}`: it is not a node of the target"
+                        )));
+                    }
+                }
+            }
+        };
+        let nodes = self.inventory.in_zone(&name).cloned().collect();
+        Ok((name, nodes))
+    }
+
+    /// The members in `pool` other than the leader. Never empty.
+    fn followers(&self, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
+        let mut followers = self.others(pool)?;
+        followers.retain(|node| self.members.is_none_or(|members| members.contains(node)));
+        match followers.is_empty() {
+            true => Err(FaultError::new(format!(
+                "no node other than the leader `{}` has identified itself as a member; each member \
+                 needs the port `client`",
+                self.leader()?
+            ))),
+            false => Ok(followers),
+        }
+    }
+
+    /// The nodes in `pool` other than the leader. Never empty.
+    fn others(&self, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
+        let leader = self.leader()?;
+        let others: Vec<_> = pool.iter().filter(|n| *n != leader).cloned().collect();
+        match others.is_empty() {
+            true => Err(FaultError::new(format!(
+                "no node other than the leader `{leader}` is available"
+            ))),
+            false => Ok(others),
+        }
+    }
+
+    fn leader(&self) -> Result<&NodeId, FaultError> {
+        match self.leader {
+            Some(leader) if self.inventory.get(leader.as_str()).is_some() => Ok(leader),
+            Some(leader) => Err(FaultError::new(format!(
+                "unknown leader `{leader}`: it is not a node of the target"
+            ))),
+            None => Err(FaultError::new("no leader is known")),
+        }
+    }
+}
+
+fn share(part: Ratio, total: usize) -> usize {
+    if part.fraction() == 0.0 {
+        0
+    } else {
+        ((part.fraction() * total as f64).round() as usize).max(1)
+    }
+}

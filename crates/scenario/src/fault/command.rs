@@ -1,0 +1,110 @@
+//! Custom faults: the user's commands that inject, prove and heal. Each is an argument list, not a shell line.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::choice::{FaultError, Scene};
+use super::nodes::Nodes;
+use super::{Effect, names};
+use firedrill_core::condition::{Condition, UserCommand};
+use firedrill_core::secret::scrub;
+
+/// Run your own commands as a fault. Each is a program with its arguments. With `nodes`, `{name}` is replaced with
+/// the node's name and `{zone}` with its zone.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Command {
+    /// Injects the fault.
+    pub inject: Argv,
+    /// Exits with 0 while the fault is active, and with another code otherwise.
+    pub prove: Argv,
+    /// Heals the fault. Must also succeed if `inject` never ran or failed halfway.
+    pub heal: Argv,
+    /// Run the commands once for each of these nodes. Default: run them once in total.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<Nodes>,
+}
+
+/// A program and its arguments.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Vec<String>", into = "Vec<String>")]
+pub struct Argv(Vec<String>);
+
+impl TryFrom<Vec<String>> for Argv {
+    type Error = &'static str;
+    fn try_from(words: Vec<String>) -> Result<Self, Self::Error> {
+        match words.first() {
+            Some(program) if !program.is_empty() => Ok(Argv(words)),
+            _ => Err("expected a program and its arguments, such as [systemctl, stop, app]"),
+        }
+    }
+}
+
+impl From<Argv> for Vec<String> {
+    fn from(argv: Argv) -> Self {
+        argv.0
+    }
+}
+
+impl std::ops::Deref for Argv {
+    type Target = [String];
+    fn deref(&self) -> &[String] {
+        &self.0
+    }
+}
+
+impl JsonSchema for Argv {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Argv".into()
+    }
+    fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+        schemars::json_schema!({
+            "type": "array", "minItems": 1, "items": { "type": "string" },
+            "description": "a program and its arguments",
+        })
+    }
+}
+
+impl Command {
+    pub(super) fn words(&self, nodes: Option<String>) -> String {
+        let line = self.inject.join(" ");
+        let line = scrub(&line);
+        nodes.map_or_else(|| format!("run {line}"), |nodes| format!("run {line} for {nodes}"))
+    }
+
+    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+        let Some(nodes) = &self.nodes else {
+            // The condition is stored with the first node, but no node counts as affected.
+            let first = scene.inventory.nodes().first();
+            let node = first.ok_or_else(|| FaultError::new("the target has no nodes"))?;
+            let conditions = [(node.id.clone(), self.condition("", ""))].into();
+            return Ok(Effect { what: self.words(None), victims: vec![], conditions });
+        };
+        let victims = scene.choose(nodes)?;
+        let zone = |name: &str| scene.inventory.get(name).map_or("", |node| node.zone.as_str());
+        let conditions = victims
+            .iter()
+            .map(|node| (node.clone(), self.condition(node.as_str(), zone(node.as_str()))))
+            .collect();
+        let what = self.words(Some(names(scene.inventory, &victims)));
+        Ok(Effect { what, victims, conditions })
+    }
+
+    fn condition(&self, name: &str, zone: &str) -> Condition {
+        let fill = |argv: &[String]| -> Vec<String> {
+            let one = |word: &String| match name.is_empty() {
+                true => word.clone(),
+                false => word.replace("{name}", name).replace("{zone}", zone),
+            };
+            argv.iter().map(one).collect()
+        };
+        let command = UserCommand {
+            inject: fill(&self.inject),
+            prove: fill(&self.prove),
+            heal: fill(&self.heal),
+        };
+        Condition { commands: BTreeSet::from([command]), ..Condition::default() }
+    }
+}

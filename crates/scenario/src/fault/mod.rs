@@ -1,0 +1,313 @@
+//! The catalogue of faults. A fault is data: it describes changes to the [`Condition`] of nodes, but never accesses a
+//! node. Each family of faults has its own file.
+//!
+//! Pure: the same fault, inventory, leader and seed always give the same [`Effect`]. The plan decides when a fault is
+//! injected, and the targets apply its condition.
+
+mod at;
+mod choice;
+mod clients;
+mod clock_dns;
+mod command;
+mod datacenter;
+mod draw;
+mod link;
+mod machine;
+mod nodes;
+mod packets;
+mod partition;
+mod process;
+mod resources;
+mod wiring;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+pub use at::{At, PLACE, Place};
+pub use choice::{FaultError, Scene};
+pub use clock_dns::{ClockFault, DnsFault};
+pub use command::{Argv, Command};
+pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
+pub use draw::Draw;
+pub use link::{BandwidthLimit, Latency, LinkEnds, Refusal};
+pub use machine::{RolloutRestart, Scale, TaintFault};
+pub use nodes::{Nodes, WORDS as NODE_WORDS, ZONE_WORDS, Zone};
+pub use packets::Packets;
+pub use partition::{Partition, Shape};
+pub use process::{Eviction, Process, RollingRestart, Turn};
+pub use resources::{
+    CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
+};
+pub use wiring::Direction;
+
+use firedrill_check::catalogue::{Entry, entries};
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_core::condition::{Condition, Delivery, Life};
+use machine::Of;
+use resources::Toward;
+
+/// The effect of a fault on specific nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Effect {
+    /// Description with node names: `kill n1, n2 (dc1)`.
+    pub what: String,
+    /// The nodes that become unavailable or isolated. They count towards the blast radius.
+    pub victims: Vec<NodeId>,
+    /// The fault's contribution to each node's condition.
+    pub conditions: BTreeMap<NodeId, Condition>,
+}
+
+/// A fault, such as `{kill: {nodes: one}}`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "Fault", rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Spec {
+    /// Kill processes (SIGKILL). They stay down until the heal starts them again.
+    Kill(Process),
+    /// Kill processes once (SIGKILL), and let a supervisor or restart policy restart them.
+    Crash(Process),
+    /// Stop processes gracefully (SIGTERM, then SIGKILL). They stay down until the heal starts them again.
+    Stop(Process),
+    /// Freeze processes (SIGSTOP). They keep their connections, but do nothing.
+    Pause(Process),
+    /// Restart processes gracefully: stop them as `stop` does, and start them again after `for`.
+    Restart(Process),
+    /// Restart nodes one after another, like an upgrade.
+    RollingRestart(RollingRestart),
+    /// Isolate nodes from each other by silently dropping their traffic.
+    Partition(Partition),
+    /// Delay the traffic that nodes send or receive.
+    Latency(Latency),
+    /// Limit the bandwidth of nodes.
+    Bandwidth(BandwidthLimit),
+    /// Drop packets.
+    Loss(packets::Loss),
+    /// Duplicate packets.
+    Duplicate(packets::Duplicate),
+    /// Flip a bit in packets. Receivers that verify checksums drop them.
+    Corrupt(packets::Corrupt),
+    /// Delay packets, and let some of them overtake the others.
+    Reorder(packets::Reorder),
+    /// Reset all existing and new connections.
+    Reset(Refusal),
+    /// Reject all traffic and notify the sender, like a firewall with a reject rule. Connections are reset.
+    Reject(Refusal),
+    /// Consume CPU time within the nodes' own limits.
+    CpuStress(CpuStress),
+    /// Consume memory within the nodes' own limits.
+    MemoryStress(MemoryStress),
+    /// Reduce the number of CPUs of nodes.
+    CpuLimit(CpuLimit),
+    /// Reduce the memory of nodes.
+    MemoryLimit(MemoryLimit),
+    /// Limit the number of processes and threads of nodes.
+    ProcessLimit(ProcessLimit),
+    /// Slow down disks.
+    IoThrottle(IoThrottle),
+    /// Fill a file system, and keep it full.
+    DiskFull(DiskFull),
+    /// Shift the clocks of nodes. Monotonic clocks are not affected.
+    ClockSkew(ClockFault),
+    /// Break DNS lookups: they fail, time out, or return a wrong address.
+    Dns(DnsFault),
+    /// Take down a whole datacenter.
+    DatacenterLoss(DatacenterLoss),
+    /// Isolate a datacenter from the others. Its nodes keep running.
+    DatacenterPartition(DatacenterPartition),
+    /// Evict nodes from their machines, as Kubernetes does with its eviction API. Their controller may replace them.
+    Evict(Eviction),
+    /// Cordon the machines of these nodes, so that nothing new is scheduled on them.
+    Cordon(Process),
+    /// Cordon the machines of these nodes, and evict these nodes from them.
+    Drain(Eviction),
+    /// Add a taint to the machines of these nodes.
+    Taint(TaintFault),
+    /// Switch off the machines of these nodes, with the target's `node_commands`.
+    MachineOff(Process),
+    /// Isolate the machines of these nodes from the network, with the target's `node_commands`.
+    MachineCut(Process),
+    /// Change the controller's number of nodes, and restore the original number on heal.
+    Scale(Scale),
+    /// Let the controller recreate all its nodes, like `kubectl rollout restart`. The heal waits until the rollout is
+    /// complete.
+    RolloutRestart(RolloutRestart),
+    /// Run your own commands to inject, prove and heal a fault.
+    Command(Command),
+}
+
+/// The properties of a fault that do not depend on the selected nodes, and the function that selects them.
+struct Parts<'a> {
+    name: &'static str,
+    needs_leader: bool,
+    words: String,
+    effect: Box<Select<'a>>,
+}
+
+/// Selects the nodes of a fault, and returns the effect on them.
+type Select<'a> = dyn Fn(&mut Scene) -> Result<Effect, FaultError> + 'a;
+
+impl<'a> Parts<'a> {
+    fn new(
+        name: &'static str,
+        needs_leader: bool,
+        words: String,
+        effect: impl Fn(&mut Scene) -> Result<Effect, FaultError> + 'a,
+    ) -> Parts<'a> {
+        Parts { name, needs_leader, words, effect: Box::new(effect) }
+    }
+
+    /// A fault that affects each selected node separately.
+    fn each(name: &'static str, fault: &'a dyn Toward) -> Parts<'a> {
+        let effect = |scene: &mut Scene| fault.effect(scene);
+        Parts::new(name, fault.nodes().needs_leader(), fault.words(), effect)
+    }
+
+    fn process(name: &'static str, process: &'a Process, life: Life) -> Parts<'a> {
+        let (nodes, words) = (&process.nodes, format!("{name} {}", process.nodes));
+        let effect = move |scene: &mut Scene| process.effect(scene, name, life);
+        Parts::new(name, nodes.needs_leader(), words, effect)
+    }
+
+    fn machine(name: &'static str, of: Of, nodes: &'a Nodes) -> Parts<'a> {
+        let effect = move |scene: &mut Scene| of.effect(nodes, scene);
+        Parts::new(name, nodes.needs_leader(), of.words(&nodes.to_string()), effect)
+    }
+
+    fn packets(name: &'static str, packets: &'a Packets) -> Parts<'a> {
+        let effect = |scene: &mut Scene| packets.effect(scene);
+        Parts::new(name, packets.needs_leader(), packets.words(), effect)
+    }
+
+    fn refusal(name: &'static str, refusal: &'a Refusal, delivery: Delivery) -> Parts<'a> {
+        let words = refusal.words(delivery, &refusal.nodes.to_string());
+        let effect = move |scene: &mut Scene| refusal.effect(scene, delivery);
+        Parts::new(name, refusal.nodes.needs_leader(), words, effect)
+    }
+
+    /// Changes what the effect expects of the orchestrator.
+    fn expecting(self, eviction: &'a Eviction) -> Parts<'a> {
+        let effect = self.effect;
+        Parts { effect: Box::new(move |scene| Ok(eviction.expecting(effect(scene)?))), ..self }
+    }
+}
+
+impl Spec {
+    /// The only place, besides the enum, that lists all faults.
+    fn parts(&self) -> Parts<'_> {
+        match self {
+            Spec::Kill(p) => Parts::process("kill", p, Life::Killed),
+            Spec::Crash(p) => Parts::process("crash", p, Life::Crashed),
+            Spec::Stop(p) => Parts::process("stop", p, Life::Stopped),
+            Spec::Pause(p) => Parts::process("pause", p, Life::Paused),
+            Spec::Restart(p) => Parts::process("restart", p, Life::Stopped),
+            Spec::RollingRestart(r) => {
+                let words = format!("restart {} one by one", r.nodes);
+                Parts::new("rolling-restart", r.nodes.needs_leader(), words, |s| r.effect(s))
+            }
+            Spec::Partition(p) => {
+                Parts::new("partition", p.needs_leader(), p.words(), |s| p.effect(s))
+            }
+            Spec::Latency(l) => Parts::new("latency", l.needs_leader(), l.words(), |s| l.effect(s)),
+            Spec::Bandwidth(b) => {
+                let words = b.words(&b.nodes.to_string());
+                Parts::new("bandwidth", b.nodes.needs_leader(), words, |s| b.effect(s))
+            }
+            Spec::Loss(packets::Loss(p)) => Parts::packets("loss", p),
+            Spec::Duplicate(packets::Duplicate(p)) => Parts::packets("duplicate", p),
+            Spec::Corrupt(packets::Corrupt(p)) => Parts::packets("corrupt", p),
+            Spec::Reorder(packets::Reorder(p)) => Parts::packets("reorder", p),
+            Spec::Reset(r) => Parts::refusal("reset", r, Delivery::Reset),
+            Spec::Reject(r) => Parts::refusal("reject", r, Delivery::Reject),
+            Spec::CpuStress(s) => Parts::each("cpu-stress", s),
+            Spec::MemoryStress(s) => Parts::each("memory-stress", s),
+            Spec::CpuLimit(s) => Parts::each("cpu-limit", s),
+            Spec::MemoryLimit(s) => Parts::each("memory-limit", s),
+            Spec::ProcessLimit(s) => Parts::each("process-limit", s),
+            Spec::IoThrottle(s) => Parts::each("io-throttle", s),
+            Spec::DiskFull(s) => Parts::each("disk-full", s),
+            Spec::ClockSkew(s) => Parts::each("clock-skew", s),
+            Spec::Dns(s) => Parts::each("dns", s),
+            Spec::DatacenterLoss(d) => {
+                let (leader, words) = (d.zone == Zone::Leader, d.words(&d.zone.to_string()));
+                Parts::new("datacenter-loss", leader, words, |s| d.effect(s))
+            }
+            Spec::DatacenterPartition(d) => {
+                let (leader, words) = (d.zone == Zone::Leader, d.words(&d.zone.to_string()));
+                Parts::new("datacenter-partition", leader, words, |s| d.effect(s))
+            }
+            Spec::Evict(e) => {
+                let words = format!("evict {}", e.nodes);
+                let effect = |scene: &mut Scene| {
+                    Process { nodes: e.nodes.clone() }.effect(scene, "evict", Life::Evicted)
+                };
+                Parts::new("evict", e.nodes.needs_leader(), words, effect).expecting(e)
+            }
+            Spec::Cordon(p) => Parts::machine("cordon", Of::Cordon, &p.nodes),
+            Spec::Drain(e) => Parts::machine("drain", Of::Drain, &e.nodes).expecting(e),
+            Spec::MachineOff(p) => Parts::machine("machine-off", Of::Off, &p.nodes),
+            Spec::MachineCut(p) => Parts::machine("machine-cut", Of::Cut, &p.nodes),
+            Spec::Taint(t) => {
+                let words = t.words(&t.nodes.to_string());
+                Parts::new("taint", t.nodes.needs_leader(), words, |s| t.effect(s))
+            }
+            Spec::Scale(s) => Parts::new("scale", false, s.words(), |scene| s.effect(scene)),
+            Spec::RolloutRestart(r) => {
+                Parts::new("rollout-restart", false, r.words(), |s| Ok(r.effect(s)))
+            }
+            Spec::Command(c) => {
+                let leader = c.nodes.as_ref().is_some_and(Nodes::needs_leader);
+                let words = c.words(c.nodes.as_ref().map(Nodes::to_string));
+                Parts::new("command", leader, words, |s| c.effect(s))
+            }
+        }
+    }
+
+    /// The fault's name in the catalogue.
+    pub fn name(&self) -> &'static str {
+        self.parts().name
+    }
+
+    /// Whether the affected nodes depend on the leader at injection time.
+    pub fn needs_leader(&self) -> bool {
+        self.parts().needs_leader
+    }
+
+    /// Selects the nodes and returns the effect on them. Fails if a node or zone does not exist, or if there are not
+    /// enough nodes.
+    pub fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+        let mut effect = (self.parts().effect)(scene)?;
+        if let Some(zone) = scene.clients_in {
+            clients::suffer_with(zone, scene.inventory, &mut effect);
+        }
+        Ok(effect)
+    }
+
+    /// Describes the fault before its nodes are selected.
+    pub fn words(&self) -> String {
+        self.parts().words
+    }
+}
+
+/// All faults with their summaries and parameters.
+pub fn catalogue() -> Vec<Entry> {
+    entries::<Spec>()
+}
+
+/// Lists node names, with the zone if all nodes share it: `n1, n2 (dc1)`, or else `n1, n3`.
+fn names(inventory: &Inventory, nodes: &[NodeId]) -> String {
+    let list = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
+    let mut zones: Vec<&str> = nodes
+        .iter()
+        .filter_map(|n| inventory.get(n.as_str()))
+        .map(|node| node.zone.as_str())
+        .collect();
+    zones.dedup();
+    match zones[..] {
+        [zone] if !zone.is_empty() => format!("{list} ({zone})"),
+        _ => list,
+    }
+}
+
+#[cfg(test)]
+mod tests;

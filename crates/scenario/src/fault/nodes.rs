@@ -1,0 +1,318 @@
+//! Node specifications: how a scenario selects the nodes for a fault. The terms are Jepsen's.
+//!
+//! Invariant: during planning, a specification is resolved only from the inventory and the seed. If it depends on the
+//! leader, [`Nodes::needs_leader`] returns true, and it is resolved at injection time.
+
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Serialize, Serializer};
+
+use super::at::{At, Place};
+use firedrill_check::quantity::Ratio;
+
+/// The nodes that a fault affects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Nodes {
+    /// Nodes with these names.
+    Names(Vec<At<String>>),
+    /// All nodes of a zone.
+    Zone(Zone),
+    /// A random node.
+    One,
+    /// The largest possible minority, selected randomly.
+    Minority,
+    /// The smallest possible majority, selected randomly.
+    Majority,
+    /// All nodes.
+    All,
+    /// The leader at injection time.
+    Leader,
+    /// A random member other than the leader at injection time.
+    Follower,
+    /// All members except the leader at injection time.
+    Followers,
+    /// This number of random nodes.
+    Count(u32),
+    /// This share of all nodes, selected randomly. Rounded to the nearest integer, at least one.
+    Percent(Ratio),
+}
+
+/// A zone (datacenter).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Zone {
+    /// The zone with this name.
+    Named(At<String>),
+    /// The leader's zone at injection time.
+    Leader,
+    /// A random zone.
+    One,
+}
+
+/// The words that select nodes.
+pub const WORDS: &[&str] =
+    &["one", "minority", "majority", "all", "leader", "follower", "followers"];
+/// The words that select a zone.
+pub const ZONE_WORDS: &[&str] = &["leader", "one"];
+const KEYS: &[&str] = &["zone", "count", "percent"];
+const EXPECTED: &str = "nodes: a name, a list of names, one, minority, majority, all, leader, \
+    follower, followers, {zone: NAME}, {count: 2} or {percent: 40%}";
+
+impl Nodes {
+    /// Whether the selection depends on the leader at injection time.
+    pub fn needs_leader(&self) -> bool {
+        matches!(
+            self,
+            Nodes::Leader | Nodes::Follower | Nodes::Followers | Nodes::Zone(Zone::Leader)
+        )
+    }
+    /// Whether the user determines the nodes. The other variants are random selections from the nodes that remain.
+    pub fn is_fixed(&self) -> bool {
+        matches!(self, Nodes::Names(_) | Nodes::Zone(_) | Nodes::Leader | Nodes::Followers)
+    }
+    fn of_word(word: &str) -> Option<Nodes> {
+        Some(match word {
+            "one" => Nodes::One,
+            "minority" => Nodes::Minority,
+            "majority" => Nodes::Majority,
+            "all" => Nodes::All,
+            "leader" => Nodes::Leader,
+            "follower" => Nodes::Follower,
+            "followers" => Nodes::Followers,
+            _ => return None,
+        })
+    }
+    fn settled(mut self, place: Place) -> Nodes {
+        match &mut self {
+            Nodes::Names(names) => {
+                for name in names {
+                    name.place = name.place.or(place);
+                }
+            }
+            Nodes::Zone(Zone::Named(name)) => name.place = name.place.or(place),
+            _ => {}
+        }
+        self
+    }
+}
+
+impl Zone {
+    fn of_word(name: At<String>) -> Zone {
+        match name.value.as_str() {
+            "leader" => Zone::Leader,
+            "one" => Zone::One,
+            _ => Zone::Named(name),
+        }
+    }
+}
+
+impl fmt::Display for Zone {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Zone::Named(name) => write!(f, "zone {name}"),
+            Zone::Leader => f.write_str("the leader's zone"),
+            Zone::One => f.write_str("one zone"),
+        }
+    }
+}
+
+impl fmt::Display for Nodes {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Nodes::Names(names) => {
+                let names: Vec<&str> = names.iter().map(|n| n.value.as_str()).collect();
+                f.write_str(&names.join(", "))
+            }
+            Nodes::Zone(zone) => zone.fmt(f),
+            Nodes::One => f.write_str("one node"),
+            Nodes::Minority => f.write_str("a minority"),
+            Nodes::Majority => f.write_str("a majority"),
+            Nodes::All => f.write_str("all nodes"),
+            Nodes::Leader => f.write_str("the leader"),
+            Nodes::Follower => f.write_str("one follower"),
+            Nodes::Followers => f.write_str("the followers"),
+            Nodes::Count(n) => write!(f, "{n} nodes"),
+            Nodes::Percent(part) => write!(f, "{part} of the nodes"),
+        }
+    }
+}
+
+impl Serialize for Zone {
+    fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Zone::Named(name) => name.serialize(s),
+            Zone::Leader => s.serialize_str("leader"),
+            Zone::One => s.serialize_str("one"),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Zone {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        At::<String>::deserialize(d).map(Zone::of_word)
+    }
+}
+
+impl Serialize for Nodes {
+    fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
+        fn entry<S: Serializer>(
+            s: S,
+            key: &str,
+            value: &impl Serialize,
+        ) -> Result<S::Ok, S::Error> {
+            let mut map = s.serialize_map(Some(1))?;
+            map.serialize_entry(key, value)?;
+            map.end()
+        }
+        match self {
+            Nodes::Names(names) => names.serialize(s),
+            Nodes::Zone(zone) => entry(s, "zone", zone),
+            Nodes::Count(n) => entry(s, "count", n),
+            Nodes::Percent(part) => entry(s, "percent", part),
+            Nodes::One => s.serialize_str("one"),
+            Nodes::Minority => s.serialize_str("minority"),
+            Nodes::Majority => s.serialize_str("majority"),
+            Nodes::All => s.serialize_str("all"),
+            Nodes::Leader => s.serialize_str("leader"),
+            Nodes::Follower => s.serialize_str("follower"),
+            Nodes::Followers => s.serialize_str("followers"),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for Nodes {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        let raw = At::<Unplaced>::deserialize(d)?;
+        Ok(raw.value.0.settled(raw.place))
+    }
+}
+
+/// A node specification before its position is copied to a single name.
+struct Unplaced(Nodes);
+
+impl<'de> Deserialize<'de> for Unplaced {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        d.deserialize_any(NodesVisitor).map(Unplaced)
+    }
+}
+
+struct NodesVisitor;
+
+impl<'de> Visitor<'de> for NodesVisitor {
+    type Value = Nodes;
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str(EXPECTED)
+    }
+    fn visit_str<E: de::Error>(self, text: &str) -> Result<Nodes, E> {
+        if let Some(nodes) = Nodes::of_word(text) {
+            return Ok(nodes);
+        }
+        if let Some(zone) = text.strip_prefix("zone:") {
+            return Ok(Nodes::Zone(Zone::of_word(At::nowhere(zone.trim().to_string()))));
+        }
+        if text.trim().is_empty() {
+            return Err(E::custom(format!("expected {EXPECTED}; found an empty name")));
+        }
+        Ok(Nodes::Names(vec![At::nowhere(text.to_string())]))
+    }
+    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Nodes, A::Error> {
+        let mut names: Vec<At<String>> = vec![];
+        while let Some(name) = seq.next_element::<At<String>>()? {
+            if WORDS.contains(&name.as_str()) {
+                let why = format!("`{name}` is not allowed in a list of names: write it alone");
+                return Err(de::Error::custom(why));
+            }
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        match names.is_empty() {
+            true => Err(de::Error::custom(format!("expected {EXPECTED}; found an empty list"))),
+            false => Ok(Nodes::Names(names)),
+        }
+    }
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Nodes, A::Error> {
+        let Some(key) = map.next_key::<Key>()? else {
+            return Err(de::Error::custom(format!("expected {EXPECTED}; found an empty mapping")));
+        };
+        let nodes = match key {
+            Key::Zone => Nodes::Zone(map.next_value()?),
+            Key::Count => Nodes::Count(map.next_value::<Count>()?.0),
+            Key::Percent => Nodes::Percent(map.next_value()?),
+        };
+        match map.next_key::<Key>()? {
+            None => Ok(nodes),
+            Some(_) => Err(de::Error::custom("expected exactly one of zone, count, percent")),
+        }
+    }
+}
+
+enum Key {
+    Zone,
+    Count,
+    Percent,
+}
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(d)?;
+        match name.to_lowercase().as_str() {
+            "zone" => Ok(Key::Zone),
+            "count" => Ok(Key::Count),
+            "percent" => Ok(Key::Percent),
+            _ => Err(de::Error::unknown_field(&name, KEYS)),
+        }
+    }
+}
+
+struct Count(u32);
+
+impl<'de> Deserialize<'de> for Count {
+    fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        match u32::deserialize(d)? {
+            0 => Err(de::Error::custom("expected a count of at least 1, found 0")),
+            n => Ok(Count(n)),
+        }
+    }
+}
+
+impl JsonSchema for Zone {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Zone".into()
+    }
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        schemars::json_schema!({
+            "type": "string", "minLength": 1,
+            "description":
+                "the name of a zone (datacenter), or leader (the leader's zone at the time of the \
+                 injection), or one (chosen at random from the seed)",
+        })
+    }
+}
+
+impl JsonSchema for Nodes {
+    fn schema_name() -> std::borrow::Cow<'static, str> {
+        "Nodes".into()
+    }
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let (zone, percent) =
+            (generator.subschema_for::<Zone>(), generator.subschema_for::<Ratio>());
+        let only = |key: &str, schema: serde_json::Value| {
+            serde_json::json!({ "type": "object", "additionalProperties": false,
+                "required": [key], "properties": { key: schema } })
+        };
+        schemars::json_schema!({
+            "description": EXPECTED,
+            "anyOf": [
+                { "enum": WORDS },
+                { "type": "string", "minLength": 1, "description": "the name of a node" },
+                { "type": "array", "minItems": 1, "items": { "type": "string", "minLength": 1 } },
+                only(KEYS[0], zone.to_value()),
+                only(KEYS[1], serde_json::json!({ "type": "integer", "minimum": 1 })),
+                only(KEYS[2], percent.to_value()),
+            ],
+        })
+    }
+}

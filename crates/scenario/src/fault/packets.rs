@@ -1,0 +1,267 @@
+//! Faults that affect random packets. They require a target that can process individual packets.
+//!
+//! The names and parameters are those of Chaos Mesh's `NetworkChaos`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Effect;
+use super::choice::{FaultError, Scene};
+use super::link::{LinkEnds, sent};
+use super::nodes::Nodes;
+use super::wiring::Direction;
+use firedrill_check::quantity::{Ratio, Span};
+use firedrill_core::condition::Link;
+
+/// A fault that affects random packets on some links.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Packets {
+    /// The affected links.
+    pub links: LinkEnds,
+    /// The effect on each link.
+    pub link: Link,
+    /// The affected direction.
+    pub direction: Direction,
+}
+
+impl Packets {
+    pub(super) fn needs_leader(&self) -> bool {
+        self.links.needs_leader()
+    }
+
+    pub(super) fn words(&self) -> String {
+        self.links.words(&self.amount(), self.direction)
+    }
+
+    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+        self.links.effect(scene, &self.amount(), self.direction, self.link)
+    }
+
+    fn amount(&self) -> String {
+        let Link { loss, duplicate, corrupt, reorder, .. } = self.link;
+        let shares =
+            [("lose", loss), ("duplicate", duplicate), ("corrupt", corrupt), ("reorder", reorder)];
+        let shares = shares.into_iter().filter(|(_, share)| *share != Ratio::NONE);
+        let shares: Vec<String> = shares.map(|(what, share)| format!("{what} {share}")).collect();
+        format!("{} of the packets of", shares.join(", "))
+    }
+
+    fn new(ends: Ends, link: Link, direction: Direction) -> Result<Packets, String> {
+        if !link.draws_lots() {
+            return Err("expected a probability above 0%".into());
+        }
+        Ok(Packets { links: ends.try_into()?, link, direction })
+    }
+}
+
+type Ends = (Option<Nodes>, Option<[Nodes; 2]>);
+
+/// Drop random packets. Set either `nodes` (all their links, including those to clients) or `between` (the links
+/// between two sides).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, try_from = "RawLoss", into = "RawLoss")]
+pub struct Loss(pub Packets);
+
+/// Drop random packets. Set either `nodes` (all their links, including those to clients) or `between` (the links
+/// between two sides).
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "LossFault", deny_unknown_fields)]
+struct RawLoss {
+    /// The affected nodes, with all their links, including those to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Nodes>,
+    /// Two sides. Only the links between them are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    between: Option<[Nodes; 2]>,
+    /// Percentage of packets to drop, such as 10%.
+    loss: Ratio,
+    /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
+    /// overall percentage. Default: 0%.
+    #[serde(default)]
+    correlation: Ratio,
+    /// The affected direction. Default: to.
+    #[serde(default = "sent")]
+    direction: Direction,
+}
+
+impl TryFrom<RawLoss> for Loss {
+    type Error = String;
+    fn try_from(raw: RawLoss) -> Result<Self, String> {
+        let link = Link { loss: raw.loss, correlation: raw.correlation, ..Link::default() };
+        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Loss)
+    }
+}
+
+impl From<Loss> for RawLoss {
+    fn from(Loss(Packets { links, link, direction }): Loss) -> Self {
+        let (nodes, between) = links.into();
+        RawLoss { nodes, between, loss: link.loss, correlation: link.correlation, direction }
+    }
+}
+
+/// Duplicate random packets. Set either `nodes` (all their links, including those to clients) or `between` (the links
+/// between two sides).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, try_from = "RawDuplicate", into = "RawDuplicate")]
+pub struct Duplicate(pub Packets);
+
+/// Duplicate random packets. Set either `nodes` (all their links, including those to clients) or `between` (the links
+/// between two sides).
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "DuplicateFault", deny_unknown_fields)]
+struct RawDuplicate {
+    /// The affected nodes, with all their links, including those to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Nodes>,
+    /// Two sides. Only the links between them are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    between: Option<[Nodes; 2]>,
+    /// Percentage of packets to duplicate, such as 10%.
+    duplicate: Ratio,
+    /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
+    /// overall percentage. Default: 0%.
+    #[serde(default)]
+    correlation: Ratio,
+    /// The affected direction. Default: to.
+    #[serde(default = "sent")]
+    direction: Direction,
+}
+
+impl TryFrom<RawDuplicate> for Duplicate {
+    type Error = String;
+    fn try_from(raw: RawDuplicate) -> Result<Self, String> {
+        let link =
+            Link { duplicate: raw.duplicate, correlation: raw.correlation, ..Link::default() };
+        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Duplicate)
+    }
+}
+
+impl From<Duplicate> for RawDuplicate {
+    fn from(Duplicate(Packets { links, link, direction }): Duplicate) -> Self {
+        let (nodes, between) = links.into();
+        RawDuplicate {
+            nodes,
+            between,
+            duplicate: link.duplicate,
+            correlation: link.correlation,
+            direction,
+        }
+    }
+}
+
+/// Flip a bit in random packets. Receivers that verify checksums drop them. Set either `nodes` (all their links,
+/// including those to clients) or `between` (the links between two sides).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, try_from = "RawCorrupt", into = "RawCorrupt")]
+pub struct Corrupt(pub Packets);
+
+/// Flip a bit in random packets. Receivers that verify checksums drop them. Set either `nodes` (all their links,
+/// including those to clients) or `between` (the links between two sides).
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "CorruptFault", deny_unknown_fields)]
+struct RawCorrupt {
+    /// The affected nodes, with all their links, including those to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Nodes>,
+    /// Two sides. Only the links between them are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    between: Option<[Nodes; 2]>,
+    /// Percentage of packets to corrupt by flipping one bit, such as 10%.
+    corrupt: Ratio,
+    /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
+    /// overall percentage. Default: 0%.
+    #[serde(default)]
+    correlation: Ratio,
+    /// The affected direction. Default: to.
+    #[serde(default = "sent")]
+    direction: Direction,
+}
+
+impl TryFrom<RawCorrupt> for Corrupt {
+    type Error = String;
+    fn try_from(raw: RawCorrupt) -> Result<Self, String> {
+        let link = Link { corrupt: raw.corrupt, correlation: raw.correlation, ..Link::default() };
+        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Corrupt)
+    }
+}
+
+impl From<Corrupt> for RawCorrupt {
+    fn from(Corrupt(Packets { links, link, direction }): Corrupt) -> Self {
+        let (nodes, between) = links.into();
+        RawCorrupt {
+            nodes,
+            between,
+            corrupt: link.corrupt,
+            correlation: link.correlation,
+            direction,
+        }
+    }
+}
+
+/// Delay packets, and let some of them overtake the others. Set either `nodes` (all their links, including those to
+/// clients) or `between` (the links between two sides).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, try_from = "RawReorder", into = "RawReorder")]
+pub struct Reorder(pub Packets);
+
+/// Delay packets, and let some of them overtake the others. Set either `nodes` (all their links, including those to
+/// clients) or `between` (the links between two sides).
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "ReorderFault", deny_unknown_fields)]
+struct RawReorder {
+    /// The affected nodes, with all their links, including those to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<Nodes>,
+    /// Two sides. Only the links between them are affected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    between: Option<[Nodes; 2]>,
+    /// Percentage of packets that overtake others, such as 10%.
+    reorder: Ratio,
+    /// Additional one-way latency of the packets that are overtaken. Must be above 0s.
+    latency: Span,
+    /// Maximum deviation of the additional latency in either direction, uniformly distributed. Default: 0s.
+    #[serde(default)]
+    jitter: Span,
+    /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
+    /// overall percentage. Default: 0%.
+    #[serde(default)]
+    correlation: Ratio,
+    /// The affected direction. Default: to.
+    #[serde(default = "sent")]
+    direction: Direction,
+}
+
+impl TryFrom<RawReorder> for Reorder {
+    type Error = String;
+    fn try_from(raw: RawReorder) -> Result<Self, String> {
+        if raw.latency.0.is_zero() {
+            return Err(
+                "expected a latency above 0s: without latency, no packet can overtake another"
+                    .into(),
+            );
+        }
+        let link = Link {
+            reorder: raw.reorder,
+            correlation: raw.correlation,
+            latency: raw.latency,
+            jitter: raw.jitter,
+            ..Link::default()
+        };
+        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Reorder)
+    }
+}
+
+impl From<Reorder> for RawReorder {
+    fn from(Reorder(Packets { links, link, direction }): Reorder) -> Self {
+        let (nodes, between) = links.into();
+        RawReorder {
+            nodes,
+            between,
+            reorder: link.reorder,
+            correlation: link.correlation,
+            latency: link.latency,
+            jitter: link.jitter,
+            direction,
+        }
+    }
+}

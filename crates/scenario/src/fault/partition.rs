@@ -1,0 +1,317 @@
+//! Network partitions, with Jepsen's topologies.
+//!
+//! Invariant: a partition only affects traffic between nodes, unless `clients` also isolates the affected nodes from
+//! the clients. With `ports`, it only affects traffic on those ports.
+
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::at::At;
+use super::choice::{FaultError, Scene};
+use super::nodes::{Nodes, Zone};
+use super::wiring::{Direction, Suffering, Wiring};
+use super::{Effect, names};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Link, Peer, Port};
+
+/// Isolate nodes from each other.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "RawPartition", into = "RawPartition")]
+pub struct Partition {
+    /// The topology.
+    pub shape: Shape,
+    /// The direction in which traffic is dropped, as seen from the first side or from the isolated nodes.
+    pub direction: Direction,
+    /// Whether to isolate the affected nodes from the clients, too.
+    pub clients: bool,
+    /// The ports whose traffic is dropped. If empty, all traffic is dropped.
+    pub ports: BTreeSet<Port>,
+}
+
+/// The topology of a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Shape {
+    /// Two sides. Nodes on neither side keep all their links.
+    Halves([Nodes; 2]),
+    /// A group of nodes, isolated from all others but not from each other.
+    Isolate(Nodes),
+    /// Nodes isolated from external hosts.
+    Outside(Nodes, Vec<String>),
+    /// Two halves that are connected only through these nodes.
+    Bridge(Nodes),
+    /// Every node can reach a majority, and no two nodes reach the same majority.
+    MajoritiesRing,
+    /// Two zones, isolated from each other.
+    Zones([At<String>; 2]),
+}
+
+/// Isolate nodes from each other. Set exactly one of `halves`, `isolate`, `bridge`, `majorities-ring` and `zones`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "Partition", rename_all = "kebab-case", deny_unknown_fields)]
+struct RawPartition {
+    /// Two sides, such as [minority, majority]. `all` selects all remaining nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    halves: Option<[Nodes; 2]>,
+    /// Nodes to isolate from all others, but not from each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    isolate: Option<Nodes>,
+    /// With `isolate`: external hosts to isolate the nodes from, instead of from the other nodes. Give IP addresses,
+    /// or host names, which the nodes resolve when the fault is injected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    outside: Vec<String>,
+    /// Nodes that can reach all others, while the remaining nodes are split into two isolated halves.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bridge: Option<Nodes>,
+    /// `all`: every node can reach a majority, and no two nodes reach the same majority. Requires at least 4 nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    majorities_ring: Option<RingOf>,
+    /// Two zones to isolate from each other.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    zones: Option<[At<String>; 2]>,
+    /// The direction in which traffic is dropped: `both`; `to`, which the first side sends; or `from`, which it
+    /// receives. Default: both. Only with `halves`, `isolate` and `zones`.
+    #[serde(default)]
+    direction: Direction,
+    /// Whether to isolate the affected nodes (the smaller one of two sides) from the clients, too. Default: false.
+    #[serde(default)]
+    clients: bool,
+    /// The ports whose traffic is dropped, by number or by name in the target. It does not matter which end of a
+    /// connection listens on the port. Default: all traffic.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    ports: BTreeSet<Port>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum RingOf {
+    All,
+}
+
+impl TryFrom<RawPartition> for Partition {
+    type Error = String;
+    fn try_from(raw: RawPartition) -> Result<Self, String> {
+        let RawPartition { halves, isolate, outside, bridge, majorities_ring, zones, .. } = raw;
+        let RawPartition { direction, clients, ports, .. } = raw;
+        if !outside.is_empty() && isolate.is_none() {
+            return Err("`outside` requires `isolate`, which selects the nodes".into());
+        }
+        outside.iter().try_for_each(|host| is_host(host))?;
+        let isolated = |nodes| match outside.is_empty() {
+            true => Shape::Isolate(nodes),
+            false => Shape::Outside(nodes, outside),
+        };
+        let mut shapes = [
+            halves.map(Shape::Halves),
+            isolate.map(isolated),
+            bridge.map(Shape::Bridge),
+            majorities_ring.map(|_| Shape::MajoritiesRing),
+            zones.map(Shape::Zones),
+        ]
+        .into_iter()
+        .flatten();
+        let (Some(shape), None) = (shapes.next(), shapes.next()) else {
+            let shapes = "`halves`, `isolate`, `bridge`, `majorities-ring` or `zones`";
+            return Err(format!("expected exactly one of {shapes}"));
+        };
+        let whole = matches!(shape, Shape::Bridge(_) | Shape::MajoritiesRing);
+        if whole && direction != Direction::Both {
+            return Err("a bridge or ring has no direction: leave out `direction`".into());
+        }
+        if clients && shape == Shape::MajoritiesRing {
+            return Err(
+                "a ring does not isolate any node, so it cannot cut off clients: leave out \
+                 `clients`"
+                    .into(),
+            );
+        }
+        if clients && matches!(shape, Shape::Outside(..)) {
+            return Err("`outside` already names the hosts to cut off: leave out `clients`".into());
+        }
+        Ok(Partition { shape, direction, clients, ports })
+    }
+}
+
+/// Checks that the text is a valid host name (RFC 1123) or address. The host is only resolved when the fault is
+/// injected.
+fn is_host(text: &str) -> Result<(), String> {
+    let label = |label: &str| {
+        let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+        (1..=63).contains(&label.len()) && label.chars().all(plain)
+    };
+    let name = text.len() <= 253 && text.trim_end_matches('.').split('.').all(label);
+    match name || text.parse::<std::net::IpAddr>().is_ok() {
+        true => Ok(()),
+        false => Err(format!(
+            "expected a host name or an address in `outside`, found `{text}`; put ports into \
+             `ports`"
+        )),
+    }
+}
+
+impl From<Partition> for RawPartition {
+    fn from(spec: Partition) -> Self {
+        let mut raw = RawPartition {
+            direction: spec.direction,
+            clients: spec.clients,
+            ports: spec.ports,
+            ..RawPartition::default()
+        };
+        match spec.shape {
+            Shape::Halves(sides) => raw.halves = Some(sides),
+            Shape::Isolate(nodes) => raw.isolate = Some(nodes),
+            Shape::Outside(nodes, outside) => {
+                (raw.isolate, raw.outside) = (Some(nodes), outside);
+            }
+            Shape::Bridge(nodes) => raw.bridge = Some(nodes),
+            Shape::MajoritiesRing => raw.majorities_ring = Some(RingOf::All),
+            Shape::Zones(zones) => raw.zones = Some(zones),
+        }
+        raw
+    }
+}
+
+impl Partition {
+    pub(super) fn needs_leader(&self) -> bool {
+        match &self.shape {
+            Shape::Halves(sides) => sides.iter().any(Nodes::needs_leader),
+            Shape::Isolate(nodes) | Shape::Outside(nodes, _) | Shape::Bridge(nodes) => {
+                nodes.needs_leader()
+            }
+            Shape::MajoritiesRing | Shape::Zones(_) => false,
+        }
+    }
+
+    pub(super) fn words(&self) -> String {
+        let shape = match &self.shape {
+            Shape::Halves([a, b]) => format!("partition {a} | {b}"),
+            Shape::Isolate(nodes) => format!("isolate {nodes}"),
+            Shape::Outside(nodes, hosts) => format!("isolate {nodes} from {}", hosts.join(", ")),
+            Shape::Bridge(nodes) => format!("partition with {nodes} as the bridge"),
+            Shape::MajoritiesRing => "partition into a majorities ring".to_string(),
+            Shape::Zones([a, b]) => format!("partition zone {a} | zone {b}"),
+        };
+        format!("{shape}{}", self.manner())
+    }
+
+    /// Describes the direction, the ports, and whether clients are affected.
+    fn manner(&self) -> String {
+        let ports: Vec<String> = self.ports.iter().map(Port::to_string).collect();
+        let ports = match &ports[..] {
+            [] => String::new(),
+            [port] => format!(" (only port {port})"),
+            _ => format!(" (only ports {})", ports.join(", ")),
+        };
+        let clients = if self.clients { ", also from the clients" } else { "" };
+        format!("{}{ports}{clients}", self.direction.words())
+    }
+
+    fn suffering(&self) -> Suffering {
+        match self.ports.is_empty() {
+            true => Link::CUT.into(),
+            false => Suffering::Ports(self.ports.clone()),
+        }
+    }
+
+    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+        let everyone: Vec<NodeId> = scene.inventory.ids().cloned().collect();
+        match &self.shape {
+            Shape::Halves(sides) => {
+                let sides = scene.choose_sides(sides)?;
+                Ok(self.sides(scene, "partition", sides, None))
+            }
+            Shape::Zones(zones) => {
+                let [a, b] = zones.clone().map(|zone| Nodes::Zone(Zone::Named(zone)));
+                let sides = scene.choose_sides(&[a, b])?;
+                Ok(self.sides(scene, "partition", sides, None))
+            }
+            Shape::Isolate(nodes) => {
+                let inside = scene.choose(nodes)?;
+                let rest = without(&everyone, &inside);
+                if rest.is_empty() {
+                    return Err(FaultError::new(format!("isolate {nodes}: no other node is left")));
+                }
+                let victims = inside.clone();
+                Ok(self.sides(scene, "isolate", [inside, rest], Some(victims)))
+            }
+            Shape::Outside(nodes, hosts) => {
+                let victims = scene.choose(nodes)?;
+                let mut wiring = Wiring::default();
+                for host in hosts {
+                    let peer = Peer::Outside(host.clone());
+                    wiring.with(&peer, &victims, self.direction, self.suffering());
+                }
+                let (nodes, hosts) = (names(scene.inventory, &victims), hosts.join(", "));
+                let what = format!("isolate {nodes} from {hosts}{}", self.manner());
+                Ok(Effect { what, victims, conditions: wiring.conditions() })
+            }
+            Shape::Bridge(nodes) => {
+                let middle = scene.choose(nodes)?;
+                let mut rest = without(&everyone, &middle);
+                if rest.len() < 2 {
+                    return Err(FaultError::new("a bridge needs at least two other nodes"));
+                }
+                scene.draw.shuffle(&mut rest);
+                let mut second = rest.split_off(rest.len() / 2);
+                rest.sort();
+                second.sort();
+                let mut effect = self.sides(scene, "partition", [rest, second], None);
+                let through = names(scene.inventory, &middle);
+                effect.what = format!("{}, {through} sees both", effect.what);
+                Ok(effect)
+            }
+            Shape::MajoritiesRing => self.ring(scene, everyone),
+        }
+    }
+
+    fn sides(
+        &self,
+        scene: &Scene,
+        verb: &str,
+        [a, b]: [Vec<NodeId>; 2],
+        victims: Option<Vec<NodeId>>,
+    ) -> Effect {
+        let mut wiring = Wiring::default();
+        wiring.between(&a, &b, self.direction, self.suffering());
+        let (one, other) = (names(scene.inventory, &a), names(scene.inventory, &b));
+        let what = format!("{verb} {one} | {other}{}", self.manner());
+        let victims = victims.unwrap_or(if b.len() < a.len() { b } else { a });
+        if self.clients {
+            wiring.with_clients(&victims, self.direction, self.suffering());
+        }
+        Effect { what, victims, conditions: wiring.conditions() }
+    }
+
+    /// Arranges the nodes in a ring in random order. Each node keeps its links to just enough neighbours to form a
+    /// majority with them.
+    fn ring(&self, scene: &mut Scene, mut nodes: Vec<NodeId>) -> Result<Effect, FaultError> {
+        let total = nodes.len();
+        if total < 4 {
+            return Err(FaultError::new(format!(
+                "a majorities ring needs at least 4 nodes, found {total}"
+            ))
+            .with_help("with 3 nodes or fewer, every node is connected to all others"));
+        }
+        scene.draw.shuffle(&mut nodes);
+        let reach = (total / 2).div_ceil(2); // a majority is total/2 + 1, including the node itself
+        let mut wiring = Wiring::default();
+        for (place, node) in nodes.iter().enumerate() {
+            for (other_place, other) in nodes.iter().enumerate().skip(place + 1) {
+                let apart = (other_place - place).min(total - (other_place - place));
+                if apart > reach {
+                    let (a, b) = (std::slice::from_ref(node), std::slice::from_ref(other));
+                    wiring.between(a, b, Direction::Both, self.suffering());
+                }
+            }
+        }
+        let order = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" - ");
+        let what = format!("partition into a majorities ring: {order}{}", self.manner());
+        nodes.sort();
+        Ok(Effect { what, victims: nodes, conditions: wiring.conditions() })
+    }
+}
+
+pub(super) fn without(all: &[NodeId], some: &[NodeId]) -> Vec<NodeId> {
+    all.iter().filter(|node| !some.contains(node)).cloned().collect()
+}

@@ -1,0 +1,124 @@
+//! Faults of processes: kill, crash, stop, pause, restart and rolling restart.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::choice::{FaultError, Scene};
+use super::nodes::Nodes;
+use super::{Effect, names};
+use firedrill_check::inventory::NodeId;
+use firedrill_check::quantity::Span;
+use firedrill_core::condition::{Condition, Life};
+
+/// A fault that affects the processes of nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Process {
+    /// The affected nodes.
+    pub nodes: Nodes,
+}
+
+impl Process {
+    pub(super) fn effect(
+        &self,
+        scene: &mut Scene,
+        verb: &str,
+        life: Life,
+    ) -> Result<Effect, FaultError> {
+        let victims = scene.choose(&self.nodes)?;
+        let what = format!("{verb} {}", names(scene.inventory, &victims));
+        Ok(end(what, victims, life))
+    }
+}
+
+pub(super) fn end(what: String, victims: Vec<NodeId>, life: Life) -> Effect {
+    let condition = Condition { life, ..Condition::default() };
+    let conditions = victims.iter().map(|node| (node.clone(), condition.clone())).collect();
+    Effect { what, victims, conditions }
+}
+
+/// A fault that asks for the eviction of nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Eviction {
+    /// The affected nodes.
+    pub nodes: Nodes,
+    /// Whether a disruption budget should refuse the eviction. If true, a granted eviction makes the drill
+    /// inconclusive; if false, a refused one does. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub expect_refusal: bool,
+}
+
+impl Eviction {
+    /// The same effect, but for what is expected of it.
+    pub(super) fn expecting(&self, mut effect: Effect) -> Effect {
+        if self.expect_refusal {
+            effect.what += ", expecting a refusal";
+        }
+        for condition in effect.conditions.values_mut() {
+            condition.expect_refusal = self.expect_refusal;
+        }
+        effect
+    }
+}
+
+/// Restart nodes one after another. `for` must be long enough for all restarts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RollingRestart {
+    /// The nodes to restart, in the order of their names. The selection must not depend on the leader.
+    pub nodes: Nodes,
+    /// How long each node stays down.
+    pub down: Span,
+    /// Pause between starting a node and stopping the next one. Default: 5s.
+    #[serde(default = "default_pause")]
+    pub pause: Span,
+}
+
+fn default_pause() -> Span {
+    Span::secs(5)
+}
+
+/// The restart of one node in a rolling restart.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Turn {
+    /// Start, relative to the first restart.
+    pub after: Span,
+    /// How long the node stays down.
+    pub down: Span,
+    /// The effect of the restart.
+    pub effect: Effect,
+}
+
+impl RollingRestart {
+    /// The restarts in order. Fails if the nodes depend on the leader.
+    pub fn turns(&self, scene: &mut Scene) -> Result<Vec<Turn>, FaultError> {
+        if self.nodes.needs_leader() {
+            let message = format!(
+                "a rolling restart of {} cannot be planned, because the leader is not known yet",
+                self.nodes
+            );
+            return Err(FaultError::new(message)
+                .with_help("select nodes that are known in advance: all, a zone, or names"));
+        }
+        let nodes = scene.choose(&self.nodes)?;
+        let step = self.down.0 + self.pause.0;
+        let count = nodes.len();
+        let turn = |(place, node): (usize, NodeId)| {
+            let what = format!(
+                "restart {}, {} of {count}",
+                names(scene.inventory, std::slice::from_ref(&node)),
+                place + 1
+            );
+            let after = Span(step.saturating_mul(place as u32));
+            Turn { after, down: self.down, effect: end(what, vec![node], Life::Stopped) }
+        };
+        Ok(nodes.into_iter().enumerate().map(turn).collect())
+    }
+
+    /// The combined effect of all restarts at once, which is the worst case.
+    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+        let process = Process { nodes: self.nodes.clone() };
+        process.effect(scene, "restart", Life::Stopped)
+    }
+}

@@ -1,0 +1,262 @@
+//! Parses scenarios. Values keep their position in the file for error messages. Pure functions.
+//!
+//! Invariant: a parsed [`Scenario`] is complete and valid, except for rules that need the inventory, such as whether
+//! a node exists; the plan checks those. Unknown fields are errors, and several errors are reported together.
+
+mod bounds;
+mod characters;
+mod config;
+mod decode;
+mod diagnostic;
+pub mod fault;
+mod http;
+mod json;
+mod letter_case;
+mod limits;
+mod lines;
+mod node_commands;
+mod notify;
+mod outline;
+mod overrides;
+mod placeholders;
+pub mod plan;
+mod probes;
+mod recover;
+mod redact;
+mod schema;
+mod secrets;
+mod starter;
+mod status;
+mod step;
+mod suggest;
+mod target;
+mod tls;
+mod tree;
+mod validate;
+mod workload;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+pub use config::Config;
+pub use diagnostic::{ConfigFile, Diagnostic, Sources};
+pub use http::{Connections, HttpClient, HttpRequest, ToNodes};
+pub use json::Json;
+pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
+pub use node_commands::NodeCommands;
+pub use notify::NotifySpec;
+pub use outline::Outline;
+pub use placeholders::{Part, Piece, Template, TemplateError, Variable};
+pub use probes::{Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, Steady, TcpProbe};
+pub use redact::Clear;
+pub use schema::{config_schema, schema};
+pub use secrets::Held;
+pub use starter::{Starter, System, starter, template};
+pub use status::StatusCodes;
+pub use step::{Step, When};
+pub use suggest::remedy;
+pub use target::{
+    ComposeFiles, ContainerPort, Docker, EnvValue, Kubernetes, Local, PodClients, PullPolicy,
+    Ready, Target, TargetKind,
+};
+pub use tls::TlsOptions;
+pub use workload::{
+    ClientSpec, EtcdClient, ExecClient, PostgresClient, RedisClient, SentinelLogin, Workload,
+};
+
+use crate::fault::At;
+use firedrill_check::catalogue::{Entry, entries};
+use firedrill_check::check::Spec as CheckSpec;
+use firedrill_check::quantity::Span;
+use firedrill_core::model::Model;
+use firedrill_core::secret;
+
+/// A failover drill: the system, the workload, the faults and the checks.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Scenario {
+    /// Name of the scenario in reports: letters, digits, `-`, `_` and `.`, at most 100 characters.
+    #[serde(deserialize_with = "bounds::name")]
+    #[schemars(regex(pattern = r"^[A-Za-z0-9_.-]{1,100}$"))]
+    pub name: String,
+    /// What the scenario verifies, in one sentence.
+    #[serde(default)]
+    pub description: String,
+    /// Custom labels for reports, such as `{tier: nightly}`.
+    #[serde(default)]
+    pub labels: BTreeMap<String, String>,
+    /// Programs that must be installed on the machine that runs firedrill. If one is missing, the drill is skipped.
+    #[serde(default)]
+    pub requires: Vec<At<String>>,
+    /// The system under test.
+    pub target: At<Target>,
+    /// Alternative targets. `--target` selects one by its kind instead of `target`.
+    #[serde(default)]
+    pub targets: Vec<At<Target>>,
+    /// The operations that clients perform during the drill. Without them, the users are the load, and `probes` judge
+    /// the system.
+    pub workload: Option<Workload>,
+    /// Figures and conditions to sample during the drill, for checks, guards and `steady_state`.
+    #[serde(default)]
+    pub probes: Vec<At<ProbeSpec>>,
+    /// Receivers of notifications about the drill.
+    #[serde(default)]
+    pub notify: Vec<At<NotifySpec>>,
+    /// Commands to run in order before the load begins.
+    #[serde(default)]
+    pub setup: Vec<Hook>,
+    /// Commands to run in order after all faults are healed, even if the drill fails.
+    #[serde(default)]
+    pub teardown: Vec<Hook>,
+    /// The faults to inject.
+    #[serde(default)]
+    pub faults: Vec<At<Step>>,
+    /// The requirements to check after the drill.
+    #[serde(default)]
+    pub checks: Vec<At<CheckSpec>>,
+    /// Conditions that abort the drill.
+    #[serde(default)]
+    pub guards: Vec<GuardSpec>,
+    /// Abort the drill as soon as a check finds a violation. Only `linearizable` and `log` support this. Default:
+    /// false.
+    pub fail_fast: Option<At<bool>>,
+    /// Limits on how much faults may affect at the same time. A plan that exceeds them is rejected.
+    #[serde(default)]
+    pub blast_radius: BlastRadius,
+    /// Conditions for injecting the first fault.
+    #[serde(default)]
+    pub steady_state: SteadyState,
+    /// Duration of the load. Default: until `recover` after the end of the last fault.
+    pub duration: Option<At<Span>>,
+    /// How long the load continues after the last fault, if there is no `duration`. Default: 10s. If a `recovery` check
+    /// is not decided by then, the load continues until the system has recovered or the check's limit has passed.
+    #[serde(default = "recover_default")]
+    pub recover: Span,
+    /// Faults are healed automatically if firedrill sends no heartbeat for this time. 1s to 1h. Default: 10s.
+    #[serde(default = "lease_default", deserialize_with = "bounds::lease")]
+    pub lease: Span,
+    /// Seed of the random choices. Default: a new random seed for each run, which is printed.
+    pub seed: Option<u64>,
+    /// The source texts, for errors found later.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub sources: Sources,
+}
+
+fn recover_default() -> Span {
+    Span::secs(10)
+}
+
+fn lease_default() -> Span {
+    Span::secs(10)
+}
+
+impl Scenario {
+    /// Parses a scenario. `file` is its name in error messages. `overrides` are pairs of path and value that replace
+    /// parts of it, such as `("workload.rate", "100/s")`. Errors are sorted by position, with those in overrides
+    /// last. Never panics.
+    pub fn parse(
+        file: &str,
+        source: &str,
+        overrides: &[(String, String)],
+    ) -> Result<Scenario, Vec<Diagnostic>> {
+        Scenario::configured(file, source, None, overrides)
+    }
+
+    /// Like [`Scenario::parse`], with the probes and receivers of a configuration file. Its errors come after those of
+    /// the scenario.
+    pub fn configured(
+        file: &str,
+        source: &str,
+        config: Option<&ConfigFile>,
+        overrides: &[(String, String)],
+    ) -> Result<Scenario, Vec<Diagnostic>> {
+        // The words in the files' names appear in reports, so they must not be redacted.
+        let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
+        let words = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
+        secret::ordinary(words.map(String::from));
+        let mut ids = tree::Ids::default();
+        // First, so that its secrets are also redacted in the scenario.
+        let config = config.and_then(|config| config.parse(&mut ids));
+        let read = tree::read(source, 0, &mut ids);
+        let hidden = match &read {
+            Ok(root) => redact::find(root, source, "", false),
+            Err(_) => redact::guess(source),
+        };
+        let mut sources = Sources::new(file, source, hidden);
+        let mut root = read.map_err(|error| {
+            let help = characters::found_near(source, error.place.line);
+            vec![sources.diagnose(error.place, error.message, help)]
+        })?;
+        let configured = config.map_or(Ok(()), |config| config.join(&mut root, &mut sources));
+        let mut refused = configured.err().unwrap_or_default();
+        for (path, value) in overrides {
+            if let Err(diagnostic) =
+                overrides::apply(&mut root, path, value, &mut sources, &mut ids)
+            {
+                refused.push(diagnostic);
+            }
+        }
+        let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
+        match decoded {
+            Ok(mut scenario) if refused.is_empty() => {
+                scenario.sources = sources;
+                config::rebase(&mut scenario);
+                let found = validate::validate(&scenario);
+                if found.is_empty() { Ok(scenario) } else { Err(found) }
+            }
+            Ok(_) => Err(refused),
+            Err(mut found) => {
+                found.append(&mut refused);
+                Err(found)
+            }
+        }
+    }
+
+    /// The client of the workload, if there is one.
+    pub fn client(&self) -> Option<&At<ClientSpec>> {
+        self.workload.as_ref().map(|workload| &workload.client)
+    }
+
+    /// The zone of the clients, if they are in one.
+    pub fn clients_in(&self) -> Option<&At<String>> {
+        self.workload.as_ref()?.clients_in.as_ref()
+    }
+
+    /// Selects a target of this kind (`--target`). Does nothing if the current target is of this kind. If the
+    /// scenario has none, `local` has a default, and the other kinds are an error.
+    pub fn retarget(&mut self, kind: TargetKind) -> Result<(), Vec<Diagnostic>> {
+        if self.target.kind() == kind {
+            return Ok(());
+        }
+        let other = self.targets.iter().find(|target| target.kind() == kind).cloned();
+        self.target = match (other, kind) {
+            (Some(other), _) => other,
+            (None, TargetKind::Local) => {
+                At { value: Target::Local(Local::default()), place: self.target.place }
+            }
+            (None, TargetKind::Docker | TargetKind::Kubernetes) => {
+                let message = format!("the scenario has no `{kind}` target to switch to");
+                let help = format!("add one to `targets`, or give --set target={{{kind}: ...}}");
+                return Err(vec![self.sources.diagnose(self.target.place, message, Some(help))]);
+            }
+        };
+        let found = validate::validate(self);
+        if found.is_empty() { Ok(()) } else { Err(found) }
+    }
+}
+
+/// All clients with their summaries and parameters.
+pub fn clients() -> Vec<Entry> {
+    entries::<ClientSpec>()
+}
+
+/// All models with their summaries.
+pub fn models() -> Vec<Entry> {
+    entries::<Model>()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,178 @@
+//! The `notify` section of a scenario.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::bounds;
+use super::probes::Auth;
+use super::tls::TlsOptions;
+use crate::fault::At;
+use firedrill_core::notification::Kind;
+use firedrill_core::secret::Secret;
+
+/// A receiver of notifications about the drill. Notifications never delay a fault or change a verdict.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum NotifySpec {
+    /// A webhook that gets a JSON object for each event.
+    Webhook(WebhookSpec),
+    /// An incoming webhook of Slack, or of a service with the same format, such as Mattermost.
+    Slack(SlackSpec),
+    /// Grafana, which gets an annotation for each fault, from its injection to its heal.
+    Grafana(GrafanaSpec),
+    /// Elasticsearch or OpenSearch, which gets a document for each event.
+    Elasticsearch(ElasticsearchSpec),
+    /// A Pushgateway of Prometheus, which gets the metrics of the drill.
+    Pushgateway(PushgatewaySpec),
+}
+
+/// A webhook.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct WebhookSpec {
+    /// The URL.
+    #[serde(deserialize_with = "bounds::needed_url")]
+    pub url: At<Secret>,
+    /// The events to send. `failed` is the end of a drill that did not pass. Default: started, finished.
+    #[serde(default = "on_default")]
+    pub on: Vec<Kind>,
+    /// Headers of the requests.
+    #[serde(default)]
+    pub headers: BTreeMap<String, At<Secret>>,
+    /// How to log in.
+    pub auth: Option<At<Auth>>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
+/// An incoming webhook of Slack.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SlackSpec {
+    /// The URL, which is a secret.
+    #[serde(deserialize_with = "bounds::needed_url")]
+    pub url: At<Secret>,
+    /// The events to send. `failed` is the end of a drill that did not pass. Default: started, finished.
+    #[serde(default = "on_default")]
+    pub on: Vec<Kind>,
+}
+
+fn on_default() -> Vec<Kind> {
+    vec![Kind::Started, Kind::Finished]
+}
+
+/// A Grafana server.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GrafanaSpec {
+    /// The URL of the server.
+    #[serde(deserialize_with = "bounds::needed_url")]
+    pub url: At<Secret>,
+    /// The token of a service account that may write annotations.
+    pub token: Option<At<Secret>>,
+    /// The UID of the dashboard that shows the annotations. Default: all dashboards.
+    pub dashboard: Option<String>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
+/// An Elasticsearch or OpenSearch server.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ElasticsearchSpec {
+    /// The URL of the server.
+    #[serde(deserialize_with = "bounds::needed_url")]
+    pub url: At<Secret>,
+    /// The index or data stream. Default: firedrill.
+    #[serde(default = "index_default")]
+    pub index: String,
+    /// An API key, as Elasticsearch encodes it.
+    pub api_key: Option<At<Secret>>,
+    /// How to log in, instead of `api_key`.
+    pub auth: Option<At<Auth>>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
+fn index_default() -> String {
+    "firedrill".into()
+}
+
+/// A Pushgateway.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PushgatewaySpec {
+    /// The URL of the gateway.
+    #[serde(deserialize_with = "bounds::needed_url")]
+    pub url: At<Secret>,
+    /// How to log in.
+    pub auth: Option<At<Auth>>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
+/// A secret with its path.
+type Named<'a> = (String, &'a mut At<Secret>);
+
+impl NotifySpec {
+    /// The name in scenarios.
+    pub fn name(&self) -> &'static str {
+        match self {
+            NotifySpec::Webhook(_) => "webhook",
+            NotifySpec::Slack(_) => "slack",
+            NotifySpec::Grafana(_) => "grafana",
+            NotifySpec::Elasticsearch(_) => "elasticsearch",
+            NotifySpec::Pushgateway(_) => "pushgateway",
+        }
+    }
+
+    /// The login and the TLS options.
+    pub fn access(&self) -> (Option<&At<Auth>>, Option<&TlsOptions>) {
+        match self {
+            NotifySpec::Webhook(own) => (own.auth.as_ref(), own.tls.as_ref()),
+            NotifySpec::Slack(_) => (None, None),
+            NotifySpec::Grafana(own) => (None, own.tls.as_ref()),
+            NotifySpec::Elasticsearch(own) => (own.auth.as_ref(), own.tls.as_ref()),
+            NotifySpec::Pushgateway(own) => (own.auth.as_ref(), own.tls.as_ref()),
+        }
+    }
+
+    /// The TLS options, to change them.
+    pub fn tls(&mut self) -> Option<&mut TlsOptions> {
+        match self {
+            NotifySpec::Webhook(own) => own.tls.as_mut(),
+            NotifySpec::Slack(_) => None,
+            NotifySpec::Grafana(own) => own.tls.as_mut(),
+            NotifySpec::Elasticsearch(own) => own.tls.as_mut(),
+            NotifySpec::Pushgateway(own) => own.tls.as_mut(),
+        }
+    }
+
+    /// The secrets, each with its path below the entry.
+    pub fn secrets(&mut self) -> Vec<Named<'_>> {
+        let name = self.name();
+        let (url, auth, others): (_, Option<&mut At<Auth>>, Vec<Named<'_>>) = match self {
+            NotifySpec::Webhook(own) => {
+                let headers = own.headers.iter_mut();
+                let headers = headers.map(|(key, own)| (format!("{name}.headers.{key}"), own));
+                (&mut own.url, own.auth.as_mut(), headers.collect())
+            }
+            NotifySpec::Slack(own) => (&mut own.url, None, vec![]),
+            NotifySpec::Grafana(own) => {
+                let token = own.token.iter_mut().map(|own| (format!("{name}.token"), own));
+                (&mut own.url, None, token.collect())
+            }
+            NotifySpec::Elasticsearch(own) => {
+                let key = own.api_key.iter_mut().map(|own| (format!("{name}.api_key"), own));
+                (&mut own.url, own.auth.as_mut(), key.collect())
+            }
+            NotifySpec::Pushgateway(own) => (&mut own.url, own.auth.as_mut(), vec![]),
+        };
+        let mut found = vec![(format!("{name}.url"), url)];
+        found.extend(auth.into_iter().flat_map(|auth| auth.value.secrets(name)));
+        found.extend(others);
+        found
+    }
+}

@@ -1,0 +1,143 @@
+//! Applies overrides (`--set path=value`). They replace values in the YAML tree before it is decoded. The same rules
+//! therefore apply to them, and errors point to the override.
+
+use super::diagnostic::{Diagnostic, Sources};
+use super::redact::{self, Hidden};
+use super::suggest;
+use super::tree::{self, Entry, Id, Ids, Node, Value};
+use crate::fault::Place;
+use firedrill_core::secret::is_secret;
+
+/// The file name of overrides in error messages.
+const NAME: &str = "--set";
+
+/// Replaces or adds the value at `path`: keys and list indices (from 0), separated by dots.
+pub fn apply(
+    root: &mut Node,
+    path: &str,
+    value: &str,
+    sources: &mut Sources,
+    ids: &mut Ids,
+) -> Result<(), Diagnostic> {
+    let source = sources.next();
+    let read = tree::read(value, source, ids);
+    let mut hidden = match &read {
+        Ok(node) => redact::find(node, value, path, true),
+        // An invalid value may consist of parts of a secret, so all of it is hidden.
+        Err(_) if is_secret(path) && !value.is_empty() => {
+            Hidden { spans: std::iter::once(0..value.len()).collect(), ..Hidden::default() }
+        }
+        Err(_) => redact::guess(value),
+    };
+    let behind = path.len() + 1;
+    for span in &mut hidden.spans {
+        *span = span.start + behind..span.end + behind;
+    }
+    for found in hidden.clear.iter_mut().chain(&mut hidden.lost) {
+        if found.place.line == 1 {
+            found.place.column += path.chars().count() as u32 + 1;
+        }
+    }
+    sources.push(NAME, &format!("{path}={value}"), hidden);
+    let offset = path.chars().count() as u32 + 1;
+    let start = Place { source, line: 1, column: 1, width: offset.max(2) - 1 };
+    let fail = |place: Place, message: String, help: Option<String>| {
+        Err(sources.diagnose(place, message, help))
+    };
+    let new = match read {
+        Ok(mut node) => {
+            shift(&mut node, offset);
+            node
+        }
+        Err(_) if value.trim().is_empty() => {
+            return fail(
+                start,
+                format!("no value for `{path}`"),
+                Some(format!("write {path}=VALUE")),
+            );
+        }
+        Err(mut error) => {
+            error.place.column += offset;
+            return fail(error.place, error.message, None);
+        }
+    };
+    let mut column = 1;
+    let mut steps = vec![];
+    for key in path.split('.') {
+        let width = key.chars().count() as u32;
+        steps.push((key, Place { source, line: 1, column, width: width.max(1) }));
+        column += width + 1;
+    }
+    replace(root, &steps, new, ids.next())
+        .map_err(|(place, message, help)| sources.diagnose(place, message, help))
+}
+
+type Refusal = (Place, String, Option<String>);
+
+fn replace(node: &mut Node, steps: &[(&str, Place)], new: Node, fresh: Id) -> Result<(), Refusal> {
+    let Some(((key, place), rest)) = steps.split_first() else {
+        *node = new;
+        return Ok(());
+    };
+    if key.is_empty() {
+        return Err((*place, "expected a name between the dots".into(), None));
+    }
+    if node.is_null() {
+        node.value = Value::Map(vec![]);
+    }
+    let words = node.words();
+    match &mut node.value {
+        Value::Map(entries) => {
+            if let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key) {
+                return replace(&mut entry.value, rest, new, fresh);
+            }
+            // Add missing names without validation: decoding reports unknown ones, with a suggestion.
+            let value = match rest {
+                [] => new,
+                _ => {
+                    let empty = Value::Map(vec![]);
+                    let mut inner = Node { id: fresh, place: *place, bytes: 0..0, value: empty };
+                    replace(&mut inner, rest, new, fresh + NESTED)?;
+                    inner
+                }
+            };
+            entries.push(Entry { key: key.to_string(), place: *place, value });
+            Ok(())
+        }
+        Value::List(items) => {
+            let count = items.len();
+            let item = key.parse::<usize>().ok().and_then(|index| items.get_mut(index));
+            match item {
+                Some(item) => replace(item, rest, new, fresh),
+                None => {
+                    let known: Vec<String> = (0..count).map(|n| n.to_string()).collect();
+                    let message = format!("index `{key}` is out of range for a list of {count}");
+                    Err((*place, message, suggest::remedy(key, &known)))
+                }
+            }
+        }
+        Value::Scalar { .. } => {
+            Err((*place, format!("cannot set `{key}` in {words}, which has no fields"), None))
+        }
+    }
+}
+
+/// Offset for the IDs of the mappings that an override adds around its value, so that they do not collide with
+/// others.
+const NESTED: Id = 1 << 24;
+
+fn shift(node: &mut Node, offset: u32) {
+    if node.place.line == 1 {
+        node.place.column += offset;
+    }
+    match &mut node.value {
+        Value::Scalar { .. } => {}
+        Value::List(items) => items.iter_mut().for_each(|item| shift(item, offset)),
+        Value::Map(entries) => entries.iter_mut().for_each(|entry| {
+            if entry.place.line == 1 {
+                entry.place.column += offset;
+            }
+            shift(&mut entry.value, offset);
+        }),
+    }
+}

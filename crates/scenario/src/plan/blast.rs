@@ -1,0 +1,115 @@
+//! Checks the blast radius: how many nodes and zones planned faults can affect at the same time. If the nodes depend
+//! on the leader, the worst case counts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::BlastRadius;
+use firedrill_check::inventory::{Inventory, NodeId};
+
+/// The nodes that a fault can affect, and when.
+#[derive(Debug, Clone)]
+pub struct Footprint {
+    /// Start time.
+    pub at: Duration,
+    /// End time.
+    pub end: Duration,
+    /// The nodes that it can affect: a single set if known, or else one set for each possible leader.
+    pub victims: Vec<BTreeSet<NodeId>>,
+    /// Description of the fault.
+    pub what: String,
+}
+
+/// A violation of the blast radius.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Excess {
+    /// The time of the violation.
+    pub at: Duration,
+    /// Describes the number of nodes or zones, the limit and the faults.
+    pub message: String,
+}
+
+/// Maximum number of combinations of possible leaders to try. If there are more, the worst cases of all faults are
+/// added up.
+const COMBINATIONS_MAX: usize = 256;
+
+/// The first time during `new` at which it and the earlier faults together exceed the limits.
+pub fn excess(
+    new: &Footprint,
+    before: &[Footprint],
+    limits: &BlastRadius,
+    inventory: &Inventory,
+) -> Option<Excess> {
+    if limits.nodes.is_none() && limits.zones.is_none() {
+        return None;
+    }
+    let overlapping: Vec<&Footprint> =
+        before.iter().filter(|other| other.at < new.end && new.at < other.end).collect();
+    let mut instants: BTreeSet<Duration> = overlapping.iter().map(|other| other.at).collect();
+    instants.retain(|at| *at > new.at);
+    instants.insert(new.at);
+    instants.into_iter().find_map(|at| {
+        let mut active: Vec<&Footprint> =
+            overlapping.iter().copied().filter(|other| other.at <= at && at < other.end).collect();
+        active.push(new);
+        let (nodes, zones) = worst(&active, inventory);
+        let over = |kind: &str, count: usize, limit: Option<u32>| {
+            let limit = limit.filter(|limit| count > *limit as usize)?;
+            let faults: Vec<&str> = active.iter().map(|fault| fault.what.as_str()).collect();
+            let message = format!(
+                "{count} {kind} could be affected at once at {}, limit {limit} (`blast_radius`): \
+                 {}",
+                humantime::format_duration(at),
+                faults.join("; ")
+            );
+            Some(Excess { at, message })
+        };
+        over("nodes", nodes, limits.nodes).or_else(|| over("entire zones", zones, limits.zones))
+    })
+}
+
+/// The maximum number of nodes and of whole zones that these faults can affect together.
+fn worst(active: &[&Footprint], inventory: &Inventory) -> (usize, usize) {
+    let combinations = active
+        .iter()
+        .try_fold(1_usize, |product, fault| product.checked_mul(fault.victims.len()))
+        .unwrap_or(usize::MAX);
+    if combinations <= COMBINATIONS_MAX {
+        let (known, late): (Vec<&Footprint>, Vec<&Footprint>) =
+            active.iter().copied().partition(|f| f.victims.len() == 1);
+        let struck = known.iter().flat_map(|fault| &fault.victims).flatten().cloned().collect();
+        return worst_of(&late, &struck, inventory);
+    }
+    let most = |count: &dyn Fn(&BTreeSet<NodeId>) -> usize| -> usize {
+        active.iter().map(|f| f.victims.iter().map(count).max().unwrap_or(0)).sum()
+    };
+    // Several faults may together affect a whole zone, even if none does alone. So every partly affected zone counts.
+    let nodes = most(&|victims| victims.len()).min(inventory.nodes().len());
+    let zones = most(&|victims| touched_zones(victims, inventory)).min(inventory.zones().len());
+    (nodes, zones)
+}
+
+fn worst_of(
+    active: &[&Footprint],
+    struck: &BTreeSet<NodeId>,
+    inventory: &Inventory,
+) -> (usize, usize) {
+    let Some((first, rest)) = active.split_first() else {
+        return (struck.len(), whole_zones(struck, inventory));
+    };
+    let each = first.victims.iter().map(|victims| {
+        let union: BTreeSet<NodeId> = struck.union(victims).cloned().collect();
+        worst_of(rest, &union, inventory)
+    });
+    each.fold((0, 0), |(nodes, zones), (n, z)| (nodes.max(n), zones.max(z)))
+}
+
+fn whole_zones(struck: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
+    let whole = |zone: &&str| inventory.in_zone(zone).all(|node| struck.contains(node));
+    inventory.zones().iter().filter(|zone| whole(zone)).count()
+}
+
+fn touched_zones(struck: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
+    let touched = |zone: &&str| inventory.in_zone(zone).any(|node| struck.contains(node));
+    inventory.zones().iter().filter(|zone| touched(zone)).count()
+}

@@ -1,0 +1,231 @@
+//! Creates a deterministic plan from a scenario, an inventory and a seed. Pure functions.
+//!
+//! Invariant: all random choices are drawn from the seed, with a separate stream for each step and purpose, so that
+//! adding a step to the end does not change the others. Choices that depend on the leader stay open as
+//! [`Binding::Late`] until [`PlannedFault::bind`] resolves them during the drill.
+
+mod blast;
+mod build;
+mod conceivable;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::fault::{Draw, Effect, Scene, Spec};
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_core::condition::Condition;
+
+pub use build::{Cannot, FAULTS_MAX, build};
+pub use conceivable::{Conceivable, conceivable};
+
+/// The faults of a drill with their times and nodes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The scenario's name.
+    pub scenario: String,
+    /// The seed of the random choices.
+    pub seed: u64,
+    /// `local`, `docker` or `kubernetes`.
+    pub target: String,
+    /// The nodes, without endpoints.
+    pub inventory: Inventory,
+    /// Duration of the load. The plan's times count from the beginning of the load.
+    pub load: Duration,
+    /// The faults in chronological order. `id` is the index in this list.
+    pub faults: Vec<PlannedFault>,
+    /// Randomly timed faults that were omitted because of the blast radius.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<Omitted>,
+}
+
+/// A single injection of a fault.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PlannedFault {
+    /// Its index in the plan, from 0.
+    pub id: u32,
+    /// The fault's name in the catalogue.
+    pub fault: String,
+    /// Its line in the scenario, from 1.
+    pub line: u32,
+    /// Injection time, relative to the beginning of the load.
+    pub at: Duration,
+    /// Duration, from the confirmed injection to the heal.
+    pub length: Duration,
+    /// Seed for choices that are made at injection time.
+    #[serde(default)]
+    pub draw: u64,
+    /// The effect on the nodes. It may depend on the leader at injection time.
+    pub effect: Binding,
+    /// For a fault that selects by zone: the specification for selecting nodes again at injection time, because nodes
+    /// may have moved to another zone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<Written>,
+    /// The fault that must be healed before this one. The planned pause between them is kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<u32>,
+}
+
+/// A fault as written in the scenario.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Written {
+    /// The serialised `fault::Spec`.
+    pub fault: serde_json::Value,
+    /// The zone of the clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clients_in: Option<String>,
+}
+
+/// A randomly timed fault that was omitted, because it would exceed the blast radius together with earlier faults.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Omitted {
+    /// The fault's name in the catalogue.
+    pub fault: String,
+    /// Its line in the scenario, from 1.
+    pub line: u32,
+    /// Its injection time, relative to the beginning of the load.
+    pub at: Duration,
+    /// The reason.
+    pub why: String,
+}
+
+/// The effect of a fault, as far as it is known during planning.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Binding {
+    /// The effect is known.
+    Known(Effect),
+    /// The effect depends on the leader at injection time.
+    Late {
+        /// Description, such as `kill the leader`.
+        what: String,
+        /// The specification for [`PlannedFault::bind`].
+        #[serde(flatten)]
+        written: Written,
+    },
+}
+
+impl Written {
+    /// Whether the effect depends on the zones of nodes.
+    fn is_of_zones(&self) -> bool {
+        fn names_one(value: &serde_json::Value) -> bool {
+            let mut entries = value.as_object().into_iter().flatten();
+            entries.any(|(key, own)| matches!(key.as_str(), "zone" | "zones") || names_one(own))
+                || value.as_array().into_iter().flatten().any(names_one)
+        }
+        self.clients_in.is_some() || names_one(&self.fault)
+    }
+}
+
+/// The fault's nodes could not be selected at injection time.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct BindError(pub String);
+
+impl PlannedFault {
+    /// Determines the effect with the current leader and zones. Deterministic: the same plan, inventory and leader
+    /// always give the same effect.
+    pub fn bind(
+        &self,
+        inventory: &Inventory,
+        leader: Option<&NodeId>,
+    ) -> Result<Effect, BindError> {
+        self.bind_among(inventory, leader, None)
+    }
+
+    /// Like [`PlannedFault::bind`], if only these `members` can be followers.
+    pub fn bind_among(
+        &self,
+        inventory: &Inventory,
+        leader: Option<&NodeId>,
+        members: Option<&[NodeId]>,
+    ) -> Result<Effect, BindError> {
+        let written = match (&self.effect, &self.written) {
+            (Binding::Late { written, .. }, _) | (_, Some(written)) => written,
+            (Binding::Known(effect), None) => return Ok(effect.clone()),
+        };
+        let clients_in = written.clients_in.as_deref();
+        let spec: Spec = serde_json::from_value(written.fault.clone()).map_err(|error| {
+            BindError(format!("the fault cannot be read from the plan: {error}"))
+        })?;
+        let mut scene =
+            Scene { inventory, leader, members, clients_in, draw: Draw::new(self.draw, BIND) };
+        spec.effect(&mut scene).map_err(|error| BindError(error.to_string()))
+    }
+
+    /// Describes the fault, with node names if they are known.
+    pub fn what(&self) -> &str {
+        match &self.effect {
+            Binding::Known(effect) => &effect.what,
+            Binding::Late { what, .. } => what,
+        }
+    }
+
+    /// The planned time of the heal.
+    pub fn end(&self) -> Duration {
+        self.at + self.length
+    }
+}
+
+/// The random stream for choices at injection time.
+const BIND: &str = "bind";
+
+impl Plan {
+    /// The planned condition of a node, `at` after the beginning of the load. Combines all faults that are active at
+    /// that time, except those that depend on the leader.
+    pub fn condition(&self, node: &NodeId, at: Duration) -> Condition {
+        let active = self.faults.iter().filter(|fault| (fault.at..fault.end()).contains(&at));
+        active
+            .filter_map(|fault| match &fault.effect {
+                Binding::Known(effect) => effect.conditions.get(node).cloned(),
+                Binding::Late { .. } => None,
+            })
+            .fold(Condition::default(), Condition::join)
+    }
+
+    /// The combined condition of each node over the whole drill and all possible leaders. Targets use it to prepare.
+    pub fn upcoming(&self) -> BTreeMap<NodeId, Condition> {
+        let mut all: BTreeMap<NodeId, Condition> = BTreeMap::new();
+        let mut add = |effect: Effect| {
+            for (node, condition) in effect.conditions {
+                let known = all.remove(&node).unwrap_or_default();
+                all.insert(node, known.join(condition));
+            }
+        };
+        for fault in &self.faults {
+            match &fault.effect {
+                Binding::Known(effect) => add(effect.clone()),
+                Binding::Late { .. } => {
+                    let leaders = self.inventory.ids();
+                    let bound = leaders.map(|leader| fault.bind(&self.inventory, Some(leader)));
+                    bound.flatten().for_each(&mut add);
+                }
+            }
+        }
+        all
+    }
+
+    /// A hash of the plan as 16 hexadecimal digits (FNV-1a of its JSON). It distinguishes plans, but is not
+    /// cryptographically secure. Comments in the scenario do not change it.
+    pub fn digest(&self) -> String {
+        let mut plan = self.clone();
+        plan.faults.iter_mut().for_each(|fault| fault.line = 0);
+        plan.omitted.iter_mut().for_each(|omitted| omitted.line = 0);
+        let bytes = serde_json::to_vec(&plan).unwrap_or_default();
+        let hash = bytes.iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+        format!("{hash:016x}")
+    }
+
+    /// The times at which a planned condition changes, in order, relative to the beginning of the load.
+    pub fn changes(&self) -> Vec<Duration> {
+        let ends = self.faults.iter().flat_map(|fault| [fault.at, fault.end()]);
+        let sorted: BTreeMap<Duration, ()> = ends.map(|at| (at, ())).collect();
+        sorted.into_keys().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,91 @@
+//! Tests of the database clients: their options, and the errors for invalid ones.
+
+use super::*;
+use firedrill_core::secret::Secret;
+use firedrill_core::ssl_mode::SslMode;
+
+fn client(text: &str) -> Result<ClientSpec, String> {
+    let all = "name: x\ntarget: {docker: {compose: c.yaml}}\nchecks: [lost-writes]\n\
+               workload: {model: register, rate: 1/s, client: CLIENT}\n";
+    let all = all.replace("CLIENT", text);
+    match Scenario::parse("drill.yaml", &all, &[]) {
+        Ok(scenario) => Ok(scenario.workload.unwrap().client.value),
+        Err(_) => Err(mistakes(&all)),
+    }
+}
+
+#[test]
+fn database_client_options_are_optional() {
+    let redis = |master: &str, password: Option<&str>| {
+        let (master, password) =
+            (master.to_string(), password.map(|p| At::nowhere(Secret::literal(p))));
+        let (username, sentinel, tls) = Default::default();
+        ClientSpec::Redis(RedisClient { master, username, password, sentinel, tls })
+    };
+    assert_eq!(client("redis"), Ok(redis("mymaster", None)));
+    assert_eq!(client("{redis: {master: im, password: 123}}"), Ok(redis("im", Some("123"))));
+
+    let postgres = |user: &str, password: Option<&str>, database: &str| {
+        let (user, password) =
+            (user.to_string(), password.map(|p| At::nowhere(Secret::literal(p))));
+        let (database, sslmode, tls) = (database.into(), None, None);
+        ClientSpec::Postgres(PostgresClient { user, password, database, sslmode, tls })
+    };
+    assert_eq!(client("postgres"), Ok(postgres("postgres", None, "postgres")));
+    let all = "{postgres: {user: im, password: secret, database: messages}}";
+    assert_eq!(client(all), Ok(postgres("im", Some("secret"), "messages")));
+}
+
+#[test]
+fn client_option_errors_have_their_position() {
+    insta::assert_snapshot!(client("{redis: {mastre: im}}").unwrap_err(), @r#"
+drill.yaml:4:57: unknown field `mastre`
+  |
+4 | workload: {model: register, rate: 1/s, client: {redis: {mastre: im}}}
+  |                                                         ^^^^^^
+  = did you mean `master`? known: master, username, password, sentinel, tls
+"#);
+    insta::assert_snapshot!(client("postgress").unwrap_err(), @r#"
+drill.yaml:4:48: unknown name `postgress`
+  |
+4 | workload: {model: register, rate: 1/s, client: postgress}
+  |                                                ^^^^^^^^^
+  = did you mean `postgres`? known: store, etcd, redis, postgres, http, exec
+"#);
+}
+
+#[test]
+fn database_clients_reject_the_embedded_store() {
+    for name in ["etcd", "redis", "postgres"] {
+        let all = SMALL.replace("client: store", &format!("client: {name}"));
+        let said = mistakes(&all);
+        let expected = format!("client `{name}` does not support the embedded store");
+        assert!(said.contains(&expected), "{said}");
+    }
+}
+
+#[test]
+fn login_for_sentinels_is_a_secret() {
+    let all = "name: x\ntarget: {docker: {compose: c.yaml}}\nchecks: [lost-writes]\n\
+               workload:\n  {model: register, rate: 1/s, client: {redis: {sentinel: {password: {env: PW}}}}}\n";
+    let mut scenario = Scenario::parse("drill.yaml", all, &[]).unwrap();
+    let held: Vec<String> = scenario.secrets().iter().map(|held| held.path.clone()).collect();
+    assert_eq!(held, ["workload.client.redis.sentinel.password"]);
+}
+
+#[test]
+fn sslmode_follows_from_the_tls_options() {
+    let mode = |options: &str| match client(&format!("{{postgres: {{{options}}}}}")) {
+        Ok(ClientSpec::Postgres(own)) => (own.mode(), own.wrong().is_some()),
+        other => panic!("{options}: {other:?}"),
+    };
+    assert_eq!(mode(""), (SslMode::Prefer, false));
+    assert_eq!(mode("tls: {ca: ca.pem}"), (SslMode::VerifyFull, false));
+    assert_eq!(mode("sslmode: require"), (SslMode::Require, false));
+    assert_eq!(mode("sslmode: verify-ca, tls: {ca: ca.pem}"), (SslMode::VerifyCa, false));
+    assert_eq!(
+        mode("sslmode: verify-ca, tls: {cert: c.pem, key: c.key}"),
+        (SslMode::VerifyCa, true)
+    );
+    assert_eq!(mode("sslmode: disable, tls: {ca: ca.pem}"), (SslMode::Disable, true));
+}

@@ -1,0 +1,218 @@
+//! The `workload` section of a scenario.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::bounds;
+use super::http::HttpClient;
+use super::tls::TlsOptions;
+use crate::fault::{Argv, At};
+use firedrill_check::quantity::{Rate, Span};
+use firedrill_core::model::Model;
+use firedrill_core::secret::Secret;
+use firedrill_core::ssl_mode::SslMode;
+
+/// The operations that clients perform during the drill, as an open loop with a constant arrival rate.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Workload {
+    /// The client for the system under test.
+    pub client: At<ClientSpec>,
+    /// The data model: the type of operations, and how to check their results.
+    pub model: Model,
+    /// Maximum number of concurrent operations. Each worker is a client with its own identity. 1 to 10000. Default:
+    /// the number of operations that start within `timeout`, so that a worker is free for every operation even if
+    /// none returns.
+    #[serde(default, deserialize_with = "bounds::some_whole::<_, 1, 10000>")]
+    #[schemars(range(min = 1, max = 10000))]
+    pub workers: Option<u32>,
+    /// Rate at which operations start, regardless of how fast the system responds.
+    pub rate: Rate,
+    /// Number of keys (counters, sets, queues, logs, or accounts of a bank). 1 to 1000000; at least 2 for a bank.
+    /// Default: 10.
+    #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
+    #[schemars(range(min = 1, max = 1000000))]
+    pub keys: At<u32>,
+    /// The zone of the clients. Faults that affect the links of all nodes in this zone to a node outside also affect
+    /// the clients. Default: outside all zones.
+    pub clients_in: Option<At<String>>,
+    /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: 1s.
+    #[serde(default = "timeout_default", deserialize_with = "bounds::timeout")]
+    pub timeout: Span,
+    /// Keep the clients' data in running containers and pods after the drill. Default: remove it, unless the drill
+    /// failed.
+    #[serde(default)]
+    pub keep: bool,
+}
+
+fn keys_default() -> At<u32> {
+    At::nowhere(10)
+}
+fn timeout_default() -> Span {
+    Span::secs(1)
+}
+
+impl Workload {
+    /// Maximum number of concurrent operations: the configured value, or else the default.
+    pub fn workers(&self) -> u32 {
+        let enough = (self.rate.per_second() * self.timeout.0.as_secs_f64()).ceil();
+        self.workers.unwrap_or(enough.clamp(1.0, 10_000.0) as u32)
+    }
+}
+
+/// The client for the system under test.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClientSpec {
+    /// The embedded store, with its protocol of JSON lines.
+    Store,
+    /// etcd 3.4 and later, through its JSON gateway.
+    Etcd(EtcdClient),
+    /// Redis 6 and later, and Valkey. Finds the primary through Sentinel if the nodes have a port `sentinel`, or else
+    /// by the nodes' roles. In a Redis Cluster, each key has its own primary.
+    Redis(RedisClient),
+    /// PostgreSQL 12 and later. Connects to the first node that accepts a read-write session.
+    Postgres(PostgresClient),
+    /// Any HTTP service. Sends GET requests, or a mix of requests, and treats status codes from 200 to 299 as success
+    /// by default. Follows up to five redirects, and never uses a proxy.
+    Http(HttpClient),
+    /// Your own client program in any language, which communicates in JSON lines (docs/exec-client.md).
+    Exec(ExecClient),
+}
+
+impl ClientSpec {
+    /// The client's name in the catalogue.
+    pub fn name(&self) -> &'static str {
+        match self {
+            ClientSpec::Store => "store",
+            ClientSpec::Etcd(_) => "etcd",
+            ClientSpec::Redis(_) => "redis",
+            ClientSpec::Postgres(_) => "postgres",
+            ClientSpec::Http(_) => "http",
+            ClientSpec::Exec(_) => "exec",
+        }
+    }
+
+    /// The models that the client supports.
+    pub fn models(&self) -> &'static [Model] {
+        match self {
+            ClientSpec::Store | ClientSpec::Etcd(_) => Model::of_data(),
+            ClientSpec::Redis(_) => {
+                &[Model::Register, Model::Counter, Model::Set, Model::Queue, Model::Log]
+            }
+            ClientSpec::Postgres(_) => {
+                &[Model::Register, Model::Counter, Model::Set, Model::Bank, Model::ListAppend]
+            }
+            ClientSpec::Http(_) => &[Model::Requests],
+            ClientSpec::Exec(_) => Model::all(),
+        }
+    }
+}
+
+/// etcd, with or without users and TLS.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EtcdClient {
+    /// The user name. Default: no login.
+    #[serde(default)]
+    pub username: Option<String>,
+    /// The password of the user.
+    #[serde(default)]
+    pub password: Option<At<Secret>>,
+    /// Connect with TLS. Default: without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsOptions>,
+}
+
+/// Redis, with or without Sentinel or Redis Cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RedisClient {
+    /// The name of the primary in the Sentinel configuration. Default: mymaster.
+    #[serde(default = "master_default")]
+    pub master: String,
+    /// The user name. Default: Redis's default user.
+    #[serde(default)]
+    pub username: Option<String>,
+    /// The password of the servers. Default: none.
+    #[serde(default)]
+    pub password: Option<At<Secret>>,
+    /// The login for the Sentinels. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sentinel: Option<SentinelLogin>,
+    /// Connect with TLS, also to the Sentinels. Default: without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsOptions>,
+}
+
+/// A login for Sentinels, which do not use the logins of the servers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SentinelLogin {
+    /// The user name. Default: Redis's default user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub username: Option<String>,
+    /// The password.
+    pub password: At<Secret>,
+}
+
+fn master_default() -> String {
+    "mymaster".into()
+}
+
+/// PostgreSQL, with or without replication.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PostgresClient {
+    /// The role, which must own the schema `firedrill` or be allowed to create it. Default: postgres.
+    #[serde(default = "postgres_default")]
+    pub user: String,
+    /// The password of the role. Default: none.
+    #[serde(default)]
+    pub password: Option<At<Secret>>,
+    /// The name of the database. Default: postgres.
+    #[serde(default = "postgres_default")]
+    pub database: String,
+    /// Whether to use TLS, and what to verify, as in libpq. Default: `verify-full` with `tls`, `prefer` without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sslmode: Option<SslMode>,
+    /// The certificates for TLS. With `ca`, all modes verify that the server's certificate is from this authority.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsOptions>,
+}
+
+impl PostgresClient {
+    /// The configured mode, or else the default.
+    pub fn mode(&self) -> SslMode {
+        let default = if self.tls.is_some() { SslMode::VerifyFull } else { SslMode::Prefer };
+        self.sslmode.unwrap_or(default)
+    }
+
+    /// Explains why `sslmode` and `tls` cannot be combined.
+    pub fn wrong(&self) -> Option<String> {
+        match (self.mode(), &self.tls) {
+            (SslMode::Disable, Some(_)) => Some("`sslmode: disable` excludes `tls`".into()),
+            (SslMode::VerifyCa, tls) if tls.as_ref().is_none_or(|tls| tls.ca.is_none()) => {
+                Some("`sslmode: verify-ca` needs `tls: {ca: FILE}`".into())
+            }
+            _ => None,
+        }
+    }
+}
+
+fn postgres_default() -> String {
+    "postgres".into()
+}
+
+/// A client program that communicates in JSON lines.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ExecClient {
+    /// The program with its arguments. One process runs for each worker.
+    pub command: Argv,
+    /// Additional environment variables for these processes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub env: BTreeMap<String, At<Secret>>,
+}

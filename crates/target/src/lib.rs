@@ -1,0 +1,182 @@
+//! Targets: the platforms on which nodes run, and the code that applies conditions there. A target does not depend on
+//! faults, plans, checks or reports, nor on another target.
+
+#[cfg(feature = "agents")]
+pub mod api;
+pub mod docker_client;
+pub mod handle;
+#[cfg(feature = "agents")]
+pub mod managed;
+pub mod node_log;
+mod refused;
+mod restore;
+pub mod restore_docker;
+pub mod restore_kubernetes;
+
+use std::collections::BTreeMap;
+
+use futures::future::{BoxFuture, FutureExt};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use firedrill_check::history::NodeEventKind;
+use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_core::condition::Condition;
+use firedrill_core::condition::finding::Finding;
+
+pub use refused::Refused;
+pub use restore::{PlatformChange, Restore};
+
+/// Explains why the Docker target is missing, and how to get it.
+pub const WITHOUT_DOCKER: &str = "this firedrill was built without Docker: build it with \
+                                  `cargo build --release`, which includes all targets";
+/// Explains why the Kubernetes target is missing, and how to get it.
+pub const WITHOUT_KUBERNETES: &str = "this firedrill was built without Kubernetes: build it with \
+                                      `cargo build --release`, which includes all targets";
+
+/// The result of measuring whether a node's condition is in effect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Proof {
+    /// The measurements as text with figures, one entry for each.
+    pub measured: Vec<String>,
+    /// Why the condition is not proven. `None`: it is proven.
+    pub unproven: Option<String>,
+    /// Periods since the last proof in which a part of the condition was not in effect. Each is reported once.
+    pub lapses: Vec<String>,
+}
+
+impl Proof {
+    /// Combines the measurements of a node.
+    pub fn of(findings: Vec<Finding>, lapses: Vec<String>) -> Proof {
+        let wrong = findings.iter().filter(|found| !found.as_asked);
+        let wrong: Vec<&str> = wrong.map(|found| found.text.as_str()).collect();
+        let unproven = (!wrong.is_empty()).then(|| wrong.join("; "));
+        Proof { measured: findings.into_iter().map(|found| found.text).collect(), unproven, lapses }
+    }
+}
+
+impl From<TargetError> for Proof {
+    /// Nothing could be measured.
+    fn from(error: TargetError) -> Proof {
+        Proof { measured: vec![], unproven: Some(error.to_string()), lapses: vec![] }
+    }
+}
+
+/// An event of a node's process.
+#[derive(Debug, Clone)]
+pub struct Notice {
+    /// When it happened.
+    pub at: Instant,
+    /// The node.
+    pub node: NodeId,
+    /// The kind of event.
+    pub kind: NodeEventKind,
+}
+
+/// An error of a target.
+#[derive(Debug, thiserror::Error)]
+pub enum TargetError {
+    /// A node could not be started or did not become ready.
+    #[error("node {node}: {why}")]
+    Node {
+        /// The node.
+        node: NodeId,
+        /// What happened, the end of the node's log, and the remedy.
+        why: String,
+    },
+    /// Any other error.
+    #[error("{0}")]
+    Other(String),
+}
+
+/// Returns the node with this name.
+pub fn node<'a, N>(nodes: &'a BTreeMap<NodeId, N>, id: &NodeId) -> Result<&'a N, TargetError> {
+    nodes.get(id).ok_or_else(|| {
+        let known: Vec<&str> = nodes.keys().map(NodeId::as_str).collect();
+        TargetError::Other(format!("unknown node `{id}`; the nodes are {}", known.join(", ")))
+    })
+}
+
+/// News about a fault, for users who watch the nodes on their own platform.
+#[derive(Debug, Clone)]
+pub struct News {
+    /// The affected nodes.
+    pub nodes: Vec<NodeId>,
+    /// The index of the fault in the drill, from 0.
+    pub fault: u32,
+    /// A description of the fault's effect.
+    pub what: String,
+    /// The condition that the fault requests for each node, including its machine and its controller. Empty after the
+    /// fault has healed.
+    pub conditions: BTreeMap<NodeId, Condition>,
+    /// Whether the fault has healed. Otherwise it has just begun.
+    pub healed: bool,
+}
+
+/// A platform on which nodes run.
+pub trait Target: Send + Sync {
+    /// The nodes that exist or will exist. While planning, their endpoints may be unknown.
+    fn inventory(&self) -> Inventory;
+    /// The steps to take if the runner dies after [`Target::start`] has begun. They are written to the journal before
+    /// that.
+    fn restores_start(&self) -> Vec<Restore> {
+        vec![]
+    }
+    /// The steps to take if the runner dies after [`Target::apply`] has begun to apply this condition, except for
+    /// changes that revert by themselves. They are written to the journal before that.
+    fn restores<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Restore>> {
+        async { vec![] }.boxed()
+    }
+    /// Starts the nodes if the target is responsible for that, and waits until each is ready. On an error, it removes
+    /// everything that it has started.
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>>;
+    /// Sets the address book from which clients read the nodes' addresses. Called once, before [`Target::start`]. If
+    /// the address of a node can change (a recreated container, a pod), the target writes it to the book at the start
+    /// and after each change. For other targets, the inventory is enough.
+    fn keep_addresses(&self, _book: AddressBook) {}
+    /// Prepares for the conditions in the plan, so that applying them is fast. This does not affect the nodes. If a
+    /// part cannot be prepared, `apply` reports the error later. An error from this function means that the drill
+    /// cannot run, and ends it before any fault.
+    fn prepare(
+        &self,
+        _foreseen: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        async { Ok(()) }.boxed()
+    }
+    /// Returns the events of the nodes' processes after this call. May be called once.
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice>;
+    /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
+    ///
+    /// The default condition starts a node again that firedrill killed, and waits until it is ready. The drill runs
+    /// `condition.commands` itself; the target ignores them.
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>>;
+    /// Measures whether the conditions that were last applied to a node and its peers are in effect at the node.
+    /// Called after all nodes of a change have been applied, because a link fault involves both ends.
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof>;
+    /// The current zones of the nodes, if they may have moved since [`Target::start`].
+    fn zones(&self) -> BTreeMap<NodeId, String> {
+        BTreeMap::new()
+    }
+    /// The nodes that their controller has removed and not replaced.
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        vec![]
+    }
+    /// The reason to end the drill, if a user has requested that through the platform.
+    fn stop_request(&self) -> Option<String> {
+        None
+    }
+    /// Informs users who watch the nodes on their own platform that a fault of the drill has begun or healed. Never
+    /// waits, and the drill does not depend on it.
+    fn announce(&self, _news: &News) {}
+    /// Heals all faults, and removes everything that `start` created. Returns the changes that could not be reverted,
+    /// each with the command that reverts it.
+    fn stop(&self) -> BoxFuture<'_, Vec<String>>;
+}

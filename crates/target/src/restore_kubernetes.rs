@@ -1,0 +1,120 @@
+//! Journal entries for changes in a Kubernetes cluster. They contain enough to revert the changes by hand, even if
+//! firedrill was built without Kubernetes.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+/// A step that reverts a change in a cluster.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// The cluster and namespace.
+    pub cluster: Which,
+    /// The run that changed it.
+    pub run: String,
+    /// The runner's PID. A request that the runner sent just before it died may take effect only later.
+    pub runner: u32,
+    /// The change to revert.
+    pub what: What,
+}
+
+/// A change to revert.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum What {
+    /// Uncordon a machine if it was not cordoned before, and remove the taints that the run added.
+    Machine(String),
+    /// Restore a controller's number of replicas.
+    Replicas {
+        /// The controller's kind.
+        kind: Kind,
+        /// The controller's name.
+        name: String,
+    },
+}
+
+/// Identifies a cluster and a namespace in it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Which {
+    /// The kubeconfig file, if it differs from the one that the environment sets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubeconfig: Option<PathBuf>,
+    /// The context in that file, if it is not the current one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub context: Option<String>,
+    /// The namespace. firedrill never reads any other namespace.
+    pub namespace: String,
+}
+
+/// The kind of a controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// A StatefulSet.
+    StatefulSet,
+    /// A Deployment.
+    Deployment,
+}
+
+impl Kind {
+    /// The kind's name in the Kubernetes API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::StatefulSet => "StatefulSet",
+            Kind::Deployment => "Deployment",
+        }
+    }
+
+    /// The resource name in roles and kubectl commands.
+    pub fn plural(self) -> &'static str {
+        match self {
+            Kind::StatefulSet => "statefulsets",
+            Kind::Deployment => "deployments",
+        }
+    }
+}
+
+/// The result of a search for changes that finished runs left in a cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Swept {
+    /// The reverted changes: the run's ID, and a description.
+    pub restored: Vec<(String, String)>,
+    /// Changes that could not be inspected or reverted, with the reason.
+    pub left: Vec<String>,
+}
+
+/// The result of a search for drills that have agents in a namespace.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RunningDrills {
+    /// The IDs of the runs that were asked to stop, and have no agents any more.
+    pub stopped: Vec<String>,
+    /// The names of the pods in which agents still run, by the run's ID.
+    pub running: BTreeMap<String, Vec<String>>,
+    /// Requests to the cluster that failed.
+    pub errors: Vec<String>,
+}
+
+impl Restore {
+    /// Returns the command that reverts the change by hand.
+    pub fn by_hand(&self) -> String {
+        let Which { kubeconfig, context, namespace } = &self.cluster;
+        let mut kubectl = "kubectl".to_string();
+        if let Some(path) = kubeconfig {
+            kubectl += &format!(" --kubeconfig {}", path.display());
+        }
+        if let Some(context) = context {
+            kubectl += &format!(" --context {context}");
+        }
+        match &self.what {
+            What::Machine(name) => format!("{kubectl} uncordon {name}, and remove its taints"),
+            What::Replicas { kind, name } => format!(
+                "{kubectl} --namespace {namespace} scale {} {name} --replicas, to as many as its \
+                 annotation says",
+                kind.plural()
+            ),
+        }
+    }
+}

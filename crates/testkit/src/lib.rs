@@ -1,0 +1,1 @@
+//! Helpers for firedrill's tests.

@@ -1,0 +1,102 @@
+//! Finds the node of each member. A proxy answers with the ID of a member, so the list of members decides: a member is
+//! the node that has its name or the host of one of its URLs. Without such a node, it is the only node that answers
+//! with its ID.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use futures::future::join_all;
+use serde_json::Value;
+
+use super::super::addresses::node_at;
+use super::super::membership::{Identity, members};
+use super::Etcd;
+use super::members::{STATUS, Status};
+use firedrill_check::history::Members;
+use firedrill_check::inventory::{AddressBook, NodeId};
+
+/// The nodes of the listed members, by ID. `None`: no node has the member's name or address.
+pub(super) type Owners = Arc<Mutex<BTreeMap<String, Option<NodeId>>>>;
+
+/// The status that each node with a port returned.
+type Statuses = [Result<Status, String>];
+
+impl Etcd {
+    /// Returns the ID and the node of the leader.
+    pub(super) async fn leader_of(&self, statuses: &Statuses) -> Option<(String, NodeId)> {
+        let votes = statuses.iter().flatten().map(|own| (&*own.id, own.leader.as_deref()));
+        let id = elect(votes)?;
+        Some((id.into(), self.node_of(id, statuses).await?))
+    }
+
+    /// Returns the node of a member that has answered.
+    pub(super) async fn node_of(&self, id: &str, statuses: &Statuses) -> Option<NodeId> {
+        let has_id = |place: &usize| statuses[*place].as_ref().is_ok_and(|own| own.id == id);
+        let places: Vec<usize> = (0..statuses.len()).filter(has_id).collect();
+        let owners = || self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        if !owners().contains_key(id) {
+            let listed = self.list(*places.first()?).await?;
+            owners().extend(nodes_of(&self.members.book, &listed));
+        }
+        let owner = owners().get(id).cloned().flatten();
+        owner.or_else(|| match places[..] {
+            [only] => self.members.nodes.get(only).cloned(),
+            _ => None,
+        })
+    }
+
+    /// Returns the membership of the nodes.
+    pub(super) async fn identify_members(&self) -> Members {
+        let nodes = &self.members.nodes;
+        let statuses = join_all((0..nodes.len()).map(|place| self.status(place, STATUS))).await;
+        let mut answers = vec![];
+        for (node, status) in nodes.iter().zip(&statuses) {
+            let server = match status {
+                Ok(status) => self.node_of(&status.id, &statuses).await,
+                Err(_) => None,
+            };
+            let identity = server.map_or(Identity::Unknown, |node| Identity::Server(Some(node)));
+            answers.push((node.clone(), identity));
+        }
+        let listed = match statuses.iter().position(Result::is_ok) {
+            Some(place) => self.list(place).await,
+            None => None,
+        };
+        // Members that have no port for clients.
+        let owners = nodes_of(&self.members.book, listed.as_deref().unwrap_or_default());
+        let others = owners.into_values().flatten().filter(|node| !nodes.contains(node));
+        answers.extend(others.map(|node| (node.clone(), Identity::Server(Some(node)))));
+        members(&self.members.book, &answers, listed.map(|listed| listed.len()))
+    }
+}
+
+/// Returns the ID of the leader according to more than half of the members that answered, if it has answered itself.
+/// Each vote is the ID of a member and of its leader. A member that answered through a proxy too has one vote.
+pub(super) fn elect<'a>(
+    votes: impl Iterator<Item = (&'a str, Option<&'a str>)>,
+) -> Option<&'a str> {
+    let votes: BTreeMap<_, _> = votes.collect();
+    let count = |id: &str| votes.values().filter(|leader| **leader == Some(id)).count();
+    votes.keys().copied().find(|id| 2 * count(id) > votes.len())
+}
+
+/// Returns the node of each member of a list, by ID. A URL or name that several members share identifies none of them.
+pub(super) fn nodes_of(book: &AddressBook, listed: &[Value]) -> BTreeMap<String, Option<NodeId>> {
+    let candidates = |member: &Value| -> Vec<NodeId> {
+        let hosts = |field: &str| -> Vec<String> {
+            let urls = member[field].as_array().into_iter().flatten();
+            let host =
+                |url: &Value| reqwest::Url::parse(url.as_str()?).ok()?.host_str().map(String::from);
+            urls.filter_map(host).collect()
+        };
+        let name = member["name"].as_str().map(String::from);
+        let all = hosts("peerURLs").into_iter().chain(name).chain(hosts("clientURLs"));
+        all.filter_map(|host| node_at(book, &host)).collect()
+    };
+    let all: Vec<Vec<NodeId>> = listed.iter().map(candidates).collect();
+    let is_unique = |node: &&NodeId| all.iter().filter(|own| own.contains(node)).count() == 1;
+    let owner = |(member, own): (&Value, &Vec<NodeId>)| {
+        Some((member["ID"].as_str()?.to_string(), own.iter().find(is_unique).cloned()))
+    };
+    listed.iter().zip(&all).filter_map(owner).collect()
+}

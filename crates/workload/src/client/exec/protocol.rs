@@ -1,0 +1,291 @@
+//! The messages between firedrill and a client program, as documented in `docs/exec-client.md`.
+//!
+//! Pure. An answer that does not exactly match its question is an error, never a guess.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::Model;
+use firedrill_check::history::{Call, Outcome, Process, Reply, Standing, Step};
+use firedrill_check::inventory::{Endpoints, NodeId};
+
+/// The version of the protocol.
+const VERSION: u32 = 1;
+
+/// The first message to a child.
+#[derive(Debug, Serialize)]
+pub(super) struct Hello<'a> {
+    version: u32,
+    /// The process that the child works for. `None`: the child only answers questions about the system.
+    process: Option<Process>,
+    endpoints: &'a BTreeMap<NodeId, Endpoints>,
+    timeout_ms: u64,
+    model: Model,
+    keys: u32,
+}
+
+impl Hello<'_> {
+    /// Returns the message as a line, including the line break.
+    pub(super) fn line(
+        process: Option<Process>,
+        endpoints: &BTreeMap<NodeId, Endpoints>,
+        timeout: std::time::Duration,
+        model: Model,
+        keys: u32,
+    ) -> String {
+        let timeout_ms = timeout.as_millis() as u64;
+        let hello = Hello { version: VERSION, process, endpoints, timeout_ms, model, keys };
+        #[derive(Serialize)]
+        struct Greeting<'a> {
+            hello: Hello<'a>,
+        }
+        line(&Greeting { hello })
+    }
+}
+
+/// A question to a child.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(untagged)]
+pub(super) enum Question<'a> {
+    /// A call of the load, or a final read.
+    Call { call: &'a Call },
+    /// Create the initial state for the load.
+    Prepare { prepare: bool },
+    /// Name the leader.
+    Leader { leader: bool },
+    /// Read from one node's own replica.
+    Replica { replica: &'a NodeId, call: &'a Call },
+    /// Report the state of each member.
+    Standings { standings: bool },
+    /// Remove the data of this run.
+    Cleanup { cleanup: bool },
+}
+
+impl Question<'_> {
+    /// Returns the question as a line, including the line break. `endpoints`: the nodes' addresses, if they have
+    /// changed.
+    pub(super) fn line(&self, id: u64, endpoints: Option<&BTreeMap<NodeId, Endpoints>>) -> String {
+        #[derive(Serialize)]
+        struct Asked<'a> {
+            id: u64,
+            #[serde(flatten)]
+            question: &'a Question<'a>,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            endpoints: Option<&'a BTreeMap<NodeId, Endpoints>>,
+        }
+        line(&Asked { id, question: self, endpoints })
+    }
+}
+
+/// Serializes a message. This cannot fail, because all map keys are strings.
+fn line<T: Serialize>(value: &T) -> String {
+    serde_json::to_string(value).unwrap_or_default() + "\n"
+}
+
+/// The optional parts of the answer to `prepare`. A child receives newer questions only if it asks for them here.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Prepared {
+    /// The nodes that are members of the system.
+    pub(super) members: Option<Vec<NodeId>>,
+    /// Whether the child can remove the data of the run.
+    pub(super) cleanup: bool,
+}
+
+/// A child's answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Answer {
+    Outcome(Outcome),
+    Leader(Option<NodeId>),
+    Standings(BTreeMap<NodeId, Standing>),
+    /// The data is prepared, and the child reports more about itself.
+    Prepared(Prepared),
+    /// The child does not support this kind of question.
+    Unsupported,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Answered {
+    id: u64,
+    ok: Option<Reply>,
+    fail: Option<String>,
+    unknown: Option<String>,
+    #[serde(default)]
+    unsupported: bool,
+    #[serde(default, deserialize_with = "even_null")]
+    leader: Option<Option<NodeId>>,
+    standings: Option<BTreeMap<NodeId, Standing>>,
+    members: Option<Vec<NodeId>>,
+    #[serde(default)]
+    cleanup: bool,
+}
+
+/// Distinguishes `null`, which is an answer, from a missing field.
+fn even_null<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Option<NodeId>>, D::Error> {
+    Option::deserialize(d).map(Some)
+}
+
+impl Answer {
+    /// Parses the answer to a question. The error describes the problem with the line.
+    pub(super) fn parse(line: &str, id: u64, question: &Question) -> Result<Answer, String> {
+        let shown = |line: &str| line.chars().take(200).collect::<String>();
+        let answered: Answered = serde_json::from_str(line)
+            .map_err(|e| format!("invalid response: {e}: `{}`", shown(line)))?;
+        if answered.id != id {
+            return Err(format!("response to request {}, expected {id}", answered.id));
+        }
+        let unsupported = answered.unsupported.then_some(Answer::Unsupported);
+        let found = [
+            answered.ok.map(|reply| Answer::Outcome(Outcome::Ok(reply))),
+            answered.fail.map(|why| Answer::Outcome(Outcome::Fail(why.into()))),
+            answered.unknown.map(|why| Answer::Outcome(Outcome::Unknown(why.into()))),
+            answered.leader.map(Answer::Leader),
+            answered.standings.map(Answer::Standings),
+            unsupported,
+        ];
+        let mut found = found.into_iter().flatten();
+        let (Some(answer), None) = (found.next(), found.next()) else {
+            return Err(format!(
+                "expected exactly one of ok, fail, unknown, leader, standings, unsupported: `{}`",
+                shown(line)
+            ));
+        };
+        let prepared = Prepared { members: answered.members, cleanup: answered.cleanup };
+        let answer = match answer {
+            Answer::Outcome(Outcome::Ok(Reply::Done)) if prepared != Prepared::default() => {
+                Answer::Prepared(prepared)
+            }
+            answer => answer,
+        };
+        match answer.fits(question) {
+            true => Ok(answer),
+            false => Err(format!("the response does not match the request: `{}`", shown(line))),
+        }
+    }
+
+    fn fits(&self, question: &Question) -> bool {
+        match (question, self) {
+            (question, Answer::Prepared(_)) => matches!(question, Question::Prepare { .. }),
+            (Question::Standings { .. }, answer) => {
+                matches!(answer, Answer::Standings(_) | Answer::Unsupported)
+            }
+            (_, Answer::Standings(_)) => false,
+            (Question::Leader { .. }, answer) => !matches!(answer, Answer::Outcome(Outcome::Ok(_))),
+            (_, Answer::Leader(_)) => false,
+            (Question::Call { .. }, Answer::Unsupported) => false,
+            (Question::Prepare { .. }, Answer::Outcome(Outcome::Ok(reply))) => {
+                *reply == Reply::Done
+            }
+            (
+                Question::Call { call } | Question::Replica { call, .. },
+                Answer::Outcome(Outcome::Ok(reply)),
+            ) => reply_fits(call, reply),
+            _ => true,
+        }
+    }
+}
+
+/// Whether the reply has the kind that the call requires.
+fn reply_fits(call: &Call, reply: &Reply) -> bool {
+    match call {
+        Call::Read { .. } | Call::Dequeue { .. } => matches!(reply, Reply::Value(_)),
+        Call::Total { .. } => matches!(reply, Reply::Value(Some(_))),
+        Call::Write { .. } | Call::Add { .. } | Call::Insert { .. } => *reply == Reply::Done,
+        Call::Enqueue { .. } | Call::Transfer { .. } => *reply == Reply::Done,
+        Call::Cas { .. } => matches!(reply, Reply::Swapped(_)),
+        Call::Elements { .. } => matches!(reply, Reply::Values(_)),
+        Call::Append { .. } => matches!(reply, Reply::Offset(_)),
+        Call::ReadLog { .. } => matches!(reply, Reply::Messages(_)),
+        Call::Balances => matches!(reply, Reply::Balances(_)),
+        Call::Txn { steps } => match reply {
+            Reply::Txn(replies) => {
+                let fits = |(step, seen): (&Step, &Option<Vec<i64>>)| {
+                    matches!(step, Step::Read { .. }) == seen.is_some()
+                };
+                steps.len() == replies.len() && steps.iter().zip(replies).all(fits)
+            }
+            _ => false,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READ: Question = Question::Call { call: &Call::Read { key: 1 } };
+    const LEADER: Question = Question::Leader { leader: true };
+    const STANDINGS: Question = Question::Standings { standings: true };
+
+    #[test]
+    fn messages_match_the_documentation() {
+        let at = |address: &str| Endpoints::from([("client".to_string(), address.to_string())]);
+        let nodes = BTreeMap::from([(NodeId::new("n1"), at("127.0.0.1:7"))]);
+        let moved = BTreeMap::from([(NodeId::new("n1"), at("10.0.0.9:7"))]);
+        let second = std::time::Duration::from_secs(1);
+        let n1 = NodeId::new("n1");
+        let lines = [
+            Hello::line(Some(3), &nodes, second, Model::Register, 5),
+            READ.line(1, None),
+            LEADER.line(2, None),
+            Question::Replica { replica: &n1, call: &Call::Balances }.line(3, None),
+            Question::Prepare { prepare: true }.line(4, None),
+            READ.line(5, Some(&moved)),
+            STANDINGS.line(6, None),
+            Question::Cleanup { cleanup: true }.line(7, None),
+        ];
+        let documented = include_str!("../../../../../docs/exec-client.md");
+        for line in lines {
+            assert!(documented.contains(&line), "not in docs/exec-client.md: {line}");
+        }
+    }
+
+    #[test]
+    fn each_kind_of_answer_is_parsed() {
+        let ok = Answer::parse(r#"{"id":1,"ok":{"value":null}}"#, 1, &READ);
+        assert_eq!(ok, Ok(Answer::Outcome(Outcome::Ok(Reply::Value(None)))));
+        let fail = Answer::parse(r#"{"id":1,"fail":"no quorum"}"#, 1, &READ);
+        assert_eq!(fail, Ok(Answer::Outcome(Outcome::Fail("no quorum".into()))));
+        let nobody = Answer::parse(r#"{"id":1,"leader":null}"#, 1, &LEADER);
+        assert_eq!(nobody, Ok(Answer::Leader(None)));
+        let not_known = Answer::parse(r#"{"id":1,"unsupported":true}"#, 1, &LEADER);
+        assert_eq!(not_known, Ok(Answer::Unsupported));
+        let line = r#"{"id":5,"standings":{"n1":"full","n2":{"behind":"3 entries to go"}}}"#;
+        let n2 = Standing::Behind("3 entries to go".into());
+        let all = [("n1".into(), Standing::Full), ("n2".into(), n2)].into();
+        assert_eq!(Answer::parse(line, 5, &STANDINGS), Ok(Answer::Standings(all)));
+    }
+
+    #[test]
+    fn invalid_answer_is_refused_with_a_reason() {
+        for (line, said) in [
+            ("hello", "invalid response"),
+            (r#"{"id":1,"okay":"done"}"#, "unknown field `okay`"),
+            (r#"{"id":2,"ok":{"value":1}}"#, "response to request 2, expected 1"),
+            (r#"{"id":1}"#, "exactly one of"),
+            (r#"{"id":1,"ok":{"value":1},"fail":"x"}"#, "exactly one of"),
+            (r#"{"id":1,"ok":"done"}"#, "does not match the request"),
+            (r#"{"id":1,"leader":"n1"}"#, "does not match the request"),
+            (r#"{"id":1,"unsupported":true}"#, "does not match the request"),
+            (r#"{"id":1,"standings":{"n1":"full"}}"#, "does not match the request"),
+            (r#"{"id":1,"standings":{"n1":"fine"}}"#, "unknown variant `fine`"),
+        ] {
+            let refused = Answer::parse(line, 1, &READ).unwrap_err();
+            assert!(refused.contains(said), "{line}: {refused}");
+        }
+    }
+
+    #[test]
+    fn transaction_reply_must_match_its_steps() {
+        let steps = [Step::Append { key: 1, value: 2 }, Step::Read { key: 1 }];
+        let call = Call::Txn { steps: steps.into() };
+        let question = Question::Call { call: &call };
+        for (reply, fits) in
+            [("[null,[2]]", true), ("[null]", false), ("[[2],[2]]", false), ("[null,null]", false)]
+        {
+            let line = format!(r#"{{"id":1,"ok":{{"txn":{reply}}}}}"#);
+            assert_eq!(Answer::parse(&line, 1, &question).is_ok(), fits, "{reply}");
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Chooses the server for each request, and decides when a client closes its connection.
+//!
+//! Invariant: if the platform routes clients ([`AddressBook::backends`](firedrill_check::inventory::AddressBook::backends)),
+//! they use exactly its backends, and a failure does not make them avoid one. A Service has no health check of its
+//! own, so a client that had one would hide the errors that users get.
+
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+
+use futures::future::BoxFuture;
+
+use super::Service;
+use super::connection::Connection;
+use super::session::Session;
+use crate::client::health::Health;
+use firedrill_check::inventory::{Backend, NodeId};
+
+/// The receiver of a request. The default stands for the service's common URL.
+#[derive(Debug, Default)]
+pub(super) struct Server {
+    /// Host and port. `None`: the request goes to the common URL, or cannot be sent.
+    pub(super) address: Option<String>,
+    /// `None` for a backend that is not a node, such as an added pod.
+    pub(super) node: Option<NodeId>,
+    /// The name of a backend that is not a node.
+    pub(super) guest: Option<String>,
+    /// The index of the node, if its health is tracked.
+    pub(super) index: Option<usize>,
+}
+
+/// The part of a client's state that decides on its server.
+#[derive(Debug)]
+pub(super) struct Position {
+    /// The client's turn among the backends.
+    turn: usize,
+    /// The address of its open connection.
+    connected: Option<String>,
+}
+
+/// Distributes the clients over the servers. All clients share it.
+#[derive(Debug)]
+pub(super) struct Balancer {
+    service: Arc<Service>,
+    pub(super) health: Arc<Health>,
+    /// Every n-th operation closes its connection. `None`: none does.
+    renewal: Option<NonZeroU64>,
+    operations: AtomicU64,
+    turns: AtomicUsize,
+}
+
+impl Balancer {
+    pub(super) fn new(service: &Arc<Service>, renewal: Option<NonZeroU64>) -> Balancer {
+        let (service, health) = (Arc::clone(service), health(Arc::clone(service)));
+        Balancer { service, health, renewal, operations: 0.into(), turns: 0.into() }
+    }
+
+    /// The position of a client without a connection.
+    pub(super) fn next_position(&self) -> Position {
+        Position { turn: self.turns.fetch_add(1, Ordering::Relaxed), connected: None }
+    }
+
+    /// The server for a client's next request. `home` is the node that it prefers if the platform does not route it.
+    pub(super) fn choose(&self, home: usize, position: &Position) -> Server {
+        let service = &self.service;
+        if !service.is_at_nodes() {
+            return Server::default();
+        }
+        let Some(backends) = service.book.backends() else {
+            let index = self.health.choose(home, |node| service.node_address(node).is_some());
+            let (address, node) = (service.node_address(index), service.nodes.get(index).cloned());
+            return Server { address, node, guest: None, index: Some(index) };
+        };
+        let address = |backend: &Backend| service.address(&backend.endpoints);
+        let connected = position.connected.as_ref().and_then(|connected| {
+            backends.iter().find(|backend| address(backend).as_ref() == Some(connected))
+        });
+        let next = || backends.get(position.turn.checked_rem(backends.len())?);
+        connected.or_else(next).map_or_else(Server::default, |backend| Server {
+            address: address(backend),
+            node: backend.node.clone(),
+            guest: backend.node.is_none().then(|| backend.name.clone()),
+            index: None,
+        })
+    }
+
+    /// Updates a client's position after an operation. Returns whether the client must close its connection.
+    pub(super) fn finish(&self, position: &mut Position, server: &Server, is_open: bool) -> bool {
+        let count = self.operations.fetch_add(1, Ordering::Relaxed);
+        let closes = self.renewal.is_some_and(|every| count % every == 0);
+        match closes || !is_open {
+            true => *position = self.next_position(),
+            false => position.connected.clone_from(&server.address),
+        }
+        closes
+    }
+}
+
+fn health(service: Arc<Service>) -> Arc<Health> {
+    let nodes = service.nodes.len();
+    let probe = move |node| -> BoxFuture<'static, bool> {
+        let service = Arc::clone(&service);
+        Box::pin(async move {
+            let connection = Connection::new(&service, Arc::new(Session::at(node)));
+            let Ok(mut connection) = connection else { return false };
+            let (address, numbers) = (service.node_address(node), service.requests.numbers(0));
+            connection.send(address.as_deref(), &service.probe, numbers).await.is_ok()
+        })
+    };
+    Health::new(nodes, Box::new(probe))
+}

@@ -1,0 +1,108 @@
+//! Clients, which send calls to the drilled system. A call never returns an error. Its outcome says whether it took
+//! effect, as far as the client knows.
+
+pub mod addresses;
+#[cfg(any(feature = "postgres", feature = "redis"))]
+mod attempts;
+#[cfg(feature = "etcd")]
+pub mod etcd;
+pub mod exec;
+#[cfg(any(feature = "etcd", feature = "http", feature = "postgres", feature = "redis"))]
+mod failure;
+#[cfg(any(feature = "etcd", feature = "http"))]
+mod health;
+#[cfg(feature = "http")]
+pub mod http;
+mod membership;
+pub mod none;
+#[cfg(feature = "postgres")]
+pub mod postgres;
+mod progress;
+#[cfg(feature = "redis")]
+pub mod redis;
+pub mod store;
+#[cfg(any(feature = "postgres", feature = "redis"))]
+mod tls_stream;
+
+pub use firedrill_core::ssl_mode;
+pub use firedrill_http::{innermost, tls};
+
+use futures::future::BoxFuture;
+
+use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::inventory::NodeId;
+
+/// An error that prevents the creation of a client, as opposed to a failed operation.
+#[derive(Debug, thiserror::Error)]
+#[error("client `{client}`: {why}")]
+pub struct ClientError {
+    /// The client's name in the scenario.
+    pub client: &'static str,
+    /// The problem, and its remedy.
+    pub why: String,
+}
+
+/// The connection of one process to the system. It handles one call at a time.
+pub trait Client: Send {
+    /// Carries out a call, and waits for at most the timeout. Never panics. Cancel-safe: if the future is dropped,
+    /// the outcome is unknown.
+    fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome>;
+    /// The node to which this call would be sent first now, if the client knows it.
+    fn node(&self, call: &Call) -> Option<NodeId>;
+    /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
+    fn choose_request(&mut self) -> u32 {
+        0
+    }
+    /// How much longer than the timeout the next call may take, because the client itself is still starting. A slow
+    /// start of the client must not count as a slow system.
+    fn starting(&self) -> std::time::Duration {
+        std::time::Duration::ZERO
+    }
+    /// Returns when the client is ready to send a call. An operation begins after that.
+    fn started(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+}
+
+/// The driver for one kind of system. It creates clients, finds the leader, and reads from single replicas.
+pub trait Driver: Send + Sync {
+    /// Creates the client of a new process. The system need not be running, because connecting is part of an
+    /// operation.
+    fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError>;
+    /// Creates the initial state for the workload (such as a bank's accounts), and returns when the system answers.
+    /// The error names the missing condition.
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>>;
+    /// Returns the current leader according to a majority of the reachable nodes, or `None` if it is unknown.
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>>;
+    /// Whether this client can determine the leader. The answer is final only after the first call of
+    /// [`Driver::leader`].
+    fn knows_leader(&self) -> bool {
+        true
+    }
+    /// Reads from one node's own replica, without involving the others. `None`: this system has no such read.
+    fn read_replica<'a>(
+        &'a self,
+        node: &'a NodeId,
+        call: &'a Call,
+    ) -> BoxFuture<'a, Option<Outcome>>;
+    /// Returns the state of each member, within [`STANDINGS_LIMIT`]. Members that were not asked are missing. `None`:
+    /// this client cannot determine the state of members.
+    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        Box::pin(async { None })
+    }
+    /// Asks the nodes whether they are members of the system. `None`: this client cannot tell members from other nodes.
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async { None })
+    }
+    /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
+    fn data(&self) -> Option<String> {
+        None
+    }
+    /// Removes the data of this run, and no other. Safe to repeat after an error. The caller sets the time limit.
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// The maximum duration of [`Driver::standings`]. Callers need not wait longer.
+pub const STANDINGS_LIMIT: std::time::Duration = std::time::Duration::from_secs(10);

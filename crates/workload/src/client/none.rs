@@ -1,0 +1,29 @@
+//! The driver of a drill without a workload. It has no clients, and knows nothing about the system.
+
+use futures::future::BoxFuture;
+
+use super::{Client, ClientError, Driver};
+use firedrill_check::history::{Call, Outcome, Process};
+use firedrill_check::inventory::NodeId;
+
+/// A driver that creates no clients.
+#[derive(Debug, Clone, Copy)]
+pub struct NoClients;
+
+impl Driver for NoClients {
+    fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
+        Err(ClientError { client: "none", why: "the drill has no workload".into() })
+    }
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async { Ok(()) })
+    }
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async { None })
+    }
+    fn knows_leader(&self) -> bool {
+        false
+    }
+    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async { None })
+    }
+}

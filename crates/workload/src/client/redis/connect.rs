@@ -1,0 +1,181 @@
+//! Connects to servers and Sentinels: TLS, the login, and what an error means.
+
+use ::redis::aio::MultiplexedConnection;
+use ::redis::{
+    AsyncConnectionConfig, Cmd, RedisConnectionInfo, RedisError, Value, cmd, from_redis_value,
+};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::task::JoinHandle;
+
+use super::super::failure::Failure;
+use super::super::tls;
+use super::super::tls_stream::{Encryption, host_of};
+use super::Login;
+use firedrill_check::inventory::NodeId;
+use firedrill_core::runtime;
+use firedrill_core::secret::Secret;
+
+/// A connection to one server.
+pub(super) struct Link {
+    /// The server's node, if the address belongs to one.
+    pub(super) node: Option<NodeId>,
+    pub(super) address: String,
+    pub(super) connection: Connection,
+}
+
+impl Link {
+    pub(super) async fn send(&mut self, command: &Cmd) -> Result<Value, RedisError> {
+        self.connection.send(command).await
+    }
+    /// Whether a command can still be sent: the server has not closed the connection.
+    pub(super) fn is_open(&self) -> bool {
+        !self.connection.driver.is_finished()
+    }
+    /// The node's name, or else the server's address.
+    pub(super) fn name(&self) -> &str {
+        self.node.as_ref().map_or(self.address.as_str(), NodeId::as_str)
+    }
+    pub(super) async fn role(&mut self) -> Result<Role, Failure> {
+        let answer = self.connection.ask(&cmd("ROLE"), SERVER_LOGIN).await?;
+        Role::read(answer).ok_or_else(|| "an answer to ROLE that names none".into())
+    }
+}
+
+/// A server's role, as `ROLE` reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// A primary, with its number of replicas.
+    Primary(usize),
+    Replica,
+    Sentinel,
+}
+
+impl Role {
+    fn read(answer: Value) -> Option<Role> {
+        let Value::Array(parts) = answer else { return None };
+        let name: String = from_redis_value(parts.first()?.clone()).ok()?;
+        match (name.as_str(), parts.get(2)) {
+            ("master", Some(Value::Array(replicas))) => Some(Role::Primary(replicas.len())),
+            ("slave", _) => Some(Role::Replica),
+            ("sentinel", _) => Some(Role::Sentinel),
+            _ => None,
+        }
+    }
+}
+
+/// The options that a message names if a server refuses the login.
+pub(super) const SERVER_LOGIN: &str = "`username` and `password`";
+/// Those for a Sentinel.
+pub(super) const SENTINEL_LOGIN: &str = "`sentinel: {username: NAME, password: SECRET}`";
+
+/// A connection, and the task that reads and writes it. The task ends when the server closes the connection.
+pub(super) struct Connection {
+    requests: MultiplexedConnection,
+    driver: JoinHandle<()>,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+impl Connection {
+    /// Connects, and logs in. `options` are those of the login.
+    pub(super) async fn open(
+        address: &str,
+        encryption: Option<&Encryption>,
+        login: &Login,
+        options: &str,
+    ) -> Result<Connection, Failure> {
+        let no_connection = |e: std::io::Error| match tls::mismatch(&e) {
+            Some(why) => Failure::tls(why),
+            None => format!("no connection: {e}").into(),
+        };
+        let stream = TcpStream::connect(address).await.map_err(no_connection)?;
+        stream.set_nodelay(true).map_err(no_connection)?;
+        let mut connection = match encryption {
+            None => Connection::over(stream).await?,
+            Some(encryption) => {
+                let stream = encryption.start(host_of(address), stream).await;
+                Connection::over(stream.map_err(no_connection)?).await?
+            }
+        };
+        let password = login.password.as_ref().and_then(Secret::reveal);
+        if login.username.is_some() || password.is_some() {
+            let mut auth = cmd("AUTH");
+            auth.arg(login.username.as_deref()).arg(password.unwrap_or_default());
+            let answer = connection.send(&auth).await;
+            answer.map_err(|e| match e.code() {
+                // The default user has no password.
+                Some("ERR") => refused(&e, options),
+                _ => failure(&e, options),
+            })?;
+        }
+        Ok(connection)
+    }
+
+    /// Whether a server answers without TLS. The answer may be an error.
+    pub(super) async fn answers(address: &str) -> bool {
+        match Connection::open(address, None, &Login::default(), SERVER_LOGIN).await {
+            Ok(mut connection) => {
+                connection.send(&cmd("PING")).await.map_or_else(|e| e.code().is_some(), |_| true)
+            }
+            Err(_) => false,
+        }
+    }
+
+    async fn over<S>(stream: S) -> Result<Connection, Failure>
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    {
+        // The callers set the time limits.
+        let config =
+            AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(None);
+        let login = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let opened = MultiplexedConnection::new_with_config(&login, stream, config).await;
+        let (requests, driver) = opened.map_err(|e| format!("no connection: {}", said(&e)))?;
+        Ok(Connection { requests, driver: runtime::spawn(driver) })
+    }
+
+    async fn send(&mut self, command: &Cmd) -> Result<Value, RedisError> {
+        self.requests.send_packed_command(command).await.and_then(Value::extract_error)
+    }
+
+    /// Sends a command that is not an operation of the drill. `options` are those of the login.
+    pub(super) async fn ask(&mut self, command: &Cmd, options: &str) -> Result<Value, Failure> {
+        self.send(command).await.map_err(|e| failure(&e, options))
+    }
+}
+
+fn failure(error: &RedisError, options: &str) -> Failure {
+    if let Some(why) = tls::mismatch(error) {
+        return Failure::tls(why);
+    }
+    match error.code() {
+        Some("WRONGPASS" | "NOAUTH") => refused(error, options),
+        Some("NOPERM") => {
+            let needed = "the client needs ROLE, INFO and the commands of its model";
+            Failure::settings(format!("{}; {needed}", said(error)))
+        }
+        // The client knows the nodes of a cluster, unless it lacks this right.
+        Some("MOVED") => Failure::settings(format!(
+            "{}; in a cluster, the client needs CLUSTER, READONLY and ASKING",
+            said(error)
+        )),
+        _ => said(error).into(),
+    }
+}
+
+fn refused(error: &RedisError, options: &str) -> Failure {
+    Failure::settings(format!("login refused: {}; check {options}", said(error)))
+}
+
+/// Returns the message of the server or of the operating system.
+pub(super) fn said(error: &RedisError) -> String {
+    match (error.code(), error.detail()) {
+        (Some(code), Some(detail)) => format!("{code} {detail}"),
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,366 @@
+//! The `redis` client: a Redis primary with replicas. It finds the primary as applications do: through Sentinel if
+//! nodes have an endpoint `sentinel`, or else by the roles that the servers report. In a cluster, each key has its own
+//! primary.
+//!
+//! A process keeps its connection until the connection breaks or the server reports that it is not a primary any
+//! more. Only then does the process look for the primary again. Most client libraries work this way, which is why
+//! writes are lost when a primary is cut off.
+//!
+//! The client connects only to nodes, whichever address a Sentinel or a cluster announces. It does not retry. All of
+//! its data is under `firedrill:RUN:`.
+
+mod cluster;
+mod connect;
+mod identity;
+mod members;
+mod objects;
+mod primary;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use ::redis::cmd;
+use futures::future::{BoxFuture, join_all};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::failure::{Cause, Failure, retry};
+use super::tls::{Tls, Trust};
+use super::tls_stream::Encryption;
+use super::{Client, ClientError, Driver};
+use cluster::Links;
+use connect::{Link, SERVER_LOGIN};
+use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_core::secret::Secret;
+use objects::Objects;
+use primary::{Directory, SENTINEL, SERVER};
+use slots::{Cluster, slot};
+
+const NAME: &str = "redis";
+
+/// How long `prepare` waits for a primary, and for every node to report its role.
+const PREPARE: Duration = Duration::from_secs(30);
+
+/// The timeout for a node to report its role.
+const STATUS: Duration = Duration::from_millis(500);
+
+/// The maximum number of keys that one command removes.
+const BATCH: usize = 500;
+
+/// The settings to connect to servers and Sentinels.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    /// The name under which the Sentinels monitor the primary.
+    pub master: String,
+    /// The login for the servers.
+    pub login: Login,
+    /// The login for the Sentinels.
+    pub sentinel: Login,
+    /// TLS for servers and Sentinels. `None`: without TLS.
+    pub tls: Option<Tls>,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        let (login, sentinel) = Default::default();
+        Options { master: "mymaster".into(), login, sentinel, tls: None }
+    }
+}
+
+/// A login for Redis. By default, the client does not log in.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Login {
+    /// The user, if it differs from Redis's default user.
+    pub username: Option<String>,
+    /// The password.
+    pub password: Option<Secret>,
+}
+
+/// The driver for Redis.
+#[derive(Debug, Clone)]
+pub struct Redis {
+    directory: Arc<Directory>,
+    objects: Objects,
+    timeout: Duration,
+    /// The nodes that store data. The others are Sentinels or proxies. Set by `prepare`.
+    servers: Arc<OnceLock<BTreeSet<NodeId>>>,
+}
+
+impl Redis {
+    /// Returns a driver for the nodes in this book, with servers at the endpoint `client` and Sentinels at
+    /// `sentinel`. A node may have both endpoints and run only one of the two. `run` separates the data of different
+    /// runs. Fails if no node can be a server.
+    pub fn new(
+        book: &AddressBook,
+        options: Options,
+        timeout: Duration,
+        run: &str,
+    ) -> Result<Redis, ClientError> {
+        let mut nodes = book.nodes();
+        let has_port = |node: &NodeId| {
+            [SERVER, SENTINEL].iter().any(|port| book.endpoint(node, port).is_some())
+        };
+        if nodes.iter().any(has_port) {
+            nodes.retain(has_port);
+        }
+        for node in &nodes {
+            let endpoints = book.endpoints(node);
+            if ![SERVER, SENTINEL].iter().any(|port| endpoints.contains_key(*port)) {
+                let known: Vec<_> = endpoints.keys().map(String::as_str).collect();
+                let known = if known.is_empty() { "none".into() } else { known.join(", ") };
+                let what = "has no endpoint `client` or `sentinel`";
+                return Err(error(format!("node {node} {what} (it has: {known})")));
+            }
+        }
+        if nodes.iter().all(|node| book.endpoint(node, SERVER).is_none()) {
+            return Err(error("no node has an endpoint `client`".into()));
+        }
+        let has_sentinel = nodes.iter().any(|node| book.endpoint(node, SENTINEL).is_some());
+        if options.sentinel != Login::default() && !has_sentinel {
+            let why = "`sentinel` has a login, but no node has an endpoint `sentinel`";
+            return Err(error(why.into()));
+        }
+        let tls = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
+        let encryption = tls.transpose().map_err(error)?;
+        let (book, cluster) = (book.clone(), Cluster::default());
+        let directory = Directory { nodes, book, options, encryption, cluster };
+        Ok(Redis {
+            directory: Arc::new(directory),
+            objects: Objects::new(run),
+            timeout,
+            servers: Arc::default(),
+        })
+    }
+
+    fn connection(&self, process: Process) -> Connection {
+        Connection {
+            directory: Arc::clone(&self.directory),
+            objects: self.objects.clone(),
+            timeout: self.timeout,
+            turn: process as usize,
+            last: None,
+            link: None,
+            links: Links::default(),
+        }
+    }
+
+    /// Finds out which nodes are servers, and whether they form a cluster. Fails if a node does not report its role, or
+    /// if no primary answers.
+    async fn survey(&self) -> Result<(), Failure> {
+        let kinds = self.directory.nodes.iter().map(|node| async move {
+            let kind = timeout(2 * STATUS, self.directory.holds_data(node)).await;
+            let failure = match kind.unwrap_or_else(|_| Err("no answer in time".into())) {
+                Ok(holds_data) => return Ok((node.clone(), holds_data)),
+                Err(failure) => self.directory.explain(node, failure).await,
+            };
+            Err(match failure.cause {
+                Cause::Server => {
+                    format!("{node} did not answer PING or ROLE: {}", failure.why).into()
+                }
+                _ => failure.at(node),
+            })
+        });
+        let (kinds, failures): (Vec<_>, Vec<_>) =
+            join_all(kinds).await.into_iter().partition(Result::is_ok);
+        let worst = failures.into_iter().filter_map(Result::err).rev();
+        let worst = worst.max_by_key(|failure| failure.cause);
+        if let Some(failure) = worst {
+            return Err(failure);
+        }
+        if self.directory.at(SENTINEL).is_empty() {
+            match self.directory.update_cluster().await {
+                0 => {}
+                slots => return Err(format!("no node serves {slots} slots of the cluster").into()),
+            }
+            self.directory.check_primaries().await?;
+            self.directory.check_single_primary(2 * STATUS).await?;
+        }
+        let read = async {
+            let mut link = self.primary(slot(0)).await?;
+            let read = link.connection.ask(&self.objects.read(0), SERVER_LOGIN).await;
+            read.map_err(|failure| failure.at(link.name()))
+        };
+        timeout(self.timeout, read).await.unwrap_or_else(|_| Err("no answer in time".into()))?;
+        let servers = kinds.into_iter().flatten().filter(|(_, holds_data)| *holds_data);
+        // Already set if `prepare` has run before. The nodes' roles have not changed since.
+        let _ = self.servers.set(servers.map(|(node, _)| node).collect());
+        Ok(())
+    }
+
+    /// Deletes the keys that clients may have written. This needs no search among the user's keys.
+    async fn delete_keys(&self) -> Result<(), Failure> {
+        let is_cluster = self.directory.cluster.is_known();
+        if is_cluster {
+            self.directory.update_cluster().await;
+        }
+        // In a cluster, all keys of a command must have the same slot.
+        let mut slots = BTreeMap::<u16, Vec<String>>::new();
+        for (key, name) in self.objects.written() {
+            slots.entry(if is_cluster { slot(key) } else { 0 }).or_default().push(name);
+        }
+        let (view, mut links) = (self.directory.cluster.view(), BTreeMap::new());
+        for (slot, names) in slots {
+            let link = match links.entry(view.owner_id(slot)) {
+                Entry::Occupied(link) => link.into_mut(),
+                Entry::Vacant(link) => link.insert(self.primary(slot).await?),
+            };
+            for names in names.chunks(BATCH) {
+                let deleted = link.send(cmd("DEL").arg(names)).await;
+                deleted.map_err(|e| Failure::from(connect::said(&e)).at(link.name()))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Connects to the primary, or in a cluster to that of this slot.
+    async fn primary(&self, slot: u16) -> Result<Link, Failure> {
+        match self.directory.cluster.is_known() {
+            true => self.directory.primary_of_slot(slot).await,
+            false => self.directory.primary(0, Instant::now() + self.timeout).await,
+        }
+    }
+}
+
+fn error(why: String) -> ClientError {
+    ClientError { client: NAME, why }
+}
+
+impl Driver for Redis {
+    fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(self.connection(process)))
+    }
+
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async {
+            retry(PREPARE, "Redis was not ready", || self.survey()).await.map_err(error)
+        })
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(self.directory.leader(STATUS))
+    }
+
+    fn read_replica<'a>(
+        &'a self,
+        node: &'a NodeId,
+        call: &'a Call,
+    ) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async move {
+            if !call.is_read() || self.servers.get().is_some_and(|all| !all.contains(node)) {
+                return None;
+            }
+            let address = self.directory.book.endpoint(node, SERVER)?;
+            let read = async {
+                let mut link = self.directory.dial(&address).await?;
+                if self.directory.cluster.is_known() {
+                    // Otherwise replicas redirect all commands to their primary.
+                    link.connection.ask(&cmd("READONLY"), SERVER_LOGIN).await?;
+                }
+                Ok::<_, Failure>(self.objects.ask(&mut link, call).await)
+            };
+            Some(match timeout(self.timeout, read).await {
+                // A node of a cluster that does not store the key sends clients to its primary.
+                Ok(Ok(answer)) if answer.redirection.is_some() => {
+                    self.connection(0).invoke(call).await
+                }
+                Ok(Ok(answer)) => answer.outcome,
+                Ok(Err(failure)) => Outcome::Fail(failure.at(node).why.into()),
+                Err(_) => Outcome::Fail(format!("{node}: time-out").into()),
+            })
+        })
+    }
+
+    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        Box::pin(async { Some(self.ask_members().await) })
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async {
+            let servers = self.servers.get()?;
+            let sentinels = self.directory.at(SENTINEL).into_iter().map(|(node, _)| node.clone());
+            let sentinels: Vec<_> = sentinels.filter(|node| !servers.contains(node)).collect();
+            Some(self.directory.members(2 * STATUS, &sentinels).await)
+        })
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the keys `{}:*`", self.objects.prefix))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.why) })
+    }
+}
+
+/// The connection of one process.
+struct Connection {
+    directory: Arc<Directory>,
+    objects: Objects,
+    timeout: Duration,
+    /// Selects the node to ask first for the primary, modulo the number of nodes.
+    turn: usize,
+    /// The primary that was used last.
+    last: Option<NodeId>,
+    /// A connection to the primary without a pending answer.
+    link: Option<Link>,
+    /// The connections to the primaries of a cluster.
+    links: Links,
+}
+
+impl Connection {
+    async fn ask(&mut self, call: &Call, deadline: Instant) -> Outcome {
+        if self.directory.cluster.is_known() {
+            return self.links.ask(&self.directory, &self.objects, call, deadline).await;
+        }
+        // A command that is written to a closed connection would have an unknown outcome, although no server received
+        // it.
+        let mut link = match self.link.take().filter(Link::is_open) {
+            Some(link) => link,
+            None => {
+                let found = self.directory.primary(self.turn, deadline);
+                let silent = |_| Err("found no primary in time".into());
+                match timeout_at(deadline, found).await.unwrap_or_else(silent) {
+                    Ok(link) => link,
+                    Err(failure) => {
+                        self.turn += 1; // nothing was sent
+                        return Outcome::Fail(failure.why.into());
+                    }
+                }
+            }
+        };
+        self.last.clone_from(&link.node);
+        match timeout_at(deadline, self.objects.ask(&mut link, call)).await {
+            Ok(answer) => {
+                if answer.link_is_good {
+                    self.link = Some(link);
+                } else {
+                    self.turn += 1;
+                }
+                answer.outcome
+            }
+            Err(_) => {
+                self.turn += 1;
+                let why = format!("{}: time-out", link.name()).into();
+                if call.is_read() { Outcome::Fail(why) } else { Outcome::Unknown(why) }
+            }
+        }
+    }
+}
+
+impl Client for Connection {
+    fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
+        let deadline = Instant::now() + self.timeout;
+        Box::pin(self.ask(call, deadline))
+    }
+    fn node(&self, call: &Call) -> Option<NodeId> {
+        match self.directory.cluster.is_known() {
+            true => self.directory.cluster.node(Objects::key(call)),
+            false => self.last.clone(),
+        }
+    }
+}

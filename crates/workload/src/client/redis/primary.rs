@@ -1,0 +1,272 @@
+//! Finds the primary, and connects to it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ::redis::{cmd, from_redis_value};
+use futures::future::join_all;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::super::addresses::{self, Destination};
+use super::super::attempts::{all_answers, first_success};
+use super::super::failure::{Cause, Failure};
+use super::super::tls;
+use super::super::tls_stream::{self, Encryption};
+use super::Options;
+use super::connect::{Connection, Link, Role, SENTINEL_LOGIN, SERVER_LOGIN};
+use super::slots::{Cluster, slot};
+use firedrill_check::inventory::{AddressBook, NodeId};
+
+/// The name of a server's endpoint.
+pub(super) const SERVER: &str = "client";
+/// The name of a Sentinel's endpoint. A node may have both endpoints and run only one of the two.
+pub(super) const SENTINEL: &str = "sentinel";
+
+/// The timeout for a node to show whether it uses TLS.
+const PROBE: Duration = Duration::from_secs(1);
+
+/// A server that a Sentinel or a member of a cluster announces.
+#[derive(Debug)]
+pub(super) struct Announced {
+    address: String,
+    /// `None`: the address belongs to no node.
+    server: Option<Destination>,
+}
+
+impl Announced {
+    pub(super) fn node(&self) -> Option<&NodeId> {
+        self.server.as_ref().map(|server| &server.node)
+    }
+    /// The node's name, or else the announced address.
+    pub(super) fn name(&self) -> &str {
+        self.node().map_or(self.address.as_str(), NodeId::as_str)
+    }
+    /// Returns the address for clients. Fails for a server that is not a node, because it may be another system.
+    pub(super) fn reach(self) -> Result<String, Failure> {
+        match self.server {
+            Some(Destination { node, address }) => {
+                address.ok_or_else(|| format!("{node} has no address for clients").into())
+            }
+            None => Err(Failure::settings(format!(
+                "the announced primary {} is neither an address nor a published port of a node, \
+                 so firedrill sends nothing to it; announce a node's name or address, or add \
+                 that server to the target",
+                self.address
+            ))),
+        }
+    }
+}
+
+/// The nodes' addresses, and the settings to connect to them.
+#[derive(Debug)]
+pub(super) struct Directory {
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) book: AddressBook,
+    pub(super) options: Options,
+    /// `None`: connections are not encrypted.
+    pub(super) encryption: Option<Encryption>,
+    pub(super) cluster: Cluster,
+}
+
+impl Directory {
+    /// Returns the nodes that have this port, with their current addresses.
+    pub(super) fn at(&self, port: &str) -> Vec<(&NodeId, String)> {
+        let now = |node| Some((node, self.book.endpoint(node, port)?));
+        self.nodes.iter().filter_map(now).collect()
+    }
+    pub(super) fn server_at(&self, address: &str) -> Option<NodeId> {
+        self.book.owner(SERVER, address)
+    }
+    /// Finds the server that other nodes call `host:port`.
+    pub(super) async fn named(&self, host: &str, port: u16) -> Announced {
+        let server = addresses::announced(&self.book, host, port).await;
+        Announced { address: format!("{host}:{port}"), server }
+    }
+
+    /// Connects to a server, regardless of its role.
+    pub(super) async fn dial(&self, address: &str) -> Result<Link, Failure> {
+        let (tls, login) = (self.encryption.as_ref(), &self.options.login);
+        let connection = Connection::open(address, tls, login, SERVER_LOGIN).await?;
+        let node = self.server_at(address);
+        Ok(Link { node, address: address.to_string(), connection })
+    }
+
+    /// Connects to the primary. `turn` selects the node to ask for it first. On an error, only queries have been
+    /// sent.
+    pub(super) async fn primary(&self, turn: usize, deadline: Instant) -> Result<Link, Failure> {
+        let named = match self.at(SENTINEL).is_empty() {
+            false => self.named_by_a_sentinel(turn, deadline).await?.reach()?,
+            true => self.found_by_its_role(turn, deadline).await?,
+        };
+        let name = || self.server_at(&named).map_or(named.clone(), |node| node.to_string());
+        let mut link = self.dial(&named).await.map_err(|failure| failure.at(name()))?;
+        // Sentinel or the server may not know about a failover yet (Redis, "Guidelines for Redis clients with support
+        // for Sentinel", step 3).
+        match link.role().await.map_err(|failure| failure.at(name()))? {
+            Role::Primary(_) => Ok(link),
+            role => {
+                let what = format!("Sentinel names it as the primary, but its role is {role:?}");
+                Err(Failure::from(what).at(name()))
+            }
+        }
+    }
+
+    async fn named_by_a_sentinel(
+        &self,
+        turn: usize,
+        deadline: Instant,
+    ) -> Result<Announced, Failure> {
+        let asked =
+            in_turn(self.at(SENTINEL).into_iter(), turn).map(
+                async |(node, address)| match timeout(share(deadline), self.ask_sentinel(&address))
+                    .await
+                {
+                    Ok(Ok(primary)) => Ok(primary),
+                    Ok(Err(failure)) => Err(failure.at(node)),
+                    Err(_) => Err(format!("{node}: no Sentinel answered").into()),
+                },
+            );
+        let named = first_success(asked, "no Sentinel".into()).await;
+        named.map_err(|last: Failure| {
+            let why = format!("no Sentinel names a primary; the last error: {}", last.why);
+            Failure { why, ..last }
+        })
+    }
+
+    async fn found_by_its_role(&self, turn: usize, deadline: Instant) -> Result<String, Failure> {
+        let servers = self.at(SERVER);
+        let asked = servers.iter().map(async |(_, address)| {
+            let role = async { self.dial(address).await?.role().await };
+            timeout(share(deadline), role).await.unwrap_or_else(|_| Err("no answer".into()))
+        });
+        // Collect all primaries instead of using the first to answer, because an application prefers servers by their
+        // order in its list.
+        let is_primary = |role: &Result<Role, Failure>| matches!(role, Ok(Role::Primary(_)));
+        let roles = all_answers(asked, is_primary).await;
+        let answers = servers.into_iter().zip(roles);
+        let mut last = Failure::from("none");
+        for ((node, address), role) in in_turn(answers, turn) {
+            match role.unwrap_or_else(|| Err("no answer".into())) {
+                Ok(Role::Primary(_)) => return Ok(address),
+                Ok(role) => last = format!("{node} has the role {role:?}").into(),
+                Err(failure) => last = failure.at(node),
+            }
+        }
+        let why = format!("no server is a primary; the last error: {}", last.why);
+        Err(Failure { why, ..last })
+    }
+
+    /// Returns the primary according to this Sentinel.
+    pub(super) async fn ask_sentinel(&self, address: &str) -> Result<Announced, Failure> {
+        let (tls, login) = (self.encryption.as_ref(), &self.options.sentinel);
+        let mut connection = Connection::open(address, tls, login, SENTINEL_LOGIN).await?;
+        let mut question = cmd("SENTINEL");
+        question.arg("get-master-addr-by-name").arg(&self.options.master);
+        let answer = connection.ask(&question, SENTINEL_LOGIN).await?;
+        let answer: Option<(String, u16)> = from_redis_value(answer)
+            .map_err(|e| format!("unexpected response to get-master-addr-by-name: {e}"))?;
+        let (host, port) = answer.ok_or_else(|| {
+            Failure::settings(format!(
+                "Sentinel does not monitor `{}`: set `client: {{redis: {{master: NAME}}}}` to a \
+                 name that it monitors",
+                self.options.master
+            ))
+        })?;
+        Ok(self.named(&host, port).await)
+    }
+
+    /// Whether a node stores data. If not, it is only a Sentinel or a proxy.
+    pub(super) async fn holds_data(&self, node: &NodeId) -> Result<bool, Failure> {
+        let mut why = Failure::from("no endpoint");
+        if let Some(address) = self.book.endpoint(node, SERVER) {
+            match self.identify(node, &address).await {
+                Ok((role, server)) => {
+                    return Ok(role != Role::Sentinel && server.as_ref() == Some(node));
+                }
+                Err(failure) => why = failure,
+            }
+        }
+        match self.book.endpoint(node, SENTINEL) {
+            Some(address) if why.cause == Cause::Server => {
+                self.ask_sentinel(&address).await.map(|_| false)
+            }
+            _ => Err(why),
+        }
+    }
+
+    /// Finds out whether a node did not answer because only one side uses TLS.
+    pub(super) async fn explain(&self, node: &NodeId, failure: Failure) -> Failure {
+        let addresses = [SERVER, SENTINEL].map(|port| self.book.endpoint(node, port));
+        for address in addresses.iter().flatten().filter(|_| failure.cause == Cause::Server) {
+            let (asked, why) = match self.encryption {
+                None => {
+                    let why = tls::EXPECTED;
+                    (timeout(PROBE, tls_stream::is_expected(address)).await, why)
+                }
+                Some(_) => (timeout(PROBE, Connection::answers(address)).await, tls::NOT_USED),
+            };
+            if asked == Ok(true) {
+                return Failure::tls(why.into());
+            }
+        }
+        failure
+    }
+
+    /// Returns the server that most of the answering Sentinels name. In a cluster, returns the primary that stores key
+    /// 0. In other systems without Sentinels, returns the primary with the most replicas.
+    pub(super) async fn leader(&self, patience: Duration) -> Option<NodeId> {
+        let deadline = Instant::now() + patience;
+        let named = self.at(SENTINEL).into_iter().map(|(_, address)| async move {
+            timeout_at(deadline, self.ask_sentinel(&address)).await.ok()?.ok()
+        });
+        let named: Vec<Announced> = join_all(named).await.into_iter().flatten().collect();
+        if !named.is_empty() {
+            let names: Vec<String> = named.iter().map(|named| named.name().into()).collect();
+            let name = majority(&names)?;
+            return named.iter().find(|named| named.name() == name)?.node().cloned();
+        }
+        if self.cluster.is_known() {
+            return self.survey_cluster(patience).await.owner(slot(0))?.node.clone();
+        }
+        let deadline = Instant::now() + patience;
+        let roles = self.at(SERVER).into_iter().map(|(node, address)| async move {
+            let identity = timeout_at(deadline, self.identify(node, &address)).await;
+            let (role, server) = identity.ok()?.ok()?;
+            Some((server?, role))
+        });
+        // A server may have answered through its proxies too.
+        let roles: BTreeMap<_, _> = join_all(roles).await.into_iter().flatten().collect();
+        most_followed(&roles.into_iter().collect::<Vec<_>>())
+    }
+}
+
+/// Returns the name that more than half of the entries have.
+pub(super) fn majority(named: &[String]) -> Option<&str> {
+    let mut votes = BTreeMap::<&str, usize>::new();
+    named.iter().for_each(|name| *votes.entry(name).or_default() += 1);
+    votes.into_iter().find(|(_, n)| 2 * n > named.len()).map(|(name, _)| name)
+}
+
+/// Returns the primary with the most replicas. `None`: no server is a primary, or two have the same number.
+pub(super) fn most_followed(roles: &[(NodeId, Role)]) -> Option<NodeId> {
+    let followed = |(node, role): &(NodeId, Role)| match role {
+        Role::Primary(replicas) => Some((*replicas, node.clone())),
+        _ => None,
+    };
+    let mut primaries: Vec<_> = roles.iter().filter_map(followed).collect();
+    primaries.sort();
+    let (most, node) = primaries.pop()?;
+    primaries.last().is_none_or(|(next, _)| *next < most).then_some(node)
+}
+
+/// Returns all elements, beginning with the one at index `turn`, modulo their number.
+fn in_turn<T>(all: impl Iterator<Item = T> + Clone, turn: usize) -> impl Iterator<Item = T> {
+    let count = all.clone().count();
+    let first = turn.checked_rem(count).unwrap_or(0);
+    all.cycle().skip(first).take(count)
+}
+
+/// The timeout of one of several attempts: half of the remaining time, so that some is left for the next attempt.
+fn share(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now()) / 2
+}

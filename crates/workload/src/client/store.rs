@@ -1,0 +1,454 @@
+//! The client of the embedded store.
+//!
+//! If a request gets no answer, the client repeats it, at another node if necessary, with the same client ID and
+//! sequence number. A write therefore takes effect only once, however often it is sent. Invariant: the outcome is
+//! `Fail` only if the operation cannot have happened: the store refused it, or no byte of it was ever sent.
+//!
+//! Each process starts at its own node, and switches only after a redirect or a missing answer. Reads and writes each
+//! stay at the node that last answered them. If a node answers reads that it should hand to the leader, some clients
+//! therefore keep using it, and the checks find the error.
+//!
+//! Clients share the idle connections to each node. A connection is reused only after its answer has arrived, so a
+//! late answer is never mistaken for the answer to the next request.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt, join_all};
+use rand::RngExt;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, timeout};
+
+use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status};
+
+use super::membership::{self, Identity};
+use super::{Client, ClientError, Driver};
+
+mod connection;
+mod members;
+
+use connection::{Connection, Pool};
+
+/// The timeout for a node's status.
+const STATUS: Duration = Duration::from_millis(300);
+/// How long the store may take to start.
+const READY: Duration = Duration::from_secs(30);
+/// The delay after the first failed attempt of a request. It doubles with each further attempt.
+const BACKOFF: Duration = Duration::from_millis(20);
+/// The maximum delay after a failed attempt.
+const BACKOFF_MAX: Duration = Duration::from_millis(100);
+/// The maximum delay after a node refused a request because of overload.
+const OVERLOADED: Duration = Duration::from_millis(50);
+/// The minimum timeout of one attempt.
+const ATTEMPT: Duration = Duration::from_millis(100);
+/// The process number of the driver itself. Workers are numbered from 0.
+const DRIVER: Process = Process::MAX;
+/// The process number for the removal of the data.
+const REMOVER: Process = Process::MAX - 1;
+
+/// The driver for a cluster of store nodes.
+#[derive(Debug, Clone)]
+pub struct StoreDriver {
+    cluster: Cluster,
+    timeout: Duration,
+    run: u32,
+    accounts: Option<(u32, i64)>,
+}
+
+impl StoreDriver {
+    /// Returns a driver for the nodes in this book, each at its port `client`, or else at its first port by name.
+    /// `timeout` applies to each operation. `run` distinguishes the clients of this drill from those of other drills
+    /// that used the same data folders. `accounts` is the number of bank accounts to open, and the balance of each.
+    pub fn new(
+        book: &AddressBook,
+        timeout: Duration,
+        run: u32,
+        accounts: Option<(u32, i64)>,
+    ) -> StoreDriver {
+        let reached =
+            book.serving("client").into_iter().filter(|node| !book.endpoints(node).is_empty());
+        let nodes: Arc<[NodeId]> = reached.collect();
+        let pools = nodes.iter().map(|_| Pool::default()).collect();
+        let cluster = Cluster { nodes, pools, book: book.clone() };
+        StoreDriver { cluster, timeout, run, accounts }
+    }
+
+    fn connect(&self, process: Process) -> Result<StoreClient, ClientError> {
+        if self.cluster.nodes.is_empty() {
+            return Err(failure("no node to connect to".into()));
+        }
+        let at = usize::try_from(process).unwrap_or(0) % self.cluster.nodes.len();
+        Ok(StoreClient {
+            cluster: self.cluster.clone(),
+            timeout: self.timeout,
+            id: u64::from(self.run) << 32 | u64::from(process),
+            seq: 0,
+            routes: [at, at],
+        })
+    }
+
+    /// Returns the status of each node, if it answers.
+    async fn statuses(&self) -> Vec<Option<Status>> {
+        let asked = self.cluster.nodes.iter().map(|node| async {
+            let request = Request::Status { status: true };
+            timeout(STATUS, self.cluster.once::<Status>(node, &request)).await.ok()?.ok()
+        });
+        join_all(asked).await
+    }
+
+    async fn bring_up(&self) -> Result<(), ClientError> {
+        let mut client = self.connect(DRIVER)?;
+        // Opening no accounts is a write that changes nothing. Once it is committed, a leader works.
+        let (accounts, balance) = self.accounts.unwrap_or((0, 0));
+        let deadline = Instant::now() + READY;
+        let mut last: Arc<str> = "no attempt was made".into();
+        while Instant::now() < deadline {
+            let open = Accounts { accounts, balance };
+            match client.ask(false, |client, seq| open_accounts(client, seq, open)).await {
+                Outcome::Ok(_) => match client.invoke(&Call::Read { key: 0 }).await {
+                    Outcome::Ok(_) => return Ok(()),
+                    Outcome::Fail(why) | Outcome::Unknown(why) => last = why,
+                },
+                Outcome::Fail(why) | Outcome::Unknown(why) => last = why,
+            }
+            tokio::time::sleep(BACKOFF).await;
+        }
+        let (seconds, nodes) = (READY.as_secs(), self.cluster.nodes.len());
+        let hint = format!("if the machine is too busy for {nodes} nodes, use fewer");
+        Err(failure(format!("no leader answered within {seconds} s ({last}); {hint}")))
+    }
+}
+
+fn open_accounts(client: u64, seq: u64, open: Accounts) -> Request {
+    Request::Open { client, seq, open, timeout_ms: None }
+}
+
+fn failure(why: String) -> ClientError {
+    ClientError { client: "store", why }
+}
+
+impl Driver for StoreDriver {
+    fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(self.connect(process)?))
+    }
+
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        self.bring_up().boxed()
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        async { named_leader(&self.statuses().await.into_iter().flatten().collect::<Vec<_>>()) }
+            .boxed()
+    }
+
+    fn read_replica<'a>(
+        &'a self,
+        node: &'a NodeId,
+        call: &'a Call,
+    ) -> BoxFuture<'a, Option<Outcome>> {
+        async move {
+            self.cluster.nodes.iter().find(|name| *name == node)?;
+            let client = u64::from(self.run) << 32 | u64::from(DRIVER);
+            let call = call.clone();
+            let request = Request::Ask { client, seq: 0, call, local: true, timeout_ms: None };
+            let answer = timeout(self.timeout, self.cluster.once::<Response>(node, &request)).await;
+            Some(match answer {
+                Ok(Ok(Response::Ok(reply))) => Outcome::Ok(reply),
+                Ok(Ok(Response::Fail(why))) => Outcome::Fail(why.into()),
+                Ok(Ok(other)) => Outcome::Unknown(format!("{node} answered {other:?}").into()),
+                Ok(Err(error)) => Outcome::Unknown(format!("{node}: {error}").into()),
+                Err(_) => Outcome::Unknown(format!("{node}: no answer in time").into()),
+            })
+        }
+        .boxed()
+    }
+
+    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        async { Some(members::ask(&self.cluster).await) }.boxed()
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        async {
+            let all = self.cluster.book.nodes();
+            let identify = |(node, status): (&NodeId, Option<Status>)| {
+                let identity = status.map_or(Identity::Unknown, |status| {
+                    let named = all.iter().find(|other| other.as_str() == status.name);
+                    Identity::Server(Some(named.unwrap_or(node).clone()))
+                });
+                (node.clone(), identity)
+            };
+            let statuses = self.statuses().await;
+            let answers: Vec<_> = self.cluster.nodes.iter().zip(statuses).map(identify).collect();
+            // The store does not report its size. Its clients need a port of every member.
+            Some(membership::members(&self.cluster.book, &answers, Some(1)))
+        }
+        .boxed()
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the store's objects of drill {}", self.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+        async {
+            let mut client = self.connect(REMOVER).map_err(|e| e.why)?;
+            let request = |client, seq| Request::Remove { client, seq, remove: true };
+            match client.ask(false, request).await {
+                Outcome::Ok(_) => Ok(()),
+                Outcome::Fail(why) | Outcome::Unknown(why) => Err(why.to_string()),
+            }
+        }
+        .boxed()
+    }
+}
+
+/// Returns the leader with the highest term. Within that term, returns the node that most nodes name.
+fn named_leader(statuses: &[Status]) -> Option<NodeId> {
+    let named = |term: u64, name: &str| {
+        statuses.iter().filter(|s| s.term == term && s.leader.as_deref() == Some(name)).count()
+    };
+    let candidates = statuses.iter().filter_map(|s| Some((s.term, s.leader.as_deref()?)));
+    let best = candidates.max_by_key(|(term, name)| (*term, named(*term, name), *name));
+    best.map(|(_, name)| NodeId::new(name))
+}
+
+/// The nodes and their addresses.
+#[derive(Debug, Clone)]
+struct Cluster {
+    nodes: Arc<[NodeId]>,
+    /// Idle connections to each node.
+    pools: Arc<[Pool]>,
+    book: AddressBook,
+}
+
+impl Cluster {
+    /// Connects to a node at its current address.
+    async fn connect(&self, node: &NodeId) -> std::io::Result<Connection> {
+        let endpoints = self.book.endpoints(node);
+        let address = endpoints.get("client").or_else(|| endpoints.values().next());
+        let nowhere = || std::io::Error::other("its address is unknown");
+        Connection::open(address.ok_or_else(nowhere)?).await
+    }
+
+    /// Sends one request over a new connection.
+    async fn once<T: DeserializeOwned>(
+        &self,
+        node: &NodeId,
+        request: &Request,
+    ) -> std::io::Result<T> {
+        let mut connection = self.connect(node).await?;
+        connection.exchange(&line(request)?).await
+    }
+}
+
+fn line(request: &Request) -> std::io::Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(request)?;
+    line.push(b'\n');
+    Ok(line)
+}
+
+/// The client of one process.
+struct StoreClient {
+    cluster: Cluster,
+    timeout: Duration,
+    id: u64,
+    seq: u64,
+    /// The indexes of the nodes to use first, for writes and for reads.
+    routes: [usize; 2],
+}
+
+/// The result of one attempt.
+enum Attempt {
+    Answered(Response),
+    /// No byte of the request was sent.
+    Unsent(String),
+    /// The request was sent, but no answer arrived.
+    Lost(String),
+}
+
+impl Client for StoreClient {
+    fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
+        let call = call.clone();
+        let read = call.is_read();
+        let request =
+            |client, seq| Request::Ask { client, seq, call, local: false, timeout_ms: None };
+        self.ask(read, request).boxed()
+    }
+
+    fn node(&self, call: &Call) -> Option<NodeId> {
+        let at = self.routes[usize::from(call.is_read())];
+        self.cluster.nodes.get(at).cloned()
+    }
+}
+
+impl StoreClient {
+    /// Repeats a request until there is a definite answer or the timeout has passed.
+    fn ask(
+        &mut self,
+        read: bool,
+        request: impl FnOnce(u64, u64) -> Request,
+    ) -> impl Future<Output = Outcome> + Send {
+        self.seq += 1;
+        let request = request(self.id, self.seq);
+        async move { self.persist(usize::from(read), request).await }
+    }
+
+    async fn persist(&mut self, route: usize, mut request: Request) -> Outcome {
+        let deadline = Instant::now() + self.timeout;
+        let (mut sent, mut last, mut failed) =
+            (BTreeSet::new(), String::from("no node answered"), None);
+        let mut pause = Pause { deadline, next: BACKOFF };
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return self.out_of_time(&sent, &last);
+            }
+            let limit = (self.timeout / 3).max(ATTEMPT).min(left);
+            let Some(asked) = self.available(route) else {
+                pause.wait().await;
+                continue;
+            };
+            self.go(route, asked);
+            let pools = Arc::clone(&self.cluster.pools);
+            let Some(turn) = pools[asked].turn() else {
+                if sent.is_empty() {
+                    last = format!("all connections to {} are in use", self.cluster.nodes[asked]);
+                }
+                pause.wait().await;
+                continue;
+            };
+            request.set_timeout(limit);
+            let line = match line(&request) {
+                Ok(line) => line,
+                Err(error) => {
+                    return Outcome::Fail(format!("cannot serialise the request: {error}").into());
+                }
+            };
+            let attempt = self.attempt(asked, &line, limit).await;
+            drop(turn);
+            pools[asked].found(route, self.is_help(route, &attempt));
+            match attempt {
+                Attempt::Answered(Response::Ok(reply)) => return Outcome::Ok(reply),
+                Attempt::Answered(Response::Fail(why)) => return Outcome::Fail(why.into()),
+                Attempt::Answered(Response::Overloaded(why)) => {
+                    let wait = OVERLOADED.mul_f64(rand::rng().random_range(0.2..1.0));
+                    tokio::time::sleep_until((Instant::now() + wait).min(deadline)).await;
+                    // Another attempt may succeed after a short stall, but not during lasting overload. After an
+                    // attempt without an answer, only an answer can show whether the request took effect.
+                    let late =
+                        deadline.saturating_duration_since(Instant::now()) < self.timeout / 2;
+                    if late && sent.is_empty() {
+                        let name = &self.cluster.nodes[asked];
+                        return Outcome::Fail(format!("{name}: {why}").into());
+                    }
+                    last = why;
+                }
+                Attempt::Answered(Response::NotLeader(redirect)) => {
+                    last = "no leader is known".into();
+                    match self.place(&redirect).filter(|place| Some(*place) != failed) {
+                        Some(leader) => self.go(route, leader),
+                        None => {
+                            // The node that failed may have recovered, or may be the only one. A node that knows no
+                            // leader is not the leader itself, even if other nodes still name it.
+                            failed = redirect.leader.is_none().then_some(asked);
+                            self.go(route, asked + 1);
+                            pause.wait().await;
+                        }
+                    }
+                }
+                Attempt::Answered(Response::Unknown(why)) | Attempt::Lost(why) => {
+                    sent.insert(asked);
+                    (last, failed) = (why, Some(asked));
+                    self.go(route, asked + 1);
+                    pause.wait().await;
+                }
+                Attempt::Unsent(why) => {
+                    (last, failed) = (why, Some(asked));
+                    self.go(route, asked + 1);
+                    pause.wait().await;
+                }
+            }
+        }
+    }
+
+    async fn attempt(&self, at: usize, request: &[u8], limit: Duration) -> Attempt {
+        let mut sent = false;
+        let (name, pool) = (&self.cluster.nodes[at], &self.cluster.pools[at]);
+        let work = async {
+            let mut connection = match pool.take() {
+                Some(connection) => connection,
+                None => self.cluster.connect(name).await?,
+            };
+            sent = true;
+            let answer = connection.exchange(request).await?;
+            pool.put(connection);
+            Ok::<_, std::io::Error>(answer)
+        };
+        match timeout(limit, work).await {
+            Ok(Ok(answer)) => Attempt::Answered(answer),
+            Ok(Err(error)) if sent => Attempt::Lost(format!("{name}: {error}")),
+            Ok(Err(error)) => Attempt::Unsent(format!("{name}: {error}")),
+            Err(_) if sent => Attempt::Lost(format!("{name} did not answer")),
+            Err(_) => Attempt::Unsent(format!("{name} did not accept a connection")),
+        }
+    }
+
+    /// Returns the node to use: the one that the route names, or else the next one that can be used now.
+    fn available(&self, route: usize) -> Option<usize> {
+        let (at, nodes) = (self.routes[route], self.cluster.nodes.len());
+        (at..at + nodes).map(|at| at % nodes).find(|at| self.cluster.pools[*at].admits(route))
+    }
+
+    /// Whether a node gave an answer, or named a leader that may give one.
+    fn is_help(&self, route: usize, attempt: &Attempt) -> bool {
+        match attempt {
+            Attempt::Answered(Response::NotLeader(redirect)) => self
+                .place(redirect)
+                .is_some_and(|leader| self.cluster.pools[leader].is_helpful(route)),
+            Attempt::Answered(Response::Unknown(_)) | Attempt::Unsent(_) | Attempt::Lost(_) => {
+                false
+            }
+            Attempt::Answered(_) => true,
+        }
+    }
+
+    fn place(&self, redirect: &Redirect) -> Option<usize> {
+        let leader = redirect.leader.as_deref()?;
+        self.cluster.nodes.iter().position(|name| name.as_str() == leader)
+    }
+
+    fn go(&mut self, route: usize, place: usize) {
+        self.routes[route] = place % self.cluster.nodes.len();
+    }
+
+    fn out_of_time(&self, sent: &BTreeSet<usize>, last: &str) -> Outcome {
+        let after = humantime::format_duration(self.timeout);
+        if sent.is_empty() {
+            return Outcome::Fail(format!("never sent within {after}: {last}").into());
+        }
+        let names: Vec<&str> = sent.iter().map(|at| self.cluster.nodes[*at].as_str()).collect();
+        Outcome::Unknown(
+            format!("time-out after {after}; sent to {}; {last}", names.join(", ")).into(),
+        )
+    }
+}
+
+/// The delays between the attempts of one request.
+struct Pause {
+    deadline: Instant,
+    next: Duration,
+}
+
+impl Pause {
+    async fn wait(&mut self) {
+        let wait = self.next.mul_f64(rand::rng().random_range(0.5..1.0));
+        self.next = (self.next * 2).min(BACKOFF_MAX);
+        tokio::time::sleep_until((Instant::now() + wait).min(self.deadline)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,36 @@
+//! The clock of a drill, which the workload shares. It uses Tokio's clock, so that tests can run in virtual time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use firedrill_check::history::Time;
+
+/// Counts time from the start of the drill.
+#[derive(Debug, Clone, Copy)]
+pub struct Clock {
+    began: Instant,
+}
+
+impl Clock {
+    /// Returns a clock that starts at zero now.
+    pub fn start() -> Clock {
+        Clock { began: Instant::now() }
+    }
+    /// The current time.
+    pub fn now(&self) -> Time {
+        self.at(Instant::now())
+    }
+    /// Converts an instant to a time. Instants before the start become zero.
+    pub fn at(&self, instant: Instant) -> Time {
+        Time::after_start(instant.saturating_duration_since(self.began))
+    }
+    /// Converts a time to an instant.
+    pub fn instant(&self, time: Time) -> Instant {
+        self.began + Duration::from_nanos(time.0)
+    }
+    /// Waits until this time, or returns at once if it has passed.
+    pub async fn sleep_until(&self, time: Time) {
+        tokio::time::sleep_until(self.instant(time)).await;
+    }
+}

@@ -1,0 +1,351 @@
+//! The load engine: an open loop with a constant arrival rate.
+//!
+//! Operations start at the configured rate, regardless of earlier ones. A system that stalls therefore faces as many
+//! clients as in production, and latency has no coordinated omission. The intended time of start `i` is `from + i /
+//! rate`. A free worker makes the start. If no worker is free at that time or within 10 ms after it, the start is
+//! dropped and counted. Every start that is intended before the end of the load is either made or dropped. If the
+//! runner's own machine stalls while a worker is free, up to 250 ms of starts are made late instead.
+//!
+//! Each worker claims the next unclaimed start, sleeps until its time, and makes it. Timers have a resolution of 1
+//! ms, so at high rates starts come in small batches, each with its exact intended time.
+//!
+//! Clients start before the load. If that takes time, spares replace the clients that are retired.
+//!
+//! Invariant: no client can stop the drill, even if it hangs, panics or cannot be created.
+//!
+//! The engine does not decide when the load ends (the drill sets a time or stops it), writes no files, and does not
+//! judge results.
+
+mod saturation;
+mod schedule;
+#[cfg(test)]
+mod tests;
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::client::Driver;
+use super::generate::{Generator, Mix};
+use super::session::{Session, Sessions};
+use super::{Clock, Model, Sink};
+use firedrill_check::history::file::Invocation;
+use firedrill_check::history::{Call, Outcome, Process, Stage, Time};
+use firedrill_check::quantity::Rate;
+use schedule::{Claim, Schedule};
+
+/// The load to generate.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Options {
+    /// The kind of object that the clients work on.
+    pub model: Model,
+    /// The shares of the kinds of calls.
+    pub mix: Mix,
+    /// The number of objects that the clients work on at a time.
+    pub keys: u32,
+    /// The seed for generating calls.
+    pub seed: u64,
+    /// The rate at which operations start.
+    pub rate: Rate,
+    /// The maximum number of operations in flight. 0 means 1.
+    pub workers: u32,
+    /// How long a client waits for an answer. After another 250 ms, the engine abandons the call.
+    pub timeout: Duration,
+    /// The intended time of the first start. Starts that are more than 250 ms in the past are dropped.
+    pub from: Time,
+    /// The end of the load. All starts are intended before it.
+    pub until: Time,
+}
+
+/// The results of a load. `started + dropped` is the number of intended starts from `from` to `ended`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Summary {
+    /// Operations that were started. Each has an outcome.
+    pub started: u64,
+    /// Operations that took effect.
+    pub ok: u64,
+    /// Operations that did not take effect.
+    pub failed: u64,
+    /// Operations that may have taken effect. Each of them retired a process number.
+    pub unknown: u64,
+    /// Starts that were dropped because no worker was free.
+    pub dropped: u64,
+    /// The number of times that a client panicked. Each is a defect of the client.
+    pub panics: u64,
+    /// The number of times that a client could not be created.
+    pub clients_not_made: u64,
+    /// The maximum delay with which a worker woke for its start, which shows how busy the runner's machine was. If it
+    /// is much more than 10 ms, the machine may have caused dropped operations instead of the system.
+    pub latest_wake: Duration,
+    /// The end of the load: `until` in the options, or the time of the stop.
+    pub ended: Time,
+    /// The first unused process number.
+    pub next_process: Process,
+    /// The calls that read back all written data.
+    pub final_calls: Vec<Call>,
+}
+
+/// The workers of a load, whose clients have started.
+pub struct Workers {
+    sessions: Arc<Sessions>,
+    ready: Vec<Session>,
+}
+
+impl std::fmt::Debug for Workers {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.debug_struct("Workers").field("ready", &self.ready.len()).finish_non_exhaustive()
+    }
+}
+
+impl Workers {
+    /// Creates the clients and their spares, and returns when they have started.
+    pub async fn start(options: &Options, driver: Arc<dyn Driver>) -> Workers {
+        let sessions = Arc::new(Sessions::new(driver, options.timeout, 0));
+        let workers = options.workers.max(1) as usize;
+        // The first client starts alone, as a replacement does, to measure how long that takes.
+        let began = Instant::now();
+        let mut ready = vec![Session::open(&sessions)];
+        let mut spares = 0;
+        if ready[0].is_starting() {
+            ready[0].started().await;
+            // In an outage, each operation may retire a client.
+            let retired = options.rate.per_second() * began.elapsed().as_secs_f64();
+            spares = ((retired * SPARE_MARGIN).ceil() as usize).min(workers * SPARES_PER_WORKER);
+        }
+        ready.resize_with(workers + spares, || Session::open(&sessions));
+        join_all(ready.iter_mut().filter(|own| own.is_starting()).map(Session::started)).await;
+        ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
+        Workers { sessions, ready }
+    }
+}
+
+/// How much longer than the first client a replacement may take to start, without a lack of spares.
+const SPARE_MARGIN: f64 = 1.25;
+
+/// Limits the number of spares, because each is a process.
+const SPARES_PER_WORKER: usize = 2;
+
+/// Starts the workers and generates the load, see [`run_with`].
+pub async fn run(
+    options: Options,
+    driver: Arc<dyn Driver>,
+    sink: Arc<dyn Sink>,
+    clock: Clock,
+    stop: CancellationToken,
+) -> Summary {
+    run_with(Workers::start(&options, driver).await, options, sink, clock, stop).await
+}
+
+/// Generates the load. Returns after the end of the load or the cancellation of `stop`, when all operations in flight
+/// have an outcome. That takes at most the timeout and 250 ms. If the future is dropped, it leaves no tasks behind.
+pub async fn run_with(
+    workers: Workers,
+    options: Options,
+    sink: Arc<dyn Sink>,
+    clock: Clock,
+    stop: CancellationToken,
+) -> Summary {
+    let shared = Arc::new(Shared::new(&options, workers.sessions, sink, clock));
+    let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
+    for session in workers.ready {
+        tasks.spawn(work(Arc::clone(&shared), session));
+    }
+    watch.spawn(saturation::watch(Arc::clone(&shared), options.workers.max(1)));
+    let mut stopped = false;
+    loop {
+        let expiry = shared.drop_expired();
+        tokio::select! {
+            biased;
+            () = stop.cancelled(), if !stopped => {
+                stopped = true;
+                shared.schedule().close(clock.now());
+                shared.closed.cancel();
+            }
+            () = clock.sleep_until(expiry.unwrap_or_default()), if expiry.is_some() => {
+                shared.woke(expiry.unwrap_or_default());
+            }
+            ended = tasks.join_next() => match ended {
+                Some(Ok(())) => {}
+                Some(Err(e)) => tracing::error!("a worker ended unexpectedly: {e}"),
+                None => break,
+            },
+        }
+    }
+    shared.closed.cancel();
+    watch.join_next().await;
+    shared.summary()
+}
+
+/// The state that the workers and the main loop share.
+struct Shared {
+    sessions: Arc<Sessions>,
+    sink: Arc<dyn Sink>,
+    clock: Clock,
+    schedule: Mutex<Schedule>,
+    generator: Mutex<Generator>,
+    /// Wakes workers that are waiting for a start after the end of the load.
+    closed: CancellationToken,
+    counts: Counts,
+}
+
+#[derive(Default)]
+struct Counts {
+    started: AtomicU64,
+    /// The workers that are waiting for their client to start.
+    starting: AtomicU32,
+    ok: AtomicU64,
+    failed: AtomicU64,
+    unknown: AtomicU64,
+    dropped: AtomicU64,
+    latest_wake: AtomicU64,
+}
+
+impl Shared {
+    fn new(options: &Options, sessions: Arc<Sessions>, sink: Arc<dyn Sink>, clock: Clock) -> Self {
+        let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
+        Shared {
+            sessions,
+            sink,
+            clock,
+            schedule: Mutex::new(Schedule::new(from, until, rate, workers.max(1))),
+            generator: Mutex::new(Generator::new(model, keys, seed, mix)),
+            closed: CancellationToken::new(),
+            counts: Counts::default(),
+        }
+    }
+
+    fn schedule(&self) -> MutexGuard<'_, Schedule> {
+        self.schedule.lock().unwrap_or_else(|p| p.into_inner())
+    }
+    fn generator(&self) -> MutexGuard<'_, Generator> {
+        self.generator.lock().unwrap_or_else(|p| p.into_inner())
+    }
+
+    fn report_dropped(&self, dropped: &[Time]) {
+        self.counts.dropped.fetch_add(dropped.len() as u64, Ordering::Relaxed);
+        dropped.iter().for_each(|&intended| self.sink.dropped(intended));
+    }
+
+    /// Drops the starts that no worker took in time. Returns when to check again.
+    fn drop_expired(&self) -> Option<Time> {
+        let mut dropped = vec![];
+        let next = self.schedule().expire(self.clock.now(), &mut dropped);
+        self.report_dropped(&dropped);
+        next
+    }
+
+    fn woke(&self, wanted: Time) {
+        let late = self.clock.now().since(wanted).as_nanos() as u64;
+        self.counts.latest_wake.fetch_max(late, Ordering::Relaxed);
+    }
+
+    /// Claims the next start. Returns it with the time of the claim.
+    fn claim(&self, was_busy: bool) -> (Claim, Time) {
+        let (now, mut dropped) = (self.clock.now(), vec![]);
+        let mut schedule = self.schedule();
+        if was_busy {
+            schedule.done(now);
+        }
+        let claim = schedule.claim(now, &mut dropped);
+        if matches!(claim, Claim::Start(intended) if intended <= now) {
+            schedule.begin(now);
+        }
+        drop(schedule);
+        self.report_dropped(&dropped);
+        (claim, now)
+    }
+
+    /// Waits for the next start, and returns its intended time. The schedule then counts the worker as busy. `None`:
+    /// the load is over.
+    async fn next_start(&self, mut was_busy: bool) -> Option<Time> {
+        let intended = loop {
+            match self.claim(std::mem::take(&mut was_busy)) {
+                (Claim::Start(intended), now) if intended <= now => return Some(intended),
+                (Claim::Start(intended), _) => break intended,
+                (Claim::Behind, _) => tokio::task::yield_now().await,
+                (Claim::Over, _) => return None,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.clock.sleep_until(intended) => self.woke(intended),
+            () = self.closed.cancelled() => {}
+        }
+        let mut schedule = self.schedule();
+        schedule.stands(intended).then(|| {
+            schedule.begin(self.clock.now());
+            intended
+        })
+    }
+
+    /// Waits until a new client has started. Other workers make the starts in the meantime.
+    async fn await_client(&self, session: &mut Session) {
+        self.counts.starting.fetch_add(1, Ordering::Relaxed);
+        tokio::select! {
+            biased;
+            () = session.started() => {}
+            () = self.closed.cancelled() => {}
+        }
+        self.counts.starting.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    async fn operate(&self, session: &mut Session, intended: Time) {
+        self.counts.started.fetch_add(1, Ordering::Relaxed);
+        let process = session.process();
+        let call = self.generator().next(process);
+        let id = self.sink.invoked(Invocation {
+            process,
+            node: session.node(&call),
+            intended,
+            invoked: self.clock.now().max(intended),
+            stage: Stage::Load,
+            call: session.choose_request(&call),
+        });
+        let outcome = session.invoke(&call).await;
+        self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
+        self.generator().told(&call, &outcome);
+        let count = match outcome {
+            Outcome::Ok(_) => &self.counts.ok,
+            Outcome::Fail(_) => &self.counts.failed,
+            Outcome::Unknown(_) => &self.counts.unknown,
+        };
+        count.fetch_add(1, Ordering::Relaxed);
+        if session.renew(&outcome) && session.is_starting() {
+            self.await_client(session).await;
+        }
+    }
+
+    fn summary(&self) -> Summary {
+        let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        let (ok, failed) = (load(&self.counts.ok), load(&self.counts.failed));
+        let unknown = load(&self.counts.unknown);
+        Summary {
+            started: ok + failed + unknown,
+            ok,
+            failed,
+            unknown,
+            dropped: load(&self.counts.dropped),
+            panics: self.sessions.panics(),
+            clients_not_made: self.sessions.not_made(),
+            latest_wake: Duration::from_nanos(load(&self.counts.latest_wake)),
+            ended: self.schedule().end(),
+            next_process: self.sessions.next_process(),
+            final_calls: self.generator().final_calls(),
+        }
+    }
+}
+
+async fn work(shared: Arc<Shared>, mut session: Session) {
+    let mut was_busy = false;
+    while let Some(intended) = shared.next_start(was_busy).await {
+        was_busy = true;
+        shared.operate(&mut session, intended).await;
+        // Yield, so that a client that answers at once does not keep other tasks from running.
+        tokio::task::coop::consume_budget().await;
+    }
+}

@@ -1,0 +1,108 @@
+//! Finds the times in which firedrill itself keeps the workers busy, so that the operations that are dropped then are
+//! not charged to the system.
+//!
+//! A task measures how long it waits for the runtime. An operation waits like that several times, and the recorded
+//! times include it. The runner is saturated if these waits can account for the whole time that a worker has for one
+//! operation. If the system is slow or hangs, that time is long, and the runtime is idle.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::Shared;
+use super::schedule::STALL;
+use firedrill_check::history::Time;
+
+/// The time between two measurements.
+const PERIOD: Duration = Duration::from_millis(10);
+
+/// Timers may be this late on an idle machine.
+const TIMER_RESOLUTION: Duration = Duration::from_millis(2);
+
+/// The length of the intervals that are judged.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// How often an operation may wait for the runtime, in its worker and in the tasks of its connection.
+const WAITS: u32 = 8;
+
+/// The measurements of one interval.
+#[derive(Debug, Default)]
+struct Interval {
+    measurements: u32,
+    total_wait: Duration,
+    /// Whether at least half of the workers waited for their clients to start.
+    lacks_clients: bool,
+}
+
+impl Interval {
+    /// Returns the delay that the runner may have added to each operation, if it was saturated. `started`: the number
+    /// of operations that began within `length`.
+    fn delay(&self, length: Duration, workers: u32, started: u64) -> Option<Duration> {
+        let delay = self.total_wait / self.measurements.max(1) * WAITS;
+        let is_slow = (delay * u32::try_from(started).unwrap_or(u32::MAX)) >= length * workers;
+        (is_slow || self.lacks_clients).then_some(delay)
+    }
+}
+
+/// Reports each interval in which the runner was saturated, until the load ends.
+pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
+    let clock = shared.clock;
+    let started = || shared.counts.started.load(Ordering::Relaxed);
+    let mut reported = Time::ZERO;
+    let mut report = |from: Time, to: Time, delay: Duration| {
+        shared.sink.saturated(from.max(reported), to, delay);
+        reported = to;
+    };
+    let (mut from, mut before, mut interval) = (clock.now(), started(), Interval::default());
+    loop {
+        let due = clock.now() + PERIOD;
+        tokio::select! {
+            biased;
+            () = clock.sleep_until(due) => {}
+            () = shared.closed.cancelled() => {}
+        }
+        let awake = clock.now();
+        tokio::task::yield_now().await;
+        let now = clock.now();
+        let wait = awake.since(due + TIMER_RESOLUTION) + now.since(awake);
+        interval.measurements += 1;
+        interval.total_wait += wait;
+        interval.lacks_clients |= shared.counts.starting.load(Ordering::Relaxed) * 2 >= workers;
+        let is_over = shared.closed.is_cancelled();
+        if now.since(from) < INTERVAL && !is_over {
+            continue;
+        }
+        let delay = interval.delay(now.since(from), workers, started() - before);
+        let backlog = shared.schedule().oldest().filter(|oldest| now.since(*oldest) > STALL);
+        match (delay, backlog) {
+            // Even dropping the starts takes too long.
+            (_, Some(oldest)) => report(oldest.min(from), now, delay.unwrap_or(wait)),
+            (Some(delay), None) => report(from, now, delay),
+            // The whole process stood still, so that starts expired although workers were free.
+            (None, None) if wait + PERIOD >= STALL => report(due - PERIOD, now, wait),
+            (None, None) => {}
+        }
+        if is_over {
+            return;
+        }
+        (from, before, interval) = (now, started(), Interval::default());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runner_is_saturated_if_its_waits_fill_the_time_of_the_workers() {
+        let is_saturated = |wait_us: u64, started| {
+            let total_wait = Duration::from_micros(wait_us) * 20;
+            let interval = Interval { measurements: 20, total_wait, lacks_clients: false };
+            interval.delay(INTERVAL, 200, started).is_some()
+        };
+        assert!(is_saturated(4_000, 4_500), "each operation takes 11 ms, mostly waiting");
+        assert!(!is_saturated(100, 4_500), "the system needs 11 ms");
+        assert!(!is_saturated(4_000, 250), "the system needs 200 ms, on a busy machine");
+        assert!(!is_saturated(50_000, 0), "the system hangs, on a busy machine");
+    }
+}

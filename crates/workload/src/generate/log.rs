@@ -1,0 +1,55 @@
+//! Message logs: each process numbers its messages to each log, and readers follow the tail.
+//!
+//! A read starts at the furthest position that any reader has reached. One read in ten starts further back, to detect
+//! changes to old messages, and may start at the beginning while the log is short. The distance is limited, so that
+//! answers do not grow with the duration of the drill.
+
+use std::collections::BTreeMap;
+
+use super::{Chance, Script, each};
+use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply};
+use firedrill_check::quantity::Ratio;
+
+/// The maximum distance that a read starts further back, in messages.
+pub(super) const BACK: u32 = 256;
+
+pub(super) struct Logs {
+    /// For each log, the offset after the last message that any reader received.
+    tails: Vec<u64>,
+    sequences: BTreeMap<(Process, Key), u32>,
+}
+
+impl Logs {
+    pub(super) fn new(keys: u32) -> Self {
+        Logs { tails: vec![0; keys as usize], sequences: BTreeMap::new() }
+    }
+}
+
+impl Script for Logs {
+    fn next(&mut self, chance: &mut Chance, process: Process) -> Call {
+        let key = chance.below(self.tails.len() as u32);
+        if chance.reads() {
+            let steps_back = chance.happens(Ratio::new(0.1));
+            let back = if steps_back { chance.below(2 * BACK).min(BACK) } else { 0 };
+            let from = self.tails[key as usize].saturating_sub(u64::from(back));
+            return Call::ReadLog { key, from };
+        }
+        let next = self.sequences.entry((process, key)).or_default();
+        let message = Message { sender: process, sequence: *next };
+        *next += 1;
+        Call::Append { key, message }
+    }
+
+    fn told(&mut self, call: &Call, outcome: &Outcome) {
+        if let (Call::ReadLog { key, from }, Outcome::Ok(Reply::Messages(messages))) =
+            (call, outcome)
+            && let Some(tail) = self.tails.get_mut(*key as usize)
+        {
+            *tail = (*tail).max(from.saturating_add(messages.len() as u64));
+        }
+    }
+
+    fn final_calls(&self) -> Vec<Call> {
+        each(self.tails.len() as u32, |key| Call::ReadLog { key, from: 0 })
+    }
+}

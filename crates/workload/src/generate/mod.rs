@@ -1,0 +1,133 @@
+//! Generators, which choose the next call. Each model has its own file.
+//!
+//! Invariant: a generator is pure and seeded. With the same seed and the same inputs in the same order, it generates
+//! the same calls. It has no clock and does no I/O. Its random numbers come from a single ChaCha8 stream.
+//!
+//! Objects that only grow (sets, lists) are replaced by new ones after some additions, and logs are read from the
+//! last reader's position. The size of an answer is therefore bounded, regardless of the duration of the drill.
+//! [`Generator::final_calls`] still covers everything that was ever written to.
+//!
+//! The engine decides when a call is made, and the checks interpret its answer.
+
+mod bank;
+mod counter;
+mod list_append;
+mod log;
+mod queue;
+mod register;
+mod requests;
+mod rolling;
+mod set;
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::Model;
+use firedrill_check::history::{Call, Key, Outcome, Process};
+use firedrill_check::quantity::Ratio;
+
+/// The share of each kind of call.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Mix {
+    /// The share of reads among all calls. Queues have no reads and requests have nothing else, so both ignore it.
+    pub reads: Ratio,
+    /// The share of compare-and-sets among a register's writes. Other models ignore it.
+    pub cas: Ratio,
+}
+
+impl Mix {
+    /// Returns the default mix for a model: half of the calls are reads, or fewer if a read returns a whole
+    /// collection.
+    pub fn of(model: Model) -> Mix {
+        let reads = match model {
+            Model::Set => 0.1,
+            Model::Log | Model::Bank => 0.3,
+            _ => 0.5,
+        };
+        Mix { reads: Ratio::new(reads), cas: Ratio::new(0.3) }
+    }
+}
+
+/// Generates the calls of one model from random numbers.
+trait Script: Send {
+    fn next(&mut self, chance: &mut Chance, process: Process) -> Call;
+    fn told(&mut self, _call: &Call, _outcome: &Outcome) {}
+    fn final_calls(&self) -> Vec<Call>;
+}
+
+/// The random numbers of a generator, and the mix of calls.
+struct Chance {
+    rng: ChaCha8Rng,
+    mix: Mix,
+}
+
+impl Chance {
+    /// Returns a random number below `n`, or 0 if `n` is 0.
+    fn below(&mut self, n: u32) -> u32 {
+        self.rng.random_range(0..n.max(1))
+    }
+    fn between(&mut self, low: i64, high: i64) -> i64 {
+        self.rng.random_range(low..=high)
+    }
+    fn happens(&mut self, share: Ratio) -> bool {
+        self.rng.random_bool(share.fraction())
+    }
+    fn reads(&mut self) -> bool {
+        self.happens(self.mix.reads)
+    }
+}
+
+/// Generates the calls of one drill.
+pub struct Generator {
+    chance: Chance,
+    script: Box<dyn Script>,
+}
+
+impl std::fmt::Debug for Generator {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.debug_struct("Generator").field("mix", &self.chance.mix).finish_non_exhaustive()
+    }
+}
+
+impl Generator {
+    /// Returns a generator that uses `keys` objects at a time, or the model's minimum if that is higher.
+    pub fn new(model: Model, keys: u32, seed: u64, mix: Mix) -> Generator {
+        let keys = keys.max(model.fewest_keys());
+        let script: Box<dyn Script> = match model {
+            Model::Register => Box::new(register::Registers::new(keys)),
+            Model::Counter => Box::new(counter::Counters { keys }),
+            Model::Set => Box::new(set::Sets::new(keys)),
+            Model::Queue => Box::new(queue::Queues { keys, next: 0 }),
+            Model::Log => Box::new(log::Logs::new(keys)),
+            Model::Bank => Box::new(bank::Bank { keys }),
+            Model::ListAppend => Box::new(list_append::Lists::new(keys)),
+            Model::Requests => Box::new(requests::Requests { keys }),
+        };
+        Generator { chance: Chance { rng: ChaCha8Rng::seed_from_u64(seed), mix }, script }
+    }
+
+    /// Returns the next call for this process.
+    pub fn next(&mut self, process: Process) -> Call {
+        self.script.next(&mut self.chance, process)
+    }
+
+    /// Reports the outcome of a call. This is optional, but makes later calls more useful, for example a
+    /// compare-and-set that can succeed, or a log read that starts where the last one ended.
+    pub fn told(&mut self, call: &Call, outcome: &Outcome) {
+        self.script.told(call, outcome);
+    }
+
+    /// Returns the calls that read back everything that was ever written to, after all faults have healed. A
+    /// [`Call::Dequeue`] means that the whole queue must be drained.
+    pub fn final_calls(&self) -> Vec<Call> {
+        self.script.final_calls()
+    }
+}
+
+/// Returns one call for each key.
+fn each(keys: u32, call: impl Fn(Key) -> Call) -> Vec<Call> {
+    (0..keys).map(call).collect()
+}
+
+#[cfg(test)]
+mod tests;
