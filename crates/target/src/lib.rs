@@ -84,9 +84,19 @@ pub enum TargetError {
         /// What happened, the end of the node's log, and the remedy.
         why: String,
     },
+    /// An error of the target's own type.
+    #[error(transparent)]
+    Platform(Box<dyn std::error::Error + Send + Sync>),
     /// Any other error.
     #[error("{0}")]
     Other(String),
+}
+
+impl TargetError {
+    /// Wraps an error of the target's own type.
+    pub fn platform(error: impl std::error::Error + Send + Sync + 'static) -> TargetError {
+        TargetError::Platform(Box::new(error))
+    }
 }
 
 /// Returns the node with this name.
