@@ -3,11 +3,6 @@
 //! server. `cargo bench --bench kubernetes` prints the results, in milliseconds unless stated otherwise. Needs the lab
 //! (root, Go), or the cluster in `FIREDRILL_TEST_KUBECONFIG`.
 
-#[path = "../tests/lab/mod.rs"]
-mod lab;
-#[path = "../tests/runner/mod.rs"]
-mod runner;
-
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -18,9 +13,9 @@ use firedrill::target::Target;
 use firedrill::target::kubernetes::{
     Chosen, Clients, Commands, Kubernetes, Options, Pods, Which, survey,
 };
+use firedrill_testkit::Home;
+use firedrill_testkit::lab::{Cluster, cluster};
 use futures::future::try_join_all;
-use lab::{Cluster, cluster};
-use runner::Home;
 use serde_json::json;
 
 /// How many times each partition is applied and healed.

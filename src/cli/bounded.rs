@@ -169,7 +169,7 @@ fn spare() -> u64 {
     allowed.chain(left).min().map_or(u64::MAX, |bytes: u64| (bytes / 10 * 9) >> 20 << 20)
 }
 
-/// The memory limit needs a separate process: see `tests/others.rs`.
+/// The memory limit needs a separate process: see `tests/cli/imported_histories.rs`.
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,7 +9,7 @@ use firedrill::agent::network::protocol::{HeldLink, Order, Shaping, Way};
 use firedrill::condition::Link;
 use firedrill::quantity::Ratio;
 
-use crate::lab::*;
+use crate::namespaces::*;
 
 #[test]
 fn connection_stalls_during_cut_and_resumes_after_heal() {

@@ -1,9 +1,9 @@
-//! Runs the shaping tests again on a kernel with netem, and the cgroup v2 tests (`groups`). Boots Debian's cloud
+//! Runs the shaping tests again on a kernel with netem, and the cgroup v2 tests (`cgroups`). Boots Debian's cloud
 //! kernel in QEMU with this test executable in the initramfs. Its output, with the measured values, comes back over
 //! the serial console.
 //!
-//! Needs QEMU, busybox-static, and the kernel from `tests/agent/kernel`. Without them, the test is skipped and prints
-//! the reason; in CI, it fails instead. CI may skip the test with an older kernel (`tests/agent/kernel bullseye`),
+//! Needs QEMU, busybox-static, and the kernel from `tests/lab/fetch-guest-kernel`. Without them, the test is skipped and prints
+//! the reason; in CI, it fails instead. CI may skip the test with an older kernel (`tests/lab/fetch-guest-kernel bullseye`),
 //! because that release may leave Debian's archive.
 
 use std::collections::BTreeSet;
@@ -50,7 +50,7 @@ poweroff -f
 fn shaping_and_cgroup_tests_pass_on_a_netem_kernel() {
     match parts("target/guest-kernel") {
         Ok(parts) => {
-            let tests = "shaping:: lanes:: measured:: ends::what_cannot groups::";
+            let tests = "shaping:: devices:: shaping_accuracy:: lifecycle::what_cannot cgroups::";
             let passed = passed_in_guest(parts, tests);
             assert!(passed >= 25, "too few ran: {passed}");
         }
@@ -64,7 +64,7 @@ fn shaping_and_cgroup_tests_pass_on_a_netem_kernel() {
 #[test]
 fn old_kernel_is_recognized() {
     match parts("target/guest-kernel-bullseye") {
-        Ok(parts) => assert_eq!(passed_in_guest(parts, "older::kernel_without --ignored"), 1),
+        Ok(parts) => assert_eq!(passed_in_guest(parts, "old_kernels::kernel_without --ignored"), 1),
         Err(why) => println!("skipped: {why}"),
     }
 }
@@ -96,7 +96,7 @@ fn parts(kernel: &str) -> Result<(PathBuf, PathBuf), String> {
     let folder = kernel;
     let kernel = root.join(folder);
     if !kernel.join("vmlinuz").is_file() {
-        return Err(format!("there is no {folder}: run tests/agent/kernel"));
+        return Err(format!("there is no {folder}: run tests/lab/fetch-guest-kernel"));
     }
     let busybox = found("busybox").filter(|path| libraries(path).is_empty());
     let busybox = busybox.ok_or("busybox-static is not installed")?;

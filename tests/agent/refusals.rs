@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use firedrill::agent::network::protocol::Way;
 use firedrill::condition::Delivery;
 
-use crate::lab::*;
+use crate::namespaces::*;
 
 /// Asserts that the connection fails immediately, not after a TCP timeout.
 fn assert_reset(stream: &mut TcpStream) {

@@ -9,7 +9,7 @@ use firedrill::agent::network::protocol::{Shaping, Way};
 use firedrill::condition::Link;
 use firedrill::quantity::{Bandwidth, Ratio, Span};
 
-use crate::lab::*;
+use crate::namespaces::*;
 
 fn round_trip(near: &UdpSocket, far: &UdpSocket) -> Duration {
     for socket in [near, far] {

@@ -1,5 +1,5 @@
 //! JUnit XML for Jenkins and GitLab: one suite per run, one test case per result. There is no official schema. This
-//! follows the conventions collected at <https://github.com/testmoapp/junitxml>; `tests/schemas/junit.xsd` defines
+//! follows the conventions collected at <https://github.com/testmoapp/junitxml>; `tests/fixtures/junit.xsd` defines
 //! the subset that firedrill guarantees.
 //!
 //! Invariants: (classname, name) is unique in a file, because GitLab drops duplicates. Neither contains a seed or a

@@ -1,1 +1,43 @@
-//! Helpers for firedrill's tests.
+//! Helpers for firedrill's tests. `docs/development.md` describes how the tests run.
+//!
+//! This crate depends on no other crate of the workspace, so the unit tests of each can use it, and a change to one of
+//! them does not rebuild it.
+#![allow(missing_docs, clippy::new_without_default)]
+
+pub mod certificates;
+pub mod connect_proxy;
+pub mod containers;
+mod home;
+pub mod images;
+pub mod lab;
+pub mod pace;
+pub mod parallel;
+pub mod ports;
+pub mod signals;
+pub mod terminal;
+pub mod witness;
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+pub use home::*;
+
+/// The root folder of the repository.
+pub fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
+}
+
+/// The firedrill binary that cargo built for this test program or benchmark, which is in `deps` next to it.
+pub fn binary() -> &'static Path {
+    static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
+        std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("firedrill")
+    });
+    &PATH
+}
+
+/// Identifies the build of the [`binary`], without reading it.
+fn build_id() -> String {
+    let file = binary().metadata().unwrap();
+    format!("{:x}-{:x}-{:x}", file.mtime(), file.mtime_nsec(), file.len())
+}

@@ -1,5 +1,5 @@
 //! Tests how the leader is determined from the members' answers, and logins. Tests that need a real etcd are in
-//! `tests/etcd_client.rs`.
+//! `tests/clients/etcd.rs`.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,5 +1,5 @@
 //! Tests how the leader is determined, and which errors are definite. Tests that need a real PostgreSQL are in
-//! `tests/postgres_client.rs`.
+//! `tests/clients/postgres.rs`.
 
 use tokio_postgres::error::SqlState;
 

@@ -1,5 +1,5 @@
 //! Tests how the leader is determined, and which errors are definite. Tests that need a real Redis are in
-//! `tests/redis_client.rs`.
+//! `tests/clients/redis.rs`.
 
 use ::redis::{ErrorKind, RedisError};
 

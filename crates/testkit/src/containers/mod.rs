@@ -1,0 +1,483 @@
+//! Runs the embedded store in real containers: three nodes in three zones, each with its own address. Without a Docker
+//! engine, the tests are skipped; in CI, they fail.
+
+pub mod private_engine;
+pub mod remote_engine;
+pub mod single_node;
+
+use std::cell::RefCell;
+use std::io::Write;
+use std::process::{Command, Output, Stdio};
+use std::sync::OnceLock;
+
+use crate::{Home, eventually, pace};
+
+/// The nodes' image, which contains the firedrill binary.
+pub const IMAGE: &str = "firedrill/store-of-tests";
+
+thread_local! {
+    /// The environment variables that select the Docker engine for this thread's test.
+    static ENGINE: RefCell<Vec<(String, String)>> = const { RefCell::new(vec![]) };
+}
+
+/// A command that uses the Docker engine of this thread's test.
+fn at_engine(program: impl AsRef<std::ffi::OsStr>) -> Command {
+    let mut command = Command::new(program);
+    command.envs(ENGINE.with_borrow(Clone::clone));
+    command
+}
+
+/// Waits for the test's [turn](pace), and returns whether a Docker engine is available.
+pub fn engine() -> bool {
+    pace::await_turn();
+    static ANSWERS: OnceLock<bool> = OnceLock::new();
+    let answers = *ANSWERS.get_or_init(|| {
+        let mut version = Command::new("docker");
+        version.args(["version", "--format", "{{.Server.Version}}"]);
+        let answers = version.output().is_ok_and(|out| out.status.success());
+        if answers {
+            make_image();
+        }
+        answers
+    });
+    if !answers {
+        assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have a Docker engine");
+        println!("skipped: no Docker engine answers");
+    }
+    answers
+}
+
+pub fn docker(arguments: &str) -> String {
+    let out = try_docker(arguments);
+    assert!(out.status.success(), "docker {arguments}: {}", String::from_utf8_lossy(&out.stderr));
+    String::from_utf8(out.stdout).unwrap().trim().to_string()
+}
+
+pub fn try_docker(arguments: &str) -> Output {
+    at_engine("docker").args(arguments.split_whitespace()).output().unwrap()
+}
+
+/// The output of a Docker command with this format, line by line.
+fn lines(format: &str, arguments: &str) -> Vec<String> {
+    let words = arguments.split_whitespace();
+    let out = at_engine("docker").args(words).args(["--format", format]).output().unwrap();
+    let said = String::from_utf8_lossy(&out.stderr);
+    assert!(out.status.success(), "docker {arguments}: {said}");
+    String::from_utf8(out.stdout).unwrap().lines().map(String::from).collect()
+}
+
+/// The agent uses the same image, so no drill has to load one.
+fn make_image() {
+    let mut image = at_engine(crate::binary());
+    let image =
+        image.args(["image", "--docker", "--tag", &format!("{IMAGE}:latest")]).output().unwrap();
+    assert!(image.status.success(), "{}", String::from_utf8_lossy(&image.stderr));
+}
+
+/// Whether a connection succeeds, from the network namespace of process `from` or from the host.
+fn connects(from: Option<&str>, address: &str, port: u16) -> bool {
+    connect(from, address, port).status.success()
+}
+
+fn connect(from: Option<&str>, address: &str, port: u16) -> Output {
+    let connect = format!("exec 3<>/dev/tcp/{address}/{port}");
+    let mut argv: Vec<&str> = match from {
+        Some(pid) => vec!["nsenter", "--target", pid, "--net"],
+        None => vec![],
+    };
+    argv.extend(["timeout", "1", "bash", "-c", &connect]);
+    let mut command = Command::new(argv[0]);
+    command.args(&argv[1..]).output().unwrap()
+}
+
+/// A Compose project of three nodes, on a network that no other test uses.
+#[derive(Debug)]
+pub struct Nodes {
+    pub home: Home,
+    /// The project's name, if the test started it.
+    project: Option<String>,
+}
+
+/// The first three octets of a random network. Random, because several test programs may share an engine.
+fn free_network() -> String {
+    format!("{}.{}", free_prefix(), rand::random::<u8>())
+}
+
+/// The first two octets of random networks. The Kubernetes labs use networks below and above this range.
+pub fn free_prefix() -> String {
+    format!("10.{}", rand::random_range(133..=234u8))
+}
+
+/// The address and the command of node `n`.
+fn store(network: &str, n: usize) -> (String, Vec<String>) {
+    let address = |n: usize| format!("{network}.{}", 10 + n);
+    let (own, members) =
+        (address(n), [1, 2, 3].map(|n| format!("n{n}={}:7001", address(n))).join(","));
+    let command = format!(
+        "store --name n{n} --listen-client {own}:7000 --listen-peer {own}:7001 --member {members} --data /data"
+    );
+    (own, command.split(' ').map(String::from).collect())
+}
+
+impl Nodes {
+    /// Writes the Compose file without starting the project. `more`: additional settings for each service.
+    pub fn planned(more: &str) -> Nodes {
+        let network = free_network();
+        let mut text = "version: '2.4'\nservices:\n".to_string();
+        for n in 1..=3 {
+            let (own, command) = store(&network, n);
+            text += &format!(
+                "  n{n}:\n    image: {IMAGE}\n    labels: {{dc: dc{n}}}\n    networks: {{members: \
+                 {{ipv4_address: {own}}}}}\n    command: ['{}']\n{more}",
+                command.join("', '")
+            );
+        }
+        text +=
+            &format!("networks:\n  members:\n    ipam: {{config: [{{subnet: {network}.0/24}}]}}\n");
+        let home = Home::new();
+        home.write("compose.yaml", &text);
+        Nodes { home, project: None }
+    }
+
+    /// Starts nodes that communicate with each other only over IPv6.
+    pub fn speaking_ipv6() -> Nodes {
+        let nodes = Nodes::planned("");
+        let part = || rand::random_range(0x1000..=0xffff_u16);
+        let (net, text) =
+            (format!("fd0f:{:x}:{:x}:1", part(), part()), nodes.home.read("compose.yaml"));
+        let (v4, text) =
+            (text.split("subnet: ").nth(1).unwrap().split(".0/24").next().unwrap(), &text);
+        let mut text =
+            text.replace("members:\n    ipam", "members:\n    enable_ipv6: true\n    ipam");
+        text = text.replace(".0/24}", &format!(".0/24}}, {{subnet: '{net}::/64'}}"));
+        for n in 1..=3 {
+            let (own, new) = (format!("{v4}.{}", 10 + n), format!("[{net}::1{n}]"));
+            text = text.replace(&format!("n{n}={own}:7001"), &format!("n{n}={new}:7001"));
+            text = text.replace(&format!("'{own}:700"), "'[::]:700");
+            let v6 = format!("ipv4_address: {own}, ipv6_address: '{net}::1{n}'}}");
+            text = text.replace(&format!("ipv4_address: {own}}}"), &v6);
+        }
+        nodes.home.write("compose.yaml", &text);
+        nodes.brought_up()
+    }
+
+    fn brought_up(mut self) -> Nodes {
+        let project = format!("tested-{:08x}", rand::random::<u32>());
+        // Looks for the file, because `docker-compose version` takes half a second.
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        let old = std::env::split_paths(&path).any(|bin| bin.join("docker-compose").is_file());
+        let mut command = at_engine(if old { "docker-compose" } else { "docker" });
+        command.args((!old).then_some("compose"));
+        command.args(["--project-name", &project, "up", "--detach"]);
+        let out = command.current_dir(self.home.path(".")).output().unwrap();
+        self.project = Some(project);
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        self
+    }
+
+    /// Starts the nodes before the drill, with additional options for `docker run`. Sets the labels of a Compose
+    /// project, but saves the second of CPU time that Compose takes.
+    pub fn running(options: &str) -> Nodes {
+        let (network, project) = (free_network(), format!("tested-{:08x}", rand::random::<u32>()));
+        let nodes = Nodes { home: Home::new(), project: Some(project.clone()) };
+        let of_project = format!("--label com.docker.compose.project={project}");
+        docker(&format!("network create --subnet {network}.0/24 {of_project} {}", nodes.network()));
+        let started = [1, 2, 3].map(|n| {
+            let (own, command) = store(&network, n);
+            let run = format!(
+                "run --detach --name {project}_n{n}_1 --network {} --ip {own} {of_project} --label \
+                 com.docker.compose.service=n{n} --label com.docker.compose.container-number=1 --label \
+                 com.docker.compose.oneoff=False --label dc=dc{n} {options} {IMAGE}",
+                nodes.network()
+            );
+            let mut docker = at_engine("docker");
+            docker.args(run.split_whitespace()).args(command);
+            docker.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
+        });
+        for one in started {
+            let out = one.wait_with_output().unwrap();
+            assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        }
+        nodes
+    }
+
+    /// The `target` section of a scenario for these nodes.
+    pub fn target(&self) -> String {
+        match &self.project {
+            None => "docker: {compose: compose.yaml, zone_label: dc, ports: {client: 7000}}".into(),
+            Some(project) => {
+                format!("docker: {{project: {project}, zone_label: dc, ports: {{client: 7000}}}}")
+            }
+        }
+    }
+
+    /// A scenario for drills that are killed. It has a low steady-state threshold, so that it injects the faults
+    /// early. Each fault affects one node.
+    pub fn brief_scenario(&self, faults: &str) {
+        let target = self.target();
+        self.home.write(
+            "s.yaml",
+            &format!(
+                "name: brief\ntarget: {{{target}}}\nlease: 2s\nworkload: {{client: store, model: register, \
+                 workers: 20, rate: 25/s, keys: 5, timeout: 2s}}\nsteady_state: {{window: 500ms, \
+                 success: 1%, rate: 1%}}\nrecover: 1s\nfaults:\n{faults}checks: [{{availability: {{at_least: \
+                 0%}}}}]\n"
+            ),
+        );
+    }
+
+    /// Writes a scenario with these faults.
+    pub fn scenario(&self, faults: &str) {
+        let target = self.target();
+        self.home.write(
+            "s.yaml",
+            &format!(
+                "name: short\ntarget: {{{target}}}\nlease: 2s\nworkload: {{client: store, model: register, \
+                 workers: 20, rate: 25/s, keys: 5, timeout: 2s}}\nsteady_state: {{window: 900ms, \
+                 success: 20%, rate: 10%}}\nfaults:\n{faults}checks: [linearizable, \
+                 {{lost-writes: {{max: 0}}}}]\nrecover: 3s\n"
+            ),
+        );
+    }
+
+    pub fn network(&self) -> String {
+        format!("{}_members", self.project.as_deref().expect("brought up by the test"))
+    }
+
+    /// The ID of a node's container.
+    pub fn container(&self, service: &str) -> String {
+        let [id] = self.containers([service]);
+        id
+    }
+
+    /// The IDs of these nodes' containers, from a single request.
+    fn containers<const N: usize>(&self, services: [&str; N]) -> [String; N] {
+        let project = self.project.as_deref().expect("brought up by the test");
+        let all = lines(
+            "{{.Label \"com.docker.compose.service\"}}={{.ID}}",
+            &format!("ps --all --no-trunc --filter label=com.docker.compose.project={project}"),
+        );
+        services.map(|service| {
+            let of =
+                |line: &String| Some(line.strip_prefix(service)?.strip_prefix('=')?.to_string());
+            match &all.iter().filter_map(of).collect::<Vec<_>>()[..] {
+                [id] => id.to_string(),
+                other => panic!("{service}: {other:?}"),
+            }
+        })
+    }
+
+    /// Runs `docker inspect` with this format on the containers of these nodes.
+    fn inspect<const N: usize>(&self, services: [&str; N], format: &str) -> [String; N] {
+        let ids = self.containers(services).join(" ");
+        lines(format, &format!("inspect {ids}")).try_into().expect("a line a container")
+    }
+
+    /// Whether a node's connection to a closed port is refused, and not dropped on the way.
+    pub fn refuses(&self, from: &str, address: &str, port: u16) -> bool {
+        let [pid] = self.inspect([from], "{{.State.Pid}}");
+        let out = connect(Some(&pid), address, port);
+        String::from_utf8_lossy(&out.stderr).contains("refused")
+    }
+
+    /// Whether a node can connect to this address.
+    pub fn arrives(&self, from: &str, address: &str, port: u16) -> bool {
+        let [pid] = self.inspect([from], "{{.State.Pid}}");
+        connects(Some(&pid), address, port)
+    }
+
+    /// The result of connecting to each node, from the host and from every other node.
+    pub fn reached(&self) -> String {
+        let nodes = ["n1", "n2", "n3"];
+        let of = "{{.State.Pid}}/{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+        let places = self.inspect(nodes, of).map(|place| {
+            let (pid, address) = place.split_once('/').unwrap();
+            (pid.to_string(), address.to_string())
+        });
+        let mut seen = vec![];
+        for (to, (_, address)) in nodes.iter().zip(&places) {
+            seen.push(format!("clients {to} {}", connects(None, address, 7000)));
+            for (from, (pid, _)) in nodes.iter().zip(&places).filter(|(from, _)| *from != to) {
+                let arrives = connects(Some(pid), address, 7001);
+                seen.push(format!("{from} {to} {arrives}"));
+            }
+        }
+        seen.join("\n")
+    }
+
+    /// Everything on a node that a fault could have changed: its state, its limits, and the rules and queues of its
+    /// network.
+    pub fn look(&self, service: &str) -> String {
+        let [seen] = self.look_at([service]);
+        seen
+    }
+
+    /// Like `look`, for several nodes.
+    pub fn look_at<const N: usize>(&self, services: [&str; N]) -> [String; N] {
+        let what =
+            "{{.State.Pid}}/{{.State.Status}}:{{.HostConfig.Memory}}:{{.HostConfig.CpuQuota}}";
+        self.inspect(services, what).map(|said| {
+            let (pid, state) = said.split_once('/').unwrap();
+            seen(pid, state)
+        })
+    }
+
+    /// By how many seconds the clock of a new process in the node is off, after firedrill has had time to skew it.
+    pub fn clock_off(&self, service: &str) -> u64 {
+        let mut witness = at_engine("docker");
+        witness.args([
+            "exec",
+            "--interactive",
+            &self.container(service),
+            "/firedrill",
+            "clock-witness",
+        ]);
+        let mut witness = witness.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+        let mut input = witness.stdin.take().unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(300));
+        let now = || {
+            let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+            now.unwrap().as_secs()
+        };
+        let asked = now();
+        writeln!(input).unwrap();
+        drop(input);
+        let said = String::from_utf8(witness.wait_with_output().unwrap().stdout).unwrap();
+        let wall = said.strip_prefix("wall=").and_then(|text| text.split('.').next());
+        let wall: u64 =
+            wall.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{said:?}"));
+        // The process read its clock between the request and its answer.
+        asked.saturating_sub(wall).max(wall.saturating_sub(now()))
+    }
+
+    /// The containers that a run created: its agents, and the nodes of its own Compose project.
+    pub fn helpers(&self) -> Vec<String> {
+        let run = self.home.the_run().file_name().unwrap().to_string_lossy().into_owned();
+        let mut found = vec![];
+        for filter in [
+            format!("label=firedrill.run={run}"),
+            format!("label=com.docker.compose.project=firedrill-{}", run.to_lowercase()),
+        ] {
+            let names = docker(&format!("ps --all --format {{{{.Names}}}} --filter {filter}"));
+            found.extend(names.lines().map(String::from));
+        }
+        found
+    }
+
+    pub fn assert_no_helpers(&self) {
+        eventually("no container of the run is left", || match &self.helpers()[..] {
+            [] => Ok(()),
+            left => Err(format!("{left:?}")),
+        });
+    }
+}
+
+/// The network settings, limits and disk space of a container, read through its first process.
+fn seen(pid: &str, state: &str) -> String {
+    let inside = |command: &str| {
+        let argv = format!("--target {pid} --net {command}");
+        let out = Command::new("nsenter").args(argv.split_whitespace()).output().unwrap();
+        String::from_utf8(out.stdout).unwrap()
+    };
+    let (rules, queues, links) = (
+        inside("nft --stateless list ruleset"),
+        inside("tc qdisc show"),
+        inside("ip -o link show"),
+    );
+    // The numbers of interfaces change with each start.
+    let names: Vec<&str> = links.lines().filter_map(|l| l.split(": ").nth(1)).collect();
+    let names: Vec<&str> = names.iter().filter_map(|n| n.split('@').next()).collect();
+    // So do the ports of Docker's embedded resolver.
+    let word = |word: &str| match word.rsplit(':').next().and_then(|n| n.parse::<u16>().ok()) {
+        Some(port) if port >= 10_000 => word.replace(&port.to_string(), "PORT"),
+        _ => word.to_string(),
+    };
+    let rules: Vec<String> = rules.split([' ', '\n']).map(word).collect();
+    // The free space of the file system at /full, if the node has one.
+    let room = Command::new("stat")
+        .args(["--file-system", "--format", "%a"])
+        .arg(std::path::Path::new("/proc").join(pid).join("root").join("full"))
+        .output()
+        .unwrap();
+    let room = String::from_utf8(room.stdout).unwrap();
+    let limits = limits(pid);
+    assert!(pid == "0" || !limits.is_empty(), "no control group of process {pid} can be read");
+    format!("{state}\n{limits}\n{room}{}\n{queues}\n{names:?}", rules.join(" "))
+}
+
+/// The cgroup limits of a process, with cgroup v1 or v2.
+pub fn limits(pid: &str) -> String {
+    const FILES: [(&str, &[&str]); 5] = [
+        ("blkio", &["blkio.throttle.read_bps_device", "blkio.throttle.write_bps_device"]),
+        ("cpu", &["cpu.cfs_quota_us", "cpu.cfs_period_us", "cpu.shares"]),
+        ("memory", &["memory.limit_in_bytes"]),
+        ("freezer", &["freezer.state"]),
+        ("", &["cpu.max", "memory.max", "memory.high", "io.max", "cgroup.freeze"]),
+    ];
+    let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    let mut found = vec![];
+    for line in groups.lines() {
+        let mut parts = line.splitn(3, ':').skip(1);
+        let (Some(controllers), Some(group)) = (parts.next(), parts.next()) else { continue };
+        for (controller, files) in FILES {
+            if !controllers.split(',').any(|c| c == controller) {
+                continue;
+            }
+            for file in files {
+                let path = format!("/sys/fs/cgroup/{controllers}/{group}/{file}");
+                if let Ok(value) = std::fs::read_to_string(path) {
+                    found.push(format!("{file} {}", value.trim()));
+                }
+            }
+        }
+    }
+    found.sort();
+    found.join(", ")
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        // Also removes the containers of runs that a failed test left. `Home` stops their watchdogs.
+        let mut labels: Vec<String> = vec![];
+        for run in self.home.runs() {
+            let run = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            labels.push(format!("com.docker.compose.project=firedrill-{}", run.to_lowercase()));
+            labels.push(format!("firedrill.run={run}"));
+        }
+        // Does the same as `docker-compose down --volumes --timeout 0`, which takes half a second of CPU time.
+        labels.extend(self.project.iter().map(|name| format!("com.docker.compose.project={name}")));
+        for (list, remove) in [("ps --all", "rm --force --volumes"), ("network ls", "network rm")] {
+            let found = |label| {
+                let ids = try_docker(&format!("{list} --quiet --filter label={label}")).stdout;
+                String::from_utf8_lossy(&ids).split_whitespace().map(String::from).collect()
+            };
+            let ids: Vec<String> =
+                labels.iter().flat_map(|label| -> Vec<_> { found(label) }).collect();
+            if !ids.is_empty() {
+                try_docker(&format!("{remove} {}", ids.join(" ")));
+            }
+        }
+    }
+}
+
+/// A container on the nodes' network that is not a node, identified by its name.
+#[derive(Debug)]
+pub struct Stranger(pub String);
+
+impl Stranger {
+    pub fn beside(nodes: &Nodes) -> Stranger {
+        let name = format!("outside-{:08x}", rand::random::<u32>());
+        docker(&format!(
+            "run --detach --interactive --name {name} --network {} --entrypoint /firedrill {IMAGE} agent-within \
+             --lease 1h",
+            nodes.network()
+        ));
+        Stranger(name)
+    }
+}
+
+impl Drop for Stranger {
+    fn drop(&mut self) {
+        try_docker(&format!("rm --force {}", self.0));
+    }
+}

@@ -1,0 +1,355 @@
+//! Runs the firedrill binary in a separate folder: starts it, reads its output, sends it signals, and looks for what
+//! it left behind.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// Longer than any step takes, even on a busy machine.
+pub const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Three nodes and three seconds of load. One node is killed for a second. Takes about 6 s.
+pub const SHORT: &str = r#"
+name: short
+target: {local: {zones: {dc1: 1, dc2: 1, dc3: 1}}}
+workload: {client: store, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}
+steady_state: {window: 900ms, success: 20%, rate: 10%}
+faults:
+  - {at: 1s, for: 1s, inject: {kill: {nodes: one}}}
+checks: [linearizable, {lost-writes: {max: 0}}]
+duration: 3s
+"#;
+
+/// `SHORT` with other faults.
+pub fn with_faults(faults: &str) -> String {
+    SHORT.replace("  - {at: 1s, for: 1s, inject: {kill: {nodes: one}}}\n", faults)
+}
+
+/// A folder for a single test: firedrill's working directory, which also contains its temporary files.
+#[derive(Debug)]
+pub struct Home {
+    folder: tempfile::TempDir,
+}
+
+/// The result of a firedrill process that has exited.
+#[derive(Debug)]
+pub struct Ran {
+    /// `None` if a signal terminated it.
+    pub code: Option<i32>,
+    pub out: String,
+    pub err: String,
+}
+
+/// A running firedrill process.
+#[derive(Debug)]
+pub struct Going {
+    pub child: Child,
+    out: PathBuf,
+    err: PathBuf,
+}
+
+impl Home {
+    pub fn new() -> Home {
+        let folder = tempfile::tempdir().unwrap();
+        fs::create_dir(folder.path().join("tmp")).unwrap();
+        Home { folder }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub fn write(&self, name: &str, text: &str) -> PathBuf {
+        let path = self.path(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        path
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap_or_else(|e| panic!("{name}: {e}"))
+    }
+
+    /// A firedrill command with these arguments, separated by spaces.
+    pub fn command(&self, arguments: &str) -> Command {
+        let mut command = Command::new(crate::binary());
+        command.args(arguments.split_whitespace()).current_dir(self.folder.path());
+        command.env("TMPDIR", self.path("tmp")).stdin(Stdio::null());
+        for name in ["CI", "GITHUB_ACTIONS", "FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"] {
+            command.env_remove(name);
+        }
+        command
+    }
+
+    /// Runs a command until it exits.
+    pub fn run(&self, arguments: &str) -> Ran {
+        self.start(arguments).end()
+    }
+
+    /// Repeats a drill that was inconclusive because a node started too late or the clients completed too few
+    /// operations, which happens on a busy machine. Keeps only the run folders of the last attempt.
+    pub fn at_work(&self, arguments: &str) -> Ran {
+        let idle = [
+            "not enough work",
+            "the steady state did not hold",
+            "machine was too busy",
+            "too uncertain for a verdict",
+            "too much for the demo store",
+            "is running, but did not accept a connection",
+        ];
+        let is_idle = |ran: &Ran| idle.iter().any(|words| one_line(&ran.out).contains(words));
+        self.until_not(|| self.command(arguments), is_idle)
+    }
+
+    /// Like `at_work`, with a separate command, but repeats the drill until it is conclusive. On a busy machine, the
+    /// confirmation of a fault may also time out.
+    pub fn conclusive(&self, command: impl Fn() -> Command) -> Ran {
+        self.until_not(command, |_| true)
+    }
+
+    fn until_not(&self, command: impl Fn() -> Command, is_vain: impl Fn(&Ran) -> bool) -> Ran {
+        const ATTEMPTS: usize = 5;
+        for _ in 1..ATTEMPTS {
+            let ran = self.start_command(command()).end();
+            if ran.code != Some(3) || !is_vain(&ran) {
+                return ran;
+            }
+            println!("again: {}", ran.out);
+            fs::remove_dir_all(self.path("reports")).unwrap();
+        }
+        self.start_command(command()).end()
+    }
+
+    /// Starts a command without waiting for it.
+    pub fn start(&self, arguments: &str) -> Going {
+        self.start_command(self.command(arguments))
+    }
+
+    pub fn start_command(&self, mut command: Command) -> Going {
+        static COUNT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
+        let count = COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        let (out, err) = (self.path(&format!("out-{count}")), self.path(&format!("err-{count}")));
+        command.stdout(File::create(&out).unwrap()).stderr(File::create(&err).unwrap());
+        Going { child: command.spawn().unwrap(), out, err }
+    }
+
+    /// The run folders in `reports`.
+    pub fn runs(&self) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.path("reports")).into_iter().flatten().flatten();
+        let mut runs: Vec<PathBuf> = entries.map(|e| e.path()).filter(|p| p.is_dir()).collect();
+        runs.sort();
+        runs
+    }
+
+    /// The only run folder.
+    pub fn the_run(&self) -> PathBuf {
+        match &self.runs()[..] {
+            [run] => run.clone(),
+            other => panic!("not one run: {other:?}"),
+        }
+    }
+
+    /// The PID and the command line of every process that has this home's TMPDIR, whatever its parent is.
+    pub fn processes(&self) -> Vec<(Pid, String)> {
+        let mark = format!("TMPDIR={}", self.path("tmp").display());
+        let mut found = vec![];
+        for entry in fs::read_dir("/proc").unwrap().flatten() {
+            if !entry.file_name().as_encoded_bytes()[0].is_ascii_digit() {
+                continue;
+            }
+            let Ok(environment) = fs::read(entry.path().join("environ")) else { continue };
+            // Searches text instead of bytes, because the standard library's text search is fast even in debug builds.
+            let carries = String::from_utf8_lossy(&environment).split('\0').any(|e| e == mark);
+            let stat = fs::read_to_string(entry.path().join("stat")).unwrap_or_default();
+            let dead = stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
+            if carries && !dead {
+                let command = fs::read(entry.path().join("cmdline")).unwrap_or_default();
+                let pid = entry.file_name().to_string_lossy().parse().unwrap();
+                let command = String::from_utf8_lossy(&command).replace('\0', " ");
+                found.push((Pid::from_raw(pid).unwrap(), command));
+            }
+        }
+        found
+    }
+
+    /// The only process whose command line contains `words`.
+    pub fn process(&self, words: &str) -> Pid {
+        let mut all = self.processes();
+        all.retain(|(_, command)| command.contains(words));
+        match &all[..] {
+            [(pid, _)] => *pid,
+            other => panic!("not one process `{words}`: {other:?}"),
+        }
+    }
+
+    /// The remaining processes and temporary files.
+    pub fn left(&self) -> Vec<String> {
+        let processes = self.processes();
+        let mut left: Vec<String> =
+            processes.iter().map(|(pid, c)| format!("{} {c}", pid.as_raw_nonzero())).collect();
+        let files = fs::read_dir(self.path("tmp")).unwrap().flatten();
+        left.extend(files.map(|f| f.path().display().to_string()));
+        left
+    }
+
+    pub fn assert_nothing_left(&self) {
+        eventually("nothing is left", || match &self.left()[..] {
+            [] => Ok(()),
+            left => Err(format!("{left:#?}")),
+        });
+    }
+}
+
+impl Drop for Home {
+    fn drop(&mut self) {
+        // Kills the remaining processes of a failed test.
+        for (pid, _) in self.processes() {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+    }
+}
+
+impl Going {
+    /// The standard error output so far.
+    pub fn said(&self) -> String {
+        fs::read_to_string(&self.err).unwrap()
+    }
+
+    /// Waits until the output contains `words`.
+    pub fn wait_for(&mut self, words: &str) -> &mut Going {
+        let began = Instant::now();
+        while !self.said().contains(words) {
+            let ended = self.child.try_wait().unwrap();
+            let late = began.elapsed() > PATIENCE;
+            assert!(ended.is_none() && !late, "no `{words}`, {ended:?}: {}", self.said());
+            std::thread::sleep(Duration::from_millis(10));
+        }
+        self
+    }
+
+    pub fn signal(&mut self, signal: Signal) -> &mut Going {
+        let pid = Pid::from_raw(self.child.id().cast_signed()).unwrap();
+        kill_process(pid, signal).unwrap();
+        self
+    }
+
+    /// Interrupts the drill with Ctrl-C. It then heals, writes its reports, and is inconclusive.
+    pub fn enough(mut self) -> Ran {
+        self.signal(Signal::INT);
+        self.end()
+    }
+
+    /// Waits for the exit. A drill that prints nothing for long hangs; a busy machine only makes it slow.
+    fn status(&mut self) -> ExitStatus {
+        let (mut printed, mut last) = (0, Instant::now());
+        loop {
+            if let Some(status) = self.child.try_wait().unwrap() {
+                return status;
+            }
+            let length = fs::metadata(&self.err).map_or(0, |file| file.len());
+            if length != printed {
+                (printed, last) = (length, Instant::now());
+            }
+            if last.elapsed() > 2 * PATIENCE {
+                let _ = self.child.kill();
+                panic!("does not end: {}", self.said());
+            }
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
+    /// Waits until the process has exited.
+    pub fn end(mut self) -> Ran {
+        let code = self.status().code();
+        Ran { code, out: fs::read_to_string(&self.out).unwrap(), err: self.said() }
+    }
+}
+
+/// If a test fails during a drill, prints the drill's output.
+impl Drop for Going {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            // The home may already be deleted, and a second panic would abort all tests.
+            let said = fs::read_to_string(&self.err).unwrap_or_default();
+            eprintln!("the drill said until then:\n{said}");
+        }
+    }
+}
+
+impl Ran {
+    /// Asserts the exit code, and that the output contains all `words`, regardless of line breaks. A drill that should
+    /// have passed may also be inconclusive because the clients completed too few operations on a busy machine, but
+    /// only for this reason.
+    pub fn expect(self, code: i32, words: &[&str]) -> Ran {
+        let said = [&self.out, &self.err].map(|text| (one_line(text), text.clone()));
+        let is_said = |w: &str| said.iter().any(|(one, all)| one.contains(w) || all.contains(w));
+        let idle = code == 0 && self.code == Some(3) && is_said(" inconclusive (enough work)");
+        let waived = |w: &str| idle && w.starts_with("PASS ");
+        let missing: Vec<&&str> = words.iter().filter(|w| !is_said(w) && !waived(w)).collect();
+        let well = (self.code == Some(code) || idle) && missing.is_empty();
+        let Ran { code: got, out, err } = &self;
+        assert!(well, "code {got:?}, wanted {code}; not said: {missing:?}\n{out}\n---\n{err}");
+        assert!(!err.contains("panicked") && !err.contains("stack backtrace"), "{err}");
+        self
+    }
+}
+
+/// Joins wrapped lines. Where a line of the output breaks depends on the figures in it.
+fn one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// Waits up to [`PATIENCE`] until `holds` returns `Ok`.
+pub fn eventually(what: &str, holds: impl FnMut() -> Result<(), String>) {
+    within(PATIENCE, what, holds);
+}
+
+/// Waits until `holds` returns `Ok`. Calls it less often if it is slow or the wait is long, so that it does not slow
+/// down the system that it observes.
+pub fn within(longest: Duration, what: &str, mut holds: impl FnMut() -> Result<(), String>) {
+    let began = Instant::now();
+    loop {
+        let looked = Instant::now();
+        let Err(why) = holds() else { return };
+        assert!(began.elapsed() < longest, "not so: {what}: {why}");
+        let pause =
+            (8 * looked.elapsed()).max((began.elapsed() / 10).min(Duration::from_millis(250)));
+        std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_secs(1)));
+    }
+}
+
+/// `Ok` if the file exists.
+pub fn exists(path: &Path) -> Result<(), String> {
+    match path.exists() {
+        true => Ok(()),
+        false => Err(format!("{} is missing", path.display())),
+    }
+}
+
+/// Starts drills until the output of one contains `said`. On a busy machine, the agents may start too late, or the
+/// system may not reach a steady state. Then no fault is injected, and the drill is repeated.
+pub fn drill_until(home: &Home, said: &str, start: impl Fn() -> Going) -> Going {
+    for _ in 0..10 {
+        let mut drill = start();
+        let began = Instant::now();
+        while !drill.said().contains(said) {
+            assert!(began.elapsed() < 2 * PATIENCE, "no `{said}`: {}", drill.said());
+            if drill.child.try_wait().unwrap().is_some() {
+                break;
+            }
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        if drill.said().contains(said) {
+            return drill;
+        }
+        let why = drill.said();
+        let late =
+            ["steady state NOT reached", "not run within", "answer within", "timed out after"];
+        assert!(late.iter().any(|words| why.contains(words)), "no `{said}`: {why}");
+        fs::remove_dir_all(home.path("reports")).unwrap();
+    }
+    panic!("this machine is too busy: the steady state was never reached");
+}

@@ -1,0 +1,63 @@
+//! Tests the agent as on kernels that lack parts of the packet filter. Before Linux 5.16, there is no hook for outgoing
+//! frames. Before 5.12, tables do not disappear with their owner, and the agent injects no network fault.
+
+use std::process::Command;
+
+use firedrill::agent::network::protocol::{Order, Shaping, Way};
+use firedrill::condition::Link;
+
+use crate::namespaces::*;
+
+/// Makes all agents of these tests work without the hook for outgoing frames.
+pub const WITHOUT_EGRESS: &str = "FIREDRILL_TESTS_WITHOUT_EGRESS";
+
+#[test]
+fn faults_work_without_the_hook_for_outgoing_frames() {
+    let mut tests = Command::new(std::env::current_exe().unwrap());
+    tests.args(["cuts::", "refusals::", "lifecycle::", "resolver::", "dns::"]);
+    let out = tests.env(WITHOUT_EGRESS, "true").output().unwrap();
+    let said = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{said}{}", String::from_utf8_lossy(&out.stderr));
+}
+
+#[test]
+fn lost_packets_are_no_error_for_the_sender() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent_with(&["--without-egress"]);
+    let shaping = agent.hello.shaping.clone();
+    assert!(matches!(&shaping, Shaping::Nothing(why) if why.contains("5.16")), "{shaping:?}");
+    for family in [0, 1] {
+        let (near, far) = lab.udp_pair(family);
+        passes_at_last(&near, &far);
+        agent.hold(&[link(&FAR, Way::Out, Link::CUT)]);
+        for _ in 0..3 {
+            near.send(b"x").unwrap();
+        }
+        assert!(!passes(&near, &far));
+        assert!(agent.count()[0] >= 3);
+        agent.hold(&[]);
+        passes_at_last(&near, &far);
+    }
+    let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
+    let error = agent.order(Order::Hold(shaped(late).to_vec())).unwrap_err();
+    assert!(error.contains("traffic shaping is not available"), "{error}");
+}
+
+/// Runs in the guest of [`crate::guest`] with Debian 11's kernel.
+#[test]
+#[ignore = "needs a kernel before 5.12"]
+fn kernel_without_owned_tables_is_recognized() {
+    let lab = Lab::new().unwrap();
+    let mut agent = lab.agent();
+    let shaping = agent.hello.shaping.clone();
+    assert!(matches!(&shaping, Shaping::Unfiltered(why) if why.contains("5.12")), "{shaping:?}");
+    let error = agent.order(Order::Hold(cut())).unwrap_err();
+    assert!(error.contains("5.12"), "{error}");
+    let (near, far) = lab.udp_pair(0);
+    passes_at_last(&near, &far);
+    // What `firedrill plan` reads.
+    let own = env!("CARGO_BIN_EXE_firedrill");
+    run(&format!("ip netns exec {} {own} agent-shaping /tmp/shaping", lab.far));
+    let said = std::fs::read_to_string("/tmp/shaping").unwrap();
+    assert_eq!(serde_json::from_str::<Shaping>(&said).unwrap(), shaping);
+}

@@ -1,0 +1,139 @@
+//! `firedrill.yaml`: probes and receivers for many scenarios.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+use firedrill_testkit::Home;
+
+/// The first line of each request, and its credentials.
+type Requests = Arc<Mutex<Vec<String>>>;
+
+/// Starts a server that accepts every notification. Returns its URL.
+fn receiver() -> (String, Requests) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let requests = Requests::default();
+    let seen = requests.clone();
+    std::thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            seen.lock().unwrap().extend(answer(stream));
+        }
+    });
+    (url, requests)
+}
+
+fn answer(mut stream: TcpStream) -> Option<String> {
+    let mut lines = BufReader::new(stream.try_clone().ok()?);
+    let (mut head, mut length) = (String::new(), 0);
+    loop {
+        let mut line = String::new();
+        lines.read_line(&mut line).ok()?;
+        let lower = line.to_lowercase();
+        if let Some(count) = lower.strip_prefix("content-length:") {
+            length = count.trim().parse().ok()?;
+        }
+        if head.is_empty() || lower.starts_with("authorization:") {
+            head += line.trim_end();
+        }
+        if line.trim().is_empty() {
+            break;
+        }
+    }
+    lines.read_exact(&mut vec![0; length]).ok()?;
+    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").ok()?;
+    Some(head)
+}
+
+#[test]
+fn record_keeps_its_configuration() {
+    let home = Home::new();
+    let (url, requests) = receiver();
+    home.write("drills/hook", &format!("{url}/shared\n"));
+    home.write("drills/page.sh", "cat figure\n");
+    home.write("drills/figure", "7\n");
+    let config = "probes:
+  - {name: replicas, command: {run: ['false']}}
+  - {name: page, command: {run: [sh, page.sh]}, every: 200ms}
+notify:
+  - webhook: {url: {file: hook}, auth: {token: Open5esame}, on: [finished]}
+";
+    // As Windows' Notepad saves it.
+    let wide = format!("\u{feff}{}", config.replace('\n', "\r\n"));
+    let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    std::fs::write(home.path("drills/firedrill.yaml"), wide).unwrap();
+    home.write(
+        "drills/s.yaml",
+        &format!(
+            "name: configured
+target: {{local: {{zones: {{a: 1}}}}}}
+probes: [{{name: replicas, command: {{run: [echo, '3']}}, every: 200ms}}]
+notify: [{{webhook: {{url: '{url}/own', on: [finished]}}}}]
+checks: [{{probe: {{name: replicas, at_least: 3}}}}, {{probe: {{name: page, at_least: 7}}}}]
+duration: 3s
+"
+        ),
+    );
+    // The folder contains a single scenario.
+    let ran = home.conclusive(|| home.command("run drills --config drills/firedrill.yaml"));
+    ran.expect(0, &["PASS  configured", "run drills/s.yaml --config drills/firedrill.yaml --seed"]);
+    let told = requests.lock().unwrap().clone();
+    assert!(told.iter().any(|request| request.starts_with("POST /own ")), "{told:?}");
+    let is_shared = |request: &String| {
+        request.starts_with("POST /shared ") && request.ends_with("Bearer Open5esame")
+    };
+    assert!(told.iter().any(is_shared), "{told:?}");
+    std::fs::remove_dir_all(home.path("drills")).unwrap();
+    let run = home.the_run();
+    for file in std::fs::read_dir(&run).unwrap().flatten().filter(|file| file.path().is_file()) {
+        let bytes = std::fs::read(file.path()).unwrap();
+        assert!(!String::from_utf8_lossy(&bytes).contains("Open5esame"), "{file:?}");
+    }
+    home.run(&format!("check {}", run.display())).expect(0, &["PASS  configured", "page: 7 in"]);
+}
+
+const SCENARIO: &str = "name: x
+target: {local: {zones: {a: 1}}}
+checks: [{probe: {name: page}}]
+";
+
+#[test]
+fn mistakes_name_the_configuration_file_and_line() {
+    let home = Home::new();
+    home.write("s.yaml", SCENARIO);
+    let missing = ["none.yaml: No such file", "--config expects a file with `probes`"];
+    home.run("plan s.yaml --config none.yaml").expect(2, &missing);
+    home.run("plan s.yaml").expect(2, &["s.yaml:1:1: expected a `workload`, or `probes`"]);
+    let page = "probes: [{name: page, http: {url: 'http://localhost:1/'}}]\n";
+    home.write("firedrill.yaml", page);
+    home.run("plan s.yaml").expect(0, &["probes: page"]);
+    for (line, text, message) in [
+        (2, "workload: {rate: 1/s}", "unknown field `workload`"),
+        (2, "notify: [{webhok: {}}]", "did you mean `webhook`?"),
+        (2, "notify: [{slack: {url: {env: NO_SUCH_URL}}}]", "NO_SUCH_URL is not set"),
+        (2, "notify: [{slack: {url: {file: no-url}}}]", "cannot read no-url"),
+        (2, "notify: [{webhook: {url: 'http://x', tls: {cert: x}}}]", "without its `key`"),
+        (3, "notify:\n  - a: b: c", ""),
+    ] {
+        home.write("firedrill.yaml", &format!("{page}{text}\n"));
+        let ran = home.run("plan s.yaml").expect(2, &[message]);
+        let place = format!("firedrill.yaml:{line}:");
+        assert!(ran.err.starts_with(&place), "{text}: {}", ran.err);
+    }
+    home.write(
+        "firedrill.yaml",
+        &format!("{page}notify: [{{slack: {{url: {{env: NO_SUCH_URL}}}}}}]\n"),
+    );
+    home.run("plan s.yaml --set notify=[]").expect(0, &["probes: page"]);
+    home.run("schema --config").expect(0, &["A firedrill configuration", "probes"]);
+}
+
+#[test]
+fn scenario_may_be_called_firedrill_yaml() {
+    let home = Home::new();
+    let probes = "probes: [{name: page, command: {run: ['true']}}]\n";
+    home.write("firedrill.yaml", &format!("{SCENARIO}{probes}"));
+    home.write("other.yaml", &format!("{SCENARIO}{probes}").replace("page", "own"));
+    home.run("plan firedrill.yaml").expect(0, &["probes: page"]);
+    home.run("plan other.yaml").expect(0, &["probes: own"]);
+}

@@ -1,0 +1,237 @@
+//! Tests that registries accept and return the agent's image, built from the real binary.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::mpsc;
+
+use firedrill_testkit::Home;
+use firedrill_testkit::images::{Registry, bare, for_arm64};
+use firedrill_testkit::{certificates, connect_proxy, ports};
+
+#[test]
+fn registry_receives_the_image_once_and_returns_it_intact() {
+    let home = Home::new();
+    let Some(registry) = Registry::start(&home, "") else { return };
+    let binary = bare(&home);
+    let other = for_arm64(&home, &binary);
+    let reference = format!("127.0.0.1:{}/firedrill/agent:1", registry.port);
+    let push = format!("image --tag {reference} --push --binary {}", binary.display());
+    home.run(&push).expect(0, &["2 blobs sent, 0 already present", "for amd64"]);
+    home.run(&push).expect(0, &["0 blobs sent, 2 already present"]);
+    home.run(&format!("{push} --binary {}", other.display()))
+        .expect(0, &["2 blobs sent, 2 already present", "for amd64, arm64"]);
+}
+
+#[test]
+fn push_uses_the_credentials_of_docker_login() {
+    let home = Home::new();
+    let users = "drill:$2b$05$abcdefghijklmnopqrstuuOQiyCxlgf/oeuTqixKmWdcYUh4Hjl0a\n";
+    let users = home.write("users", users);
+    let wants = format!("auth: {{htpasswd: {{realm: r, path: {}}}}}\n", users.display());
+    let Some(registry) = Registry::start(&home, &wants) else { return };
+    let host = format!("127.0.0.1:{}", registry.port);
+    let binary = bare(&home);
+    let push = || {
+        let push = format!("image --tag {host}/agent:1 --push --binary {}", binary.display());
+        let mut command = home.command(&push);
+        command.env("DOCKER_CONFIG", home.path("docker"));
+        let path = std::env::var("PATH").unwrap();
+        command.env("PATH", format!("{}:{path}", home.path("bin").display()));
+        home.start_command(command).end()
+    };
+    push().expect(3, &["does not exist)", &format!("docker login {host}")]);
+    for (auth, code, said) in [
+        ("ZHJpbGw6d3Jvbmc=", 3, "with the credentials from Docker's configuration"),
+        ("ZHJpbGw6c2VjcmV0", 0, "2 blobs sent"),
+    ] {
+        let config = format!(r#"{{"auths": {{"{host}": {{"auth": "{auth}"}}}}}}"#);
+        home.write("docker/config.json", &config);
+        push().expect(code, &[said]);
+    }
+
+    // A credential helper, as for ECR, with an answer for this registry only.
+    let helper = home.write(
+        "bin/docker-credential-lab",
+        &format!(
+            "#!/bin/sh\n[ \"$1\" = get ] && [ \"$(cat)\" = {host} ] || {{ echo expired; exit 1; }}\n\
+             echo '{{\"ServerURL\": \"{host}\", \"Username\": \"drill\", \"Secret\": \"secret\"}}'\n"
+        ),
+    );
+    std::fs::set_permissions(&helper, PermissionsExt::from_mode(0o755)).unwrap();
+    let helpers = format!(r#"{{"credHelpers": {{"{host}": "lab"}}}}"#);
+    for (config, code, said) in [
+        (helpers.as_str(), 0, "0 blobs sent, 2 already present"),
+        (r#"{"credsStore": "lab"}"#, 0, "0 blobs sent, 2 already present"),
+        (r#"{"credsStore": "lost"}"#, 3, "cannot run the credential helper docker-credential-lost"),
+    ] {
+        home.write("docker/config.json", config);
+        push().expect(code, &[said]);
+    }
+    home.write("bin/docker-credential-lab", "#!/bin/sh\necho expired\nexit 1\n");
+    home.write("docker/config.json", &helpers);
+    push().expect(3, &["docker-credential-lab failed", "expired"]);
+}
+
+/// The requests to a scripted registry: the first line of each with the form's fields, and its Authorization header.
+type Asked = mpsc::Receiver<(String, Option<String>)>;
+
+/// Starts a registry that answers with this function until the test ends. Returns its address and the requests.
+fn scripted(answer: impl Fn(&str, Option<&str>) -> String + Send + 'static) -> (String, Asked) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let host = listener.local_addr().unwrap().to_string();
+    let (tell, asked) = mpsc::channel();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let mut reader = BufReader::new(stream.try_clone().unwrap());
+            let (mut lines, mut length) = (vec![], 0);
+            loop {
+                let mut line = String::new();
+                reader.read_line(&mut line).unwrap();
+                match line.trim_end() {
+                    "" => break,
+                    line => lines.push(line.to_string()),
+                }
+            }
+            let value = |name: &str| {
+                let named = |line: &&String| line.to_lowercase().starts_with(name);
+                lines.iter().find(named).and_then(|line| Some(line.split_once(": ")?.1.to_string()))
+            };
+            if let Some(text) = value("content-length:") {
+                length = text.parse().unwrap();
+            }
+            let mut body = vec![];
+            reader.take(length).read_to_end(&mut body).unwrap();
+            let who = value("authorization:");
+            if value("content-type:").is_some_and(|kind| kind.contains("form")) {
+                lines[0] += &format!(" {}", String::from_utf8(body).unwrap());
+            }
+            let said = answer(&lines[0], who.as_deref());
+            let _ = write!(stream, "HTTP/1.1 {said}");
+            let _ = tell.send((lines[0].clone(), who));
+        }
+    });
+    (host, asked)
+}
+
+#[test]
+fn token_is_requested_with_the_password_and_sent_only_to_the_registry() {
+    const END: &str = "Connection: close\r\nContent-Length: 0\r\n\r\n";
+    let (store, stored) = scripted(|_, _| format!("201 Created\r\n{END}"));
+    let (tokens, wanted) = scripted(|_, _| {
+        let body = r#"{"token": "permitted"}"#;
+        format!("200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+    });
+    let realm = format!("http://{tokens}/token");
+    let (registry, asked) = scripted(move |request, who| match (who, request.split(' ').next()) {
+        (Some("Bearer permitted"), Some("HEAD")) => format!("404 Not Found\r\n{END}"),
+        (Some("Bearer permitted"), Some("POST")) => {
+            format!("202 Accepted\r\nLocation: http://{store}/up?state=x\r\n{END}")
+        }
+        (Some("Bearer permitted"), Some("PUT")) => format!("201 Created\r\n{END}"),
+        _ => format!(
+            "401 Unauthorized\r\nWWW-Authenticate: Bearer realm=\"{realm}\",service=\"a registry\"\r\n{END}"
+        ),
+    });
+    let home = Home::new();
+    home.write(
+        "docker/config.json",
+        &format!(r#"{{"auths": {{"{registry}": {{"auth": "YTpi"}}}}}}"#),
+    );
+    let binary = bare(&home);
+    let push = format!("image --tag {registry}/a/b:1 --push --binary {}", binary.display());
+    let mut command = home.command(&push);
+    command.env("DOCKER_CONFIG", home.path("docker"));
+    home.start_command(command).end().expect(0, &["2 blobs sent"]);
+
+    let tokens: Vec<_> = wanted.try_iter().collect();
+    let token = "GET /token?scope=repository:a/b:pull,push&service=a%20registry HTTP/1.1";
+    assert_eq!(tokens, [(token.to_string(), Some("Basic YTpi".to_string()))], "once");
+    let stored: Vec<_> = stored.try_iter().collect();
+    assert_eq!(stored.len(), 2, "{stored:?}");
+    for (request, who) in &stored {
+        assert!(request.starts_with("PUT /up?state=x&digest=sha256:"), "{request}");
+        assert_eq!(who, &None, "the token is none of the store's business");
+    }
+    let asked: Vec<_> = asked.try_iter().collect();
+    assert!(asked.iter().all(|(_, who)| who.as_deref() != Some("Basic YTpi")), "{asked:?}");
+    assert!(asked.last().unwrap().0.starts_with("PUT /v2/a/b/manifests/1 "), "{asked:?}");
+}
+
+#[test]
+fn identity_token_is_exchanged_for_an_access_token() {
+    const END: &str = "Connection: close\r\nContent-Length: 0\r\n\r\n";
+    let (tokens, wanted) = scripted(|_, _| {
+        let body = r#"{"access_token": "permitted"}"#;
+        format!("200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+    });
+    let realm = format!("http://{tokens}/oauth2/token");
+    let (registry, _asked) = scripted(move |_, who| match who {
+        Some("Bearer permitted") => format!("201 Created\r\n{END}"),
+        _ => format!(
+            "401 Unauthorized\r\nWWW-Authenticate: Bearer realm=\"{realm}\",service=\"acr\"\r\n{END}"
+        ),
+    });
+    let home = Home::new();
+    // `az acr login` writes a user name without a password.
+    let login = r#"{"auth": "MDAwMDAwMDA6", "identitytoken": "a+b"}"#;
+    home.write("docker/config.json", &format!(r#"{{"auths": {{"{registry}": {login}}}}}"#));
+    let binary = bare(&home);
+    let push = format!("image --tag {registry}/a:1 --push --binary {}", binary.display());
+    let mut command = home.command(&push);
+    command.env("DOCKER_CONFIG", home.path("docker"));
+    home.start_command(command).end().expect(0, &["2 already present"]);
+    let form = "grant_type=refresh_token&client_id=firedrill&refresh_token=a%2Bb&\
+                scope=repository:a:pull,push&service=acr";
+    let asked = format!("POST /oauth2/token HTTP/1.1 {form}");
+    assert_eq!(wanted.try_iter().collect::<Vec<_>>(), [(asked, None)], "once");
+}
+
+/// The registry has a name that only the proxy knows.
+#[test]
+fn image_is_pushed_through_a_proxy() {
+    let home = Home::new();
+    certificates::make(&home.path(""));
+    let [pem, key] = ["server.pem", "server.key"].map(|name| home.path(name));
+    let tls = format!(", tls: {{certificate: {}, key: {}}}", pem.display(), key.display());
+    let Some(registry) = Registry::serve(&home, &tls, "") else { return };
+    let (proxy, requests) = connect_proxy::start(registry.port);
+    let push = |proxy: &str| {
+        let binary = home.path("firedrill");
+        let name = "shop.example:5000/agent:1";
+        let push = format!("image --tag {name} --push --binary {}", binary.display());
+        let mut command = home.command(&push);
+        command.env("SSL_CERT_FILE", home.path("ca.pem"));
+        command.env("HTTPS_PROXY", proxy).env_remove("NO_PROXY").env_remove("no_proxy");
+        home.start_command(command).end()
+    };
+    bare(&home);
+    push(&proxy.to_string()).expect(0, &["2 blobs sent"]);
+    assert_eq!(requests.recv().unwrap(), "CONNECT shop.example:5000 HTTP/1.1");
+    push("socks5://127.0.0.1:9").expect(3, &["HTTPS_PROXY", "only through an `http://` proxy"]);
+    drop(registry);
+}
+
+#[test]
+fn invalid_image_commands_are_reported() {
+    let home = Home::new();
+    let said = ["--tar <FILE>", "--docker", "--push"];
+    home.run("image --tag a/b:1").expect(2, &said);
+    home.run("image --tag a/b:1 --docker --push").expect(2, &["cannot be used with"]);
+    home.run("image --tag a/b --docker").expect(2, &["`a/b` has no tag"]);
+    let foreign = for_arm64(&home, Path::new("/bin/sh"));
+    home.run(&format!("image --tag a:1 --tar x --binary {}", foreign.display()))
+        .expect(2, &["it is not a static binary", "a machine for arm64"]);
+    let own = env!("CARGO_BIN_EXE_firedrill");
+    home.run(&format!("image --tag a:1 --tar x --binary {own} --binary {own}"))
+        .expect(2, &["two binaries are for amd64"]);
+    // A closed port.
+    let port = ports::one();
+    home.run(&format!(
+        "image --tag 127.0.0.1:{port}/a:1 --push --binary {}",
+        bare(&home).display()
+    ))
+    .expect(3, &["no registry answers at http://127.0.0.1", "refused"]);
+    assert!(!home.path("x").exists());
+}

@@ -1,0 +1,13 @@
+//! Tests the command line end to end: its commands, their input files, and their reports and notifications.
+
+mod commands;
+mod configuration;
+mod consent;
+mod image;
+mod imported_histories;
+mod junit_schema;
+mod known_histories;
+mod notify;
+mod released_runs;
+mod secrets;
+mod shipped_scenarios;

@@ -1,0 +1,370 @@
+//! Tests which responses the http client accepts, and runs a drill of real web servers with it.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::num::NonZeroU64;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use firedrill::history::{Call, Outcome, Reply};
+use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
+use firedrill::workload::client::http::{Http, Options, Request, Where};
+use firedrill::workload::client::{Client, Driver};
+use firedrill_testkit::Home;
+use firedrill_testkit::ports;
+
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Starts a server that calls `answer` for the first request of each connection. Returns its address and the number of
+/// connections.
+fn server(
+    answer: impl Fn(&mut TcpStream, &str) + Send + 'static,
+) -> (SocketAddr, Arc<AtomicUsize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (at, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let counted = Arc::clone(&count);
+    std::thread::spawn(move || {
+        for stream in listener.incoming() {
+            let (mut stream, mut first) = (stream.unwrap(), String::new());
+            BufReader::new(stream.try_clone().unwrap()).read_line(&mut first).unwrap();
+            counted.fetch_add(1, Ordering::SeqCst);
+            answer(&mut stream, first.trim());
+        }
+    });
+    (at, count)
+}
+
+fn saying(text: &'static str) -> SocketAddr {
+    server(move |stream, _| stream.write_all(text.as_bytes()).unwrap()).0
+}
+
+fn options(place: Where, request: Request) -> Options {
+    Options { place, requests: vec![request], login: None, timeout: TIMEOUT, tls: None }
+}
+
+fn driver(at: &[SocketAddr], options: Options) -> Http {
+    let node = |(i, at): (usize, &SocketAddr)| Node {
+        id: NodeId::new(format!("n{}", i + 1)),
+        zone: "z".into(),
+        endpoints: Endpoints::from([("web".to_string(), at.to_string())]),
+    };
+    let inventory = Inventory::new(at.iter().enumerate().map(node).collect());
+    Http::new(&AddressBook::from(&inventory), options).unwrap()
+}
+
+fn nodes(path: &str) -> Options {
+    options(Where::Nodes { port: None, is_https: false }, Request::get(path))
+}
+
+async fn told(client: &mut Box<dyn Client>) -> Outcome {
+    client.invoke(&Call::Read { key: 3 }).await
+}
+
+#[tokio::test]
+async fn a_node_that_is_withdrawn_is_not_asked() {
+    let at = [
+        "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 201 Created\r\ncontent-length: 0\r\n\r\n",
+    ];
+    let at = at.map(|answer| saying(answer).to_string());
+    let [n1, n2] = ["n1", "n2"].map(NodeId::new);
+    let book: AddressBook =
+        [(n1.clone(), at[0].clone()), (n2.clone(), at[1].clone())].into_iter().collect();
+    let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    book.withdraw(&n1);
+    assert_eq!(client.node(&Call::Read { key: 3 }), Some(n2.clone()));
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(201))));
+    book.withdraw(&n2);
+    assert!(
+        matches!(told(&mut client).await, Outcome::Fail(why) if why.contains("its address is unknown"))
+    );
+}
+
+#[tokio::test]
+async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
+    let answers = [
+        ("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok", Ok(200)),
+        (
+            "HTTP/1.1 308 Permanent Redirect\r\nlocation: https://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n",
+            Err("n1: Connection refused"),
+        ),
+        ("HTTP/1.1 304 Not Modified\r\n\r\n", Err("n1: status 304")),
+        ("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n", Err("n1: status 404")),
+        ("HTTP/1.1 503 Away\r\ncontent-length: 0\r\n\r\n", Err("n1: status 503")),
+        // The connection ends before the response is complete.
+        ("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nok", Err("n1: ")),
+        ("", Err("n1: ")),
+    ];
+    for (text, expected) in answers {
+        let mut client = driver(&[saying(text)], nodes("/")).client(0).unwrap();
+        match (told(&mut client).await, expected) {
+            (Outcome::Ok(reply), Ok(status)) => assert_eq!(reply, Reply::Value(Some(status))),
+            (Outcome::Fail(why), Err(expected)) => assert!(why.starts_with(expected), "{why}"),
+            other => panic!("{text:?}: {other:?}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_there() {
+    let (other, asked) = server(|stream, _| {
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+    });
+    let redirect =
+        format!("HTTP/1.1 302 Found\r\nlocation: http://{other}/\r\nconnection: close\r\n\r\n");
+    let (own, _) = server(move |stream, _| stream.write_all(redirect.as_bytes()).unwrap());
+    let book = AddressBook::from_iter([("n1".into(), own.to_string())]);
+    let publish = |node: &str, at: SocketAddr| {
+        let published = [(80, at.to_string())].into();
+        let location = firedrill::inventory::Location::new([].into(), [].into(), published);
+        book.write_location(&node.into(), location);
+    };
+    publish("n1", own);
+    let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
+    let refused = told(&mut client).await;
+    assert!(matches!(&refused, Outcome::Fail(why) if why.contains("sends nothing")), "{refused:?}");
+    assert_eq!(asked.load(Ordering::SeqCst), 0);
+    publish("n2", other);
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+}
+
+#[tokio::test]
+async fn redirects_are_followed_unless_they_count_as_success() {
+    let to =
+        |at: &str| format!("HTTP/1.1 302 Found\r\nlocation: {at}\r\ncontent-length: 0\r\n\r\n");
+    let (fine, _) = server(|stream, _| {
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+    });
+    let there = to(&format!("http://{fine}/"));
+    let (one, _) = server(move |stream, _| stream.write_all(there.as_bytes()).unwrap());
+    let mut client = driver(&[one], nodes("/")).client(0).unwrap();
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    let request = Request { status: vec![200..=299, 302..=302], ..Request::get("/") };
+    let place = Where::Nodes { port: None, is_https: false };
+    let mut client = driver(&[one], options(place, request)).client(0).unwrap();
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(302))));
+    // A redirect loop.
+    let circle = to("/");
+    let (lost, asked) = server(move |stream, _| {
+        stream
+            .write_all(
+                circle.replace("302 Found\r\n", "302 Found\r\nconnection: close\r\n").as_bytes(),
+            )
+            .unwrap();
+    });
+    let mut client = driver(&[lost], nodes("/")).client(0).unwrap();
+    assert_eq!(told(&mut client).await, Outcome::Fail("n1: more than 5 redirects".into()));
+    assert_eq!(asked.load(Ordering::SeqCst), 6);
+}
+
+#[tokio::test]
+async fn rejected_login_is_reported_with_the_remedy() {
+    let at = saying("HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    let why = driver(&[at], nodes("/")).prepare().await.unwrap_err().to_string();
+    let expected = "client `http`: n1: status 401; `headers` or `login` identifies the client";
+    assert_eq!(why, expected);
+}
+
+#[tokio::test]
+async fn missing_response_is_a_failure() {
+    let (at, _) = server(|_, _| std::thread::sleep(Duration::from_secs(5)));
+    let mut client = driver(&[at], nodes("/")).client(0).unwrap();
+    assert_eq!(told(&mut client).await, Outcome::Fail("n1: time-out".into()));
+}
+
+#[tokio::test]
+async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_session() {
+    let seen = Arc::new(Mutex::new(vec![]));
+    let log = Arc::clone(&seen);
+    let (at, _) = server(move |stream, first| {
+        log.lock().unwrap().push(first.to_string());
+        if first.starts_with("POST /login ") {
+            let answer = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+            stream.write_all(answer.as_bytes()).unwrap();
+        }
+    });
+    let post = |path: &str| Request {
+        name: Some(format!("POST {path}")),
+        method: "POST".parse().unwrap(),
+        ..Request::get(path)
+    };
+    let place = Where::Nodes { port: None, is_https: false };
+    let options = Options { login: Some(post("/login")), ..options(place, post("/a")) };
+    let up = driver(&[at], options.clone());
+    for _ in 0..2 {
+        let outcome = told(&mut up.client(0).unwrap()).await;
+        let is_unknown = |why: &str| why.starts_with("n1: POST /a: ");
+        assert!(matches!(&outcome, Outcome::Unknown(why) if is_unknown(why)), "{outcome:?}");
+    }
+    let expected = ["/login", "/a", "/a"].map(|path| format!("POST {path} HTTP/1.1"));
+    assert_eq!(*seen.lock().unwrap(), expected);
+    // Without a login, the request is never sent.
+    let closed = ports::address();
+    let outcome = told(&mut driver(&[closed], options).client(0).unwrap()).await;
+    assert_eq!(outcome, Outcome::Fail("n1: POST /login: Connection refused (os error 111)".into()));
+}
+
+#[tokio::test]
+async fn client_stays_with_its_node_until_a_failure() {
+    let fine = |stream: &mut TcpStream, first: &str| {
+        let status = if first == "GET /page/3?a=b HTTP/1.1" { "200" } else { "404" };
+        write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
+            .unwrap();
+    };
+    let ((one, asked), away) = (server(fine), saying(""));
+    let driver = driver(&[away, one], nodes("/page/{key}?a=b"));
+    let mut client = driver.client(0).unwrap();
+    let first = client.node(&Call::Read { key: 3 }).unwrap();
+    assert_eq!(first.as_str(), "n1");
+    assert!(matches!(told(&mut client).await, Outcome::Fail(_)));
+    for _ in 0..3 {
+        assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    }
+    assert_eq!(asked.load(Ordering::SeqCst), 3);
+    // The next process starts with the next node. A `url` for the whole service is used as it is.
+    let second = driver.client(1).unwrap().node(&Call::Read { key: 3 }).unwrap();
+    assert_eq!(second.as_str(), "n2");
+    let url = Where::Url(format!("http://{one}/page/{{key}}?a=b").into());
+    let url = options(url, Request::get(""));
+    let mut client = self::driver(&[away], url).client(0).unwrap();
+    assert_eq!(client.node(&Call::Read { key: 3 }), None);
+    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+}
+
+fn backend(name: &str, node: Option<&str>, at: SocketAddr) -> Backend {
+    Backend::new(name.into(), node.map(NodeId::new), [("client".into(), at.to_string())].into())
+}
+
+#[tokio::test]
+async fn clients_use_all_backends_even_if_one_fails() {
+    let [good, bad, added] = [
+        "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 404 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+    ]
+    .map(saying);
+    let book: AddressBook =
+        [("n1", good), ("n2", bad)].map(|(n, at)| (n.into(), at.to_string())).into_iter().collect();
+    let (n1, n2) = (backend("a", Some("n1"), good), backend("b", Some("n2"), bad));
+    book.route(vec![n1, n2, backend("c", None, added)]);
+    let driver = Http::new(&book, nodes("/")).unwrap().with_renewal(NonZeroU64::new(1));
+    let mut client = driver.client(0).unwrap();
+    for _ in 0..3 {
+        assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        assert_eq!(told(&mut client).await, Outcome::Fail("n2: status 503".into()));
+        assert_eq!(client.node(&Call::Read { key: 3 }), None);
+        assert_eq!(told(&mut client).await, Outcome::Fail("status 404; at c".into()));
+    }
+    book.route(vec![]);
+    assert_eq!(told(&mut client).await, Outcome::Fail("no ready endpoint".into()));
+}
+
+#[tokio::test]
+async fn every_nth_operation_closes_its_connection() {
+    for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
+        // Serves one connection until the client closes it.
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (at, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+        let counted = Arc::clone(&count);
+        std::thread::spawn(move || {
+            for stream in listener.incoming().map(Result::unwrap) {
+                counted.fetch_add(1, Ordering::SeqCst);
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                for _ in lines.filter(String::is_empty) {
+                    (&stream).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
+                }
+            }
+        });
+        let url = options(Where::Url(format!("http://{at}/").into()), Request::get(""));
+        let url = Options { timeout: Duration::from_secs(30), ..url };
+        let mut client = driver(&[at], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
+        for _ in 0..6 {
+            assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        }
+        assert_eq!(count.load(Ordering::SeqCst), expected, "every {every}");
+    }
+}
+
+#[tokio::test]
+async fn health_check_sends_no_get_to_the_path_of_a_post() {
+    let (sender, mut seen) = tokio::sync::mpsc::unbounded_channel();
+    let (at, _) = server(move |stream, first| {
+        let _ = sender.send(first.to_string());
+        let answer = "HTTP/1.1 501 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        stream.write_all(answer.as_bytes()).unwrap();
+    });
+    let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
+    let driver = driver(&[at, at], options(Where::Nodes { port: None, is_https: false }, post));
+    driver.prepare().await.unwrap();
+    assert!(matches!(told(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
+    for method in ["OPTIONS", "POST", "OPTIONS"] {
+        assert_eq!(seen.recv().await.unwrap(), format!("{method} /orders HTTP/1.1"));
+    }
+}
+
+#[test]
+fn unknown_port_is_reported() {
+    let inventory = Inventory::new(vec![]);
+    let of = |port: Option<&str>, inventory: &Inventory| {
+        let place = Where::Nodes { port: port.map(String::from), is_https: false };
+        let options = options(place, Request::get("/"));
+        Http::new(&AddressBook::from(inventory), options).unwrap_err().to_string()
+    };
+    assert!(of(None, &inventory).contains("no node"));
+    let (id, zone) = (NodeId::new("n1"), "z".into());
+    let one = Inventory::new(vec![Node { id, zone, endpoints: Endpoints::default() }]);
+    assert!(of(Some("web"), &one).contains("node n1 has no port `web`"));
+}
+
+/// A drill of three web servers: one is killed, another one is frozen.
+fn web(home: &Home, server: &str, checks: &str) {
+    home.write("www/index.html", "good day\n");
+    let www = home.path("www");
+    home.write(
+        "s.yaml",
+        &format!(
+            "name: web\ntarget: {{local: {{zones: {{a: 1, b: 1, c: 1}}, ports: [web], ready: {{port: web}}, command: \
+             [{server}, '{}']}}}}\nworkload: {{client: http, model: requests, rate: 100/s, timeout: \
+             300ms}}\nsteady_state: {{window: 900ms, success: 90%, rate: 50%}}\nfaults:\n  - {{at: 1s, for: 1s, inject: \
+             {{kill: {{nodes: one}}}}}}\n  - {{at: 4s, for: 1s, inject: {{pause: {{nodes: one}}}}}}\nrecover: \
+             2s\nchecks: [{checks}]\n",
+            www.display()
+        ),
+    );
+}
+
+fn busybox() -> bool {
+    let there = std::process::Command::new("busybox").arg("true").output().is_ok();
+    assert!(there || std::env::var("CI").as_deref() != Ok("true"), "CI must have busybox");
+    if !there {
+        println!("skipped: no busybox, whose httpd is drilled (Debian: busybox-static)");
+    }
+    there
+}
+
+#[test]
+fn drill_of_web_servers_is_judged_by_their_responses() {
+    if !busybox() {
+        return;
+    }
+    let home = Home::new();
+    let server = "busybox, httpd, -f, -p, '{listen.web}', -h";
+    web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s}}");
+    let note = "firedrill acts as the load balancer";
+    home.run("plan s.yaml").expect(0, &[note]);
+    home.at_work("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
+    home.run(&format!("check {} --json j.json", home.the_run().display())).expect(0, &[note]);
+    assert!(home.read("j.json").contains(note));
+    // One of three servers was down, so some clients must have noticed.
+    std::fs::remove_dir_all(home.path("reports")).unwrap();
+    web(&home, server, "{availability: {at_least: 100%}}");
+    home.at_work("run s.yaml").expect(1, &["FAIL  web", "availability"]);
+    // The workload contains no data that a consistency check could use.
+    web(&home, server, "linearizable");
+    home.run("plan s.yaml").expect(2, &["cannot judge a workload of model `requests`"]);
+    let wrong = home.read("s.yaml").replace("client: http,", "client: {http: {url: 'ftp://x/'}},");
+    home.write("s.yaml", &wrong);
+    home.run("plan s.yaml").expect(2, &["s.yaml:3:", "expected `http://HOST[:PORT]/PATH`"]);
+}

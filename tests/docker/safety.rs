@@ -1,0 +1,226 @@
+//! Tests that a drill of running containers does not damage anything else: containers that Docker removes when they
+//! stop, disks that others need, and changes that users make before `firedrill heal`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use firedrill_testkit::containers;
+use firedrill_testkit::containers::private_engine::Engine;
+use firedrill_testkit::containers::single_node::Lone;
+use firedrill_testkit::containers::{docker, engine, try_docker};
+
+/// The `faults` section of a scenario with these faults, each for 60 s.
+fn faults(inject: &[&str]) -> String {
+    let line = |inject: &&str| format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n");
+    inject.iter().map(line).collect()
+}
+
+fn runs(container: &str) -> bool {
+    Lone::inspect(container, ".State.Running") == "true"
+}
+
+#[test]
+fn container_with_auto_remove_is_not_stopped() {
+    if !engine() {
+        return;
+    }
+    let lone = Lone::with("--rm --volume /mine");
+    for fault in ["kill: {nodes: all}", "stop: {nodes: all}", "crash: {nodes: all}"] {
+        lone.scenario(&faults(&[fault]));
+        for command in ["plan s.yaml", "run s.yaml"] {
+            lone.home.run(command).expect(2, &["s.yaml:9", "--rm", "anonymous volumes"]);
+        }
+    }
+    lone.scenario(&faults(&["memory-limit: {nodes: all, limit: 100MiB}"]));
+    lone.home.run("plan s.yaml").expect(2, &["--rm"]);
+    lone.scenario(&faults(&["pause: {nodes: all}"]));
+    lone.home.run("plan s.yaml").expect(0, &["was started with `--rm`"]);
+    assert!(runs(&lone.name));
+}
+
+#[test]
+fn disk_with_other_users_is_not_filled() {
+    if !engine() {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let bind = folder.path().display();
+    let lone =
+        Lone::with(&format!("--volume NAME:/volume --volume {bind}:/bind --tmpfs /own:size=8m"));
+    for path in ["/volume", "/bind", "/data"] {
+        lone.scenario(&faults(&[&format!(
+            "disk-full: {{nodes: all, path: {path}, at_most: 1TiB}}"
+        )]));
+        let why = format!("{path} cannot be filled");
+        lone.home
+            .run("plan s.yaml")
+            .expect(2, &["s.yaml:9", &why, "other containers would also run out"]);
+    }
+    lone.scenario(&faults(&["disk-full: {nodes: all, path: /own}"]));
+    lone.home.run("plan s.yaml").expect(0, &[]);
+}
+
+/// Only the agent can see where a symbolic link leads.
+#[test]
+fn symlink_to_a_shared_disk_is_detected_before_writing() {
+    if !engine() {
+        return;
+    }
+    let lone = Lone::with("--tmpfs /own:size=8m");
+    let pid = Lone::inspect(&lone.name, ".State.Pid");
+    let own = std::path::Path::new("/proc").join(pid).join("root").join("own");
+    std::os::unix::fs::symlink("/data", own.join("link")).unwrap();
+    lone.scenario("  - {at: 1s, for: 1s, inject: {disk-full: {nodes: all, path: /own/link, at_most: 1TiB}}}\n");
+    lone.home.run("run s.yaml").expect(3, &["/own/link cannot be filled", "the engine's data"]);
+}
+
+#[test]
+fn size_limited_volume_is_filled_and_its_other_users_are_listed() {
+    if !engine() {
+        return;
+    }
+    let name = format!("small-{:08x}", rand::random::<u32>());
+    docker(&format!("volume create --opt type=tmpfs --opt device=tmpfs --opt o=size=8m {name}"));
+    let options = format!("--volume {name}:/small");
+    let lone = Lone::with(&options);
+    let other = format!("{}-other", lone.name);
+    lone.run(&other, &options);
+    lone.scenario("  - {at: 1s, for: 1s, inject: {disk-full: {nodes: all, path: /small}}}\n");
+    let shared = format!("writes also fail in {other}");
+    lone.home.run("plan s.yaml").expect(0, &[&shared]);
+    lone.home.at_work("run s.yaml -v").expect(0, &[&shared, "/small is full", "/small has room"]);
+    drop(lone);
+    try_docker(&format!("volume rm {name}"));
+}
+
+#[test]
+fn heal_contacts_only_the_engine_of_the_run() {
+    if !engine() {
+        return;
+    }
+    let lone = Lone::start();
+    lone.scenario(&faults(&["kill: {nodes: all}"]));
+    lone.abandoned(1);
+    let journal = lone.home.the_run().join("journal.jsonl");
+    let text = fs::read_to_string(&journal).unwrap();
+    let id = docker("info --format {{.ID}}");
+    assert!(text.contains(&id), "{text}");
+    fs::write(&journal, text.replace(&id, "another")).unwrap();
+    lone.home.run("heal").expect(4, &["engine another", &id, "nothing was changed"]);
+    assert!(!runs(&lone.name));
+    fs::write(&journal, text).unwrap();
+    let mut heal = lone.home.command("heal");
+    heal.env("DOCKER_HOST", "unix:///nowhere.sock");
+    lone.home.start_command(heal).end().expect(0, &["started", "healed"]);
+    assert!(runs(&lone.name));
+}
+
+#[test]
+fn killed_container_is_not_restarted_next_to_its_replacement() {
+    if !engine() {
+        return;
+    }
+    for renamed in [true, false] {
+        let lone = Lone::with("--volume NAME:/data");
+        lone.scenario(&faults(&["kill: {nodes: all}"]));
+        lone.abandoned(1);
+        let (name, other) = (&lone.name, format!("{}-other", lone.name));
+        if renamed {
+            docker(&format!("rename {name} {other}"));
+            lone.run(name, "");
+        } else {
+            lone.run(&other, "--volume NAME:/data");
+        }
+        let old = if renamed { &other } else { name };
+        let why = if renamed { "now has the same name" } else { "now writes to the same volume" };
+        lone.home.run("heal").expect(0, &["left", why, "healed"]);
+        assert!(!runs(old));
+        lone.home.run("heal").expect(0, &["nothing to heal"]);
+    }
+}
+
+#[test]
+fn container_stopped_by_a_user_stays_stopped() {
+    if !engine() {
+        return;
+    }
+    let lone = Lone::start();
+    lone.scenario(&faults(&["kill: {nodes: all}"]));
+    lone.abandoned(1);
+    docker(&format!("start {}", lone.name));
+    docker(&format!("stop --time 0 {}", lone.name));
+    lone.home.run("heal").expect(0, &["left", "not because of the drill", "healed"]);
+    assert!(!runs(&lone.name));
+}
+
+#[test]
+fn limit_changed_by_a_user_is_kept() {
+    if !engine() {
+        return;
+    }
+    let quota = |name: &str| {
+        let pid = Lone::inspect(name, ".State.Pid");
+        containers::limits(&pid)
+    };
+    let limit = "cpu-limit: {nodes: all, cpus: 0.5}";
+    // The heal at the end of a drill.
+    let lone = Lone::with("--cpus 0.9 --memory 500m");
+    lone.scenario(&format!("  - {{at: 1s, for: 4s, inject: {{{limit}}}}}\n"));
+    let mut drill = lone.home.start("run s.yaml");
+    drill.wait_for("fault 1: injected");
+    docker(&format!("update --cpus 0.7 {}", lone.name));
+    drill.end().expect(0, &[]);
+    assert!(quota(&lone.name).contains("70000"), "{}", quota(&lone.name));
+    // The heal by `firedrill heal`, which restores only the memory limit, because the user did not change it.
+    let memory = "memory-limit: {nodes: all, limit: 300MiB}";
+    lone.scenario(&faults(&[limit, memory]));
+    fs::remove_dir_all(lone.home.path("reports")).unwrap();
+    lone.abandoned(2);
+    docker(&format!("update --cpus 0.8 {}", lone.name));
+    lone.home.run("heal").expect(0, &["healed"]);
+    let now = quota(&lone.name);
+    assert!(now.contains("80000") && now.contains("524288000"), "{now}");
+}
+
+/// The nodes run from an image of this binary, so this image exists before the drill, which uses and keeps it. The
+/// image of another binary is loaded for the drill and removed afterwards.
+#[test]
+fn plan_and_run_leave_no_image_or_container() {
+    let Some(engine) = Engine::start(&[]) else { return };
+    let lone = Lone::start();
+    lone.scenario("  - {at: 1s, for: 1s, inject: {latency: {nodes: all, latency: 20ms}}}\n");
+    let another = lone.home.path("another");
+    let mut binary = fs::read(env!("CARGO_BIN_EXE_firedrill")).unwrap();
+    binary.push(0);
+    fs::write(&another, binary).unwrap();
+    fs::set_permissions(&another, fs::Permissions::from_mode(0o755)).unwrap();
+    let there =
+        || ["images --all", "ps --all", "volume ls"].map(|what| docker(&format!("{what} --quiet")));
+    let before = there();
+    let own = env!("CARGO_BIN_EXE_firedrill");
+    for (binary, command) in [(own, "plan"), (own, "run"), (another.to_str().unwrap(), "plan")] {
+        let mut firedrill = engine.inside(binary);
+        firedrill.args([command, "s.yaml"]).current_dir(lone.home.path("."));
+        firedrill.env("DOCKER_HOST", format!("unix://{}", engine.path("docker.sock").display()));
+        lone.home.start_command(firedrill).end().expect(0, &[]);
+        assert_eq!(there(), before, "{binary} {command}");
+    }
+}
+
+#[test]
+fn node_log_contains_only_output_from_the_drill() {
+    if !engine() {
+        return;
+    }
+    let lone = Lone::start();
+    let before = docker(&format!("logs --timestamps {}", lone.name));
+    lone.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: all}}}\n");
+    std::thread::sleep(std::time::Duration::from_millis(1100)); // logs are selected by second
+    lone.home.at_work("run s.yaml").expect(0, &[]);
+    let log = lone.home.the_run().join("nodes").join(format!("{}.log", lone.name));
+    let log = fs::read_to_string(log).unwrap();
+    assert!(
+        !log.is_empty() && before.lines().all(|line| !log.contains(line)),
+        "{before}\n--\n{log}"
+    );
+}

@@ -1,0 +1,287 @@
+//! A killed process leaves no changes in a cluster. These tests send SIGKILL to the runner or to an agent at random
+//! times before, during and after each fault. Then every pod, machine and controller must be in its original state.
+//! If an agent was killed, the drill continues, and must report the gap in its faults.
+
+use std::sync::RwLock;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use firedrill_testkit::lab::{Cluster, Members, cluster, items, running_agents, so};
+use firedrill_testkit::parallel::{instants, paced};
+use firedrill_testkit::{Going, PATIENCE, within};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use rustix::process::Signal;
+use serde_json::Value;
+
+/// How many groups of members are tested at once, at most.
+const AT_ONCE: usize = 4;
+/// The duration of each fault in milliseconds when the runner is killed.
+const HOLDS: u64 = 700;
+/// The duration when an agent is killed. It is long enough for a new agent to start.
+const HOLDS_ON: u64 = 2000;
+/// If an agent is killed in this period, the drill must report a gap.
+const HOLDING: std::ops::Range<u64> = 200..HOLDS_ON - 500;
+
+/// Faults that are injected at the same time, separated by `;`, and whether the pod and the process of etcd-2 survive
+/// them. The first entry cordons machines, so it runs alone. It is first because the others would otherwise finish
+/// one by one while it waits for them.
+const FAULTS: [(&str, bool, bool); 7] = [
+    ("drain: {nodes: etcd-2}; taint: {nodes: etcd-0, key: drill}", false, false),
+    (
+        "partition: {isolate: etcd-2, clients: true}; dns: {nodes: etcd-2, answer: silence}; reject: {nodes: etcd-0}",
+        true,
+        true,
+    ),
+    (
+        "partition: {isolate: etcd-2, ports: [2380], direction: to}; latency: {nodes: etcd-2, latency: 20ms}; pause: \
+         {nodes: etcd-1}",
+        true,
+        true,
+    ),
+    ("crash: {nodes: etcd-2}", false, false),
+    ("kill: {nodes: etcd-2}", false, false),
+    ("scale: {to: 2}", false, false),
+    (
+        "cpu-stress: {nodes: etcd-2, workers: 1, load: 20%}; memory-stress: {nodes: etcd-2, size: 32MB}; disk-full: \
+         {nodes: etcd-2, path: /full}; clock-skew: {nodes: etcd-2, offset: +1h}",
+        true,
+        true,
+    ),
+];
+
+/// Faults of the agent of etcd-2 when it is killed. A crash is not included, because it also ends the agent's
+/// container.
+const HELD: [&str; 5] = [
+    "partition: {isolate: etcd-2, clients: true}; dns: {nodes: etcd-2, answer: silence}",
+    "partition: {isolate: etcd-2, ports: [2380], direction: to}; latency: {nodes: etcd-2, latency: 20ms}",
+    "reject: {nodes: etcd-2}",
+    "pause: {nodes: etcd-2}",
+    FAULTS[6].0,
+];
+
+/// Locked exclusively by a test that cordons machines, because the pods of other tests could not restart there.
+static MACHINES: RwLock<()> = RwLock::new(());
+
+/// Tests one entry of the lists above.
+type Strike = fn(&'static Cluster, usize);
+
+fn scenario(members: &Members, inject: &str, holds: u64) {
+    let step =
+        |one: &str| format!("  - {{at: 600ms, for: {holds}ms, inject: {{{}}}}}\n", one.trim());
+    members.scenario(&inject.split(';').map(step).collect::<String>());
+    let text = members.home.read("s.yaml");
+    let text = text
+        .replace("window: 900ms, success: 60%, rate: 30%", "window: 500ms, success: 1%, rate: 1%");
+    // These drills test the cleanup, so a short and light load is enough.
+    let text = text.replace("recover: 2s", "recover: 1s").replace("rate: 30/s", "rate: 10/s");
+    members.home.write("s.yaml", &text.replace("selector: app=etcd", "statefulset: etcd"));
+}
+
+/// The state of everything that a drill changes: each pod's network rules, paused processes and disk usage, the
+/// machines, the controller, and the list of objects.
+fn look(
+    members: &Members,
+    (pod_stays, process_stays): (bool, bool),
+) -> Result<Vec<String>, String> {
+    // The cheapest question first, because tests repeat this while a pod starts.
+    let pods = members.get("pods");
+    let ready = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| Ok((pod, ready_pod(&pods, pod)?)));
+    let ready = ready.into_iter().collect::<Result<Vec<_>, String>>()?;
+    let mut all = vec![];
+    let machines = members.cluster.get("nodes");
+    let mut add = |kind: &str, object: &Value| {
+        let (about, spec) = (&object["metadata"], &object["spec"]);
+        let held = (&about["annotations"]["firedrill.held"], &about["labels"]["firedrill.run"]);
+        let own = match kind {
+            "nodes" => format!("{} {} {held:?}", spec["unschedulable"], spec["taints"]),
+            "statefulsets" => format!("{} {held:?}", spec["replicas"]),
+            _ => String::new(),
+        };
+        all.push(format!("{kind} {} {own}", about["name"]));
+    };
+    items(&machines).iter().for_each(|machine| add("nodes", machine));
+    items(&pods).iter().for_each(|pod| add("pods", pod));
+    for kind in ["statefulsets", "services", "endpointslices", "configmaps", "secrets", "jobs"] {
+        items(&members.get(kind)).iter().for_each(|object| add(kind, object));
+    }
+    for (pod, it) in ready {
+        let container = &it["status"]["containerStatuses"][0];
+        if pod_stays || pod != "etcd-2" {
+            all.push(it["metadata"]["uid"].to_string());
+        }
+        if process_stays || pod != "etcd-2" {
+            all.push(container["restartCount"].to_string());
+        }
+        // Reads whether the processes are paused, the disk usage as seen by the process, and the network rules. Load
+        // and clock skew are not measured here; they end with the agents.
+        let (own, root) = (format!("{}-{pod}", members.namespace), "root");
+        let script = format!(
+            "for p in $(pgrep -f '[/]data/{own}'); do grep -h '^State' /proc/$p/task/*/status; df --output=used \
+             /proc/$p/{root}/full; nsenter --target $p --net sh -c 'nft list ruleset; ip -o link; tc qdisc'; done"
+        );
+        let seen = members.inside(it["spec"]["nodeName"].as_str().unwrap(), &script);
+        let (states, rest): (Vec<&str>, Vec<&str>) =
+            seen.lines().partition(|line| line.starts_with("State:"));
+        if states.is_empty() {
+            return Err(format!("{pod} has no process"));
+        }
+        let still =
+            states.iter().filter(|state| state.contains("T (") || state.contains("t (")).count();
+        all.push(format!("{pod} stands still: {still}"));
+        // A device's number and address are different in each pod.
+        let rest = rest.join("\n");
+        all.push(if pod_stays { rest } else { filters(&rest) });
+    }
+    Ok(all)
+}
+
+fn ready_pod<'a>(pods: &'a Value, name: &str) -> Result<&'a Value, String> {
+    let pod = items(pods).iter().find(|pod| pod["metadata"]["name"] == name);
+    let pod = pod.ok_or_else(|| format!("{name} is not there"))?;
+    let is_ready = pod["status"]["containerStatuses"][0]["ready"] == true;
+    so(is_ready && pod["metadata"]["deletionTimestamp"].is_null(), || {
+        format!("{name} is not ready")
+    })?;
+    Ok(pod)
+}
+
+/// Only the rules that filter, shape or redirect traffic.
+fn filters(network: &str) -> String {
+    let no_device = |line: &&str| !line.contains("link/") && !line.contains("qdisc noqueue");
+    network.lines().filter(no_device).collect::<Vec<_>>().join("\n")
+}
+
+fn drill_until(members: &Members, said: &str) -> Going {
+    let start = || members.home.start_command(members.command("run s.yaml"));
+    firedrill_testkit::drill_until(&members.home, said, start)
+}
+
+fn as_before(members: &Members, before: &[String], stays: (bool, bool), what: &str) {
+    members.home.assert_nothing_left();
+    members.assert_no_agents();
+    let same = || {
+        let now = look(members, stays)?;
+        so(now == before, || format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n")))
+    };
+    // On a busy machine, the kubelet starts pods late.
+    within(4 * PATIENCE, &format!("{what}: all is as before"), same);
+    thread::sleep(Duration::from_millis(300));
+    if let Err(why) = same() {
+        panic!("{what}: it did not stay as it was: {why}");
+    }
+}
+
+fn killed_at_any_instant(cluster: &'static Cluster, number: usize) {
+    let (inject, pod_stays, process_stays) = FAULTS[number];
+    let stays = (pod_stays, process_stays);
+    let closes = inject.contains("drain");
+    let (shared, alone) = match closes {
+        true => (None, Some(MACHINES.write().unwrap())),
+        false => (Some(MACHINES.read().unwrap()), None),
+    };
+    let members = cluster.members_with_disks();
+    scenario(&members, inject, HOLDS);
+    let before = look(&members, stays).unwrap();
+    let mut met = 0;
+    let mut rng = ChaCha8Rng::seed_from_u64(number as u64);
+    let instants = instants(&mut rng, 100..1500, HOLDS);
+    for (at, instant) in instants.iter().enumerate() {
+        let what = format!("{inject}, killed {instant:?}");
+        let mut drill = drill_until(&members, instant.0);
+        thread::sleep(Duration::from_millis(instant.1));
+        met += usize::from(drill.child.try_wait().unwrap().is_none());
+        // In every third round the watchdog is killed, too. Then `heal` has to revert the remaining changes.
+        let no_heir = at % 3 == 2;
+        if no_heir {
+            for (pid, command) in members.home.processes() {
+                if command.contains("watchdog") {
+                    let _ = rustix::process::kill_process(pid, Signal::KILL);
+                }
+            }
+        }
+        drill.signal(Signal::KILL);
+        drill.end();
+        if members.home.runs().is_empty() {
+            continue; // killed before the drill began
+        }
+        if no_heir {
+            let healed = members.command("heal").output().unwrap();
+            let said = String::from_utf8_lossy(&healed.stderr).to_string();
+            assert!(healed.status.success(), "{what}: {said}");
+        }
+        as_before(&members, &before, stays, &what);
+        if inject.starts_with("crash") {
+            // The cluster restarts a container with increasing delays if it crashes often. A new pod has no such
+            // delay.
+            members.kubectl("delete pod etcd-2 --wait=false");
+            as_before(&members, &before, stays, "another pod");
+        }
+        std::fs::remove_dir_all(members.home.path("reports")).unwrap();
+    }
+    assert!(met > instants.len() / 2, "{inject}: only {met} kills met a drill that went");
+    drop((shared, alone));
+}
+
+/// Six times in milliseconds after the injection starts: two each during injection, fault and heal.
+fn instants_of_agents(rng: &mut ChaCha8Rng) -> Vec<u64> {
+    let spans =
+        [(0..100, 2), (HOLDING.start..HOLDING.end - 200, 2), (HOLDS_ON - 200..HOLDS_ON + 100, 2)];
+    let draw = |(span, count): (std::ops::Range<u64>, usize)| {
+        (0..count).map(|_| rng.random_range(span.clone())).collect::<Vec<_>>()
+    };
+    spans.into_iter().flat_map(draw).collect()
+}
+
+fn agent_killed_at_any_instant(cluster: &'static Cluster, number: usize) {
+    let (inject, stays) = (HELD[number], (true, true));
+    let shared = MACHINES.read().unwrap();
+    let members = cluster.members_with_disks();
+    let machine = members.machine_of("etcd-2");
+    scenario(&members, inject, HOLDS_ON);
+    let before = look(&members, stays).unwrap();
+    let mut met = 0;
+    let instants = instants_of_agents(&mut ChaCha8Rng::seed_from_u64(number as u64));
+    for instant in instants {
+        let what = format!("{inject}, its agent killed after {instant} ms");
+        let drill = drill_until(&members, "fault 1: injecting");
+        let began = Instant::now();
+        // The agent of an earlier drill may still be shutting down.
+        let all = running_agents(&members.get("pods/etcd-2"));
+        let agent = all.last().unwrap_or_else(|| panic!("{what}: none is there"));
+        thread::sleep(Duration::from_millis(instant).saturating_sub(began.elapsed()));
+        let kill = format!("ctr -n k8s.io task kill -s SIGKILL {agent} && echo killed || true");
+        let killed = members.inside(&machine, &kill).contains("killed");
+        let within = began.elapsed().as_millis() as u64;
+        met += usize::from(killed);
+        let ran = drill.end();
+        let well = matches!(ran.code, Some(0 | 3)) && !ran.err.contains("panicked");
+        assert!(well, "{what}: {:?}\n{}\n{}", ran.code, ran.out, ran.err);
+        let words = ran.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        let gap = words.contains("its agent was gone: ") && words.contains("until a new agent");
+        // On a busy machine, the injection may still be in progress.
+        let told = gap || words.contains("the connection to the agent was lost");
+        assert!(
+            told || !killed || !HOLDING.contains(&within),
+            "{what}: no gap is told\n{}\n{}",
+            ran.out,
+            ran.err
+        );
+        as_before(&members, &before, stays, &what);
+        std::fs::remove_dir_all(members.home.path("reports")).unwrap();
+    }
+    assert!(met >= 4, "{inject}: only {met} kills met an agent");
+    drop(shared);
+}
+
+#[test]
+fn cluster_is_restored_after_sigkill_at_any_time() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+        println!("skipped: only the lab's machines can be looked into");
+        return;
+    };
+    let of_runners = (0..FAULTS.len()).map(|number| (number, killed_at_any_instant as Strike));
+    let of_agents = (0..HELD.len()).map(|number| (number, agent_killed_at_any_instant as Strike));
+    let all: Vec<(usize, Strike)> = of_runners.chain(of_agents).collect();
+    paced(AT_ONCE, &all, |(number, strike)| strike(cluster, *number));
+}

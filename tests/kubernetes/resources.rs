@@ -1,0 +1,115 @@
+//! Resource faults in a real cluster: CPU, memory, disk space and clock skew. Each is measured, survives a restart of
+//! the container and the death of its agent, and is reverted at the end.
+
+use firedrill_testkit::eventually;
+use firedrill_testkit::lab::{Members, cluster, so};
+
+/// Faults on etcd-2, and the message that confirms each.
+const TAKEN: [(&str, &str); 4] = [
+    ("cpu-stress: {nodes: etcd-2, workers: 2, load: 50%}", "the stress process uses"),
+    ("memory-stress: {nodes: etcd-2, size: 32MiB}", "expected 32MiB"),
+    ("disk-full: {nodes: etcd-2, path: /full}", "/full is full"),
+    ("clock-skew: {nodes: etcd-2, offset: -10m}", "the clock of a process is off by -"),
+];
+
+fn one_after_the_other(faults: &[&str]) -> String {
+    let line = |(i, inject): (usize, &&str)| {
+        format!("  - {{at: {}ms, for: 1s, inject: {{{inject}}}}}\n", 1000 + 2500 * i)
+    };
+    faults.iter().enumerate().map(line).collect()
+}
+
+/// The processes on a pod's machine whose command line contains `words`, from the last drill of these members.
+fn processes(members: &Members, pod: &str, words: &str) -> Vec<String> {
+    let machine = members.machine_of(pod);
+    let runs = members.home.runs();
+    let run = runs.last().unwrap().file_name().unwrap().display();
+    let look = format!(
+        "for p in $(pgrep -f '[/]firedrill {words}'); do if tr '\\0' '\\n' </proc/$p/environ | grep -q '={run}'; then \
+         echo $p; fi; done"
+    );
+    let found = members.inside(&machine, &look);
+    found.lines().map(String::from).collect()
+}
+
+#[test]
+fn resource_faults_are_measured_and_reverted() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members_with_disks();
+    members.scenario(&one_after_the_other(&TAKEN.map(|(inject, _)| inject)));
+    let mut said: Vec<&str> = TAKEN.iter().map(|(_, proof)| *proof).collect();
+    said.extend(["the stress process has ended", "/full has room", "by -10m: healed"]);
+    let out = members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    // All faults of a drill share one agent per pod.
+    let pod = members.get("pods/etcd-2");
+    let agents = pod["spec"]["ephemeralContainers"].as_array().unwrap();
+    assert_eq!(agents.len(), 1, "{}", out.err);
+    members.assert_no_agents();
+    // The limits belong to the container, so planning refuses to change them.
+    members.scenario("  - {at: 1s, for: 1s, inject: {cpu-limit: {nodes: etcd-2, cpus: 0.5}}}\n");
+    let refused = members.home.start_command(members.command("plan s.yaml")).end();
+    refused.expect(2, &["cpu-limit", "target docker"]);
+}
+
+#[test]
+fn folder_that_does_not_exist_leaves_nothing_to_heal() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members_with_disks();
+    members.scenario(&one_after_the_other(&["disk-full: {nodes: etcd-2, path: /typo}"]));
+    let ended = members.home.start_command(members.command("run s.yaml -v")).end();
+    ended.expect(3, &["cannot fill /typo: no such folder", "ok    fault 1 disk-full: healed"]);
+}
+
+#[test]
+fn restarted_container_gets_the_same_faults() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+        println!("skipped: only the lab's machines can be looked into");
+        return;
+    };
+    let members = cluster.members_with_disks();
+    members.scenario(
+        "  - {at: 1s, for: 20s, inject: {cpu-stress: {nodes: etcd-0, workers: 1, load: 20%}}}\n  - {at: 1s, for: 20s, \
+         inject: {disk-full: {nodes: etcd-0, path: /full}}}\n  - {at: 5s, for: 1s, inject: {crash: {nodes: etcd-0}}}\n",
+    );
+    let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+    drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
+    let before = processes(&members, "etcd-0", "agent-stress");
+    assert_eq!(before.len(), 1);
+    drill.wait_for("fault 3: healed");
+    eventually("another stress beside another process", || {
+        let now = processes(&members, "etcd-0", "agent-stress");
+        so(now.len() == 1 && now != before, || format!("{now:?}"))
+    });
+    drill.end().expect(0, &["/full has room", "the stress process has ended", "PASS  pods"]);
+    assert!(processes(&members, "etcd-0", "agent").is_empty());
+}
+
+#[test]
+fn killed_agent_is_replaced_and_gap_reported() {
+    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+        println!("skipped: only the lab's machines can be looked into");
+        return;
+    };
+    let members = cluster.members();
+    let faults = [
+        ("pause: {nodes: etcd-1}", "its processes went on until a new agent came"),
+        (
+            "cpu-stress: {nodes: etcd-1, workers: 1}",
+            "nothing was taken from it until a new agent came",
+        ),
+    ];
+    for (inject, told) in faults {
+        members.scenario(&format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"));
+        let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+        drill.wait_for("fault 1: injected");
+        let agents = processes(&members, "etcd-1", "agent-within");
+        let machine = members.machine_of("etcd-1");
+        members.inside(&machine, &format!("kill -KILL {}", agents.join(" ")));
+        eventually("another agent is there", || {
+            let now = processes(&members, "etcd-1", "agent-within");
+            so(!now.is_empty() && now != agents, || format!("{now:?}"))
+        });
+        drill.enough().expect(3, &[told]);
+        assert!(processes(&members, "etcd-1", "agent").is_empty());
+    }
+}

@@ -1,0 +1,14 @@
+//! Tests drills of local processes, the local target, and the embedded store.
+
+mod etcd;
+mod interruptions;
+mod monitoring;
+mod monitoring_rates;
+mod ownership;
+mod probe_access;
+mod probes_only;
+mod redundancy;
+mod runner_killed;
+mod store;
+mod target;
+mod teardown;

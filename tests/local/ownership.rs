@@ -1,0 +1,215 @@
+//! Tests local processes: a drill stops everything that its nodes started, even daemons, and `heal` does not touch
+//! anything else.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::os::unix::fs::chown;
+use std::path::PathBuf;
+
+use firedrill_testkit::{Home, Ran, eventually};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+
+/// A server that becomes a daemon: it starts a new session, gets another parent, and overwrites its environment.
+const DAEMON: &str = r#"
+name: daemon
+target:
+  local:
+    zones: {dc1: 1}
+    command: [sh, -c, 'a={listen.client}; redis-server --bind ${{a%:*}} --port ${{a#*:}} --dir {data} --save "" --daemonize yes; exec sleep 1000']
+    ports: [client]
+workload: {client: redis, model: register, workers: 3, rate: 50/s, keys: 5, timeout: 500ms}
+steady_state: {window: 500ms, success: 20%, rate: 10%}
+faults:
+  - {at: 500ms, for: 1s, inject: {stop: {nodes: one}}}
+checks: [{availability: {at_least: 1%}}]
+duration: 3s
+"#;
+
+/// Runs `heal` without access to the machine's Docker engine, which may have runs of other tests.
+fn heal(home: &Home, arguments: &str) -> Ran {
+    let mut command = home.command(&format!("heal {arguments}"));
+    command.env("DOCKER_HOST", "unix:///dev/null");
+    home.start_command(command).end()
+}
+
+/// The processes whose working directory is in this home. Does not rely on the marks that firedrill sets.
+fn servers(home: &Home) -> Vec<Pid> {
+    let tmp = fs::canonicalize(home.path("tmp")).unwrap();
+    let works_there = |pid: &Pid| {
+        let folder = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero()));
+        folder.is_ok_and(|folder| folder.starts_with(&tmp))
+    };
+    let entries = fs::read_dir("/proc").unwrap().flatten();
+    let pids = entries.filter_map(|e| Pid::from_raw(e.file_name().to_str()?.parse().ok()?));
+    pids.filter(works_there).collect()
+}
+
+#[test]
+fn daemonized_server_is_stopped_by_faults_and_by_the_end_of_the_drill() {
+    let home = Home::new();
+    // A process that `setup` starts in the background belongs to the user.
+    let setup = "setup: [{run: [sh, -c, 'setsid sleep 600 >/dev/null 2>&1 & echo $! >own']}]\n";
+    home.write("s.yaml", &format!("{DAEMON}{setup}"));
+    let ran = home.at_work("run s.yaml -v");
+    let own = Pid::from_raw(home.read("own").trim().parse().unwrap()).unwrap();
+    let lives = test_kill_process(own).is_ok();
+    let _ = kill_process(own, Signal::KILL);
+    ran.expect(0, &["none of its processes is left", "connection refused", "PASS  daemon"]);
+    assert_eq!(servers(&home), []);
+    assert!(lives, "a daemon of set-up stays");
+}
+
+#[test]
+fn heal_stops_a_daemonized_server_after_a_kill() {
+    let home = Home::new();
+    home.write("s.yaml", DAEMON);
+    let mut drill = home.start("run s.yaml");
+    drill.wait_for("load begins");
+    assert!(!servers(&home).is_empty());
+    kill_process(home.process(" watchdog "), Signal::KILL).unwrap();
+    drill.signal(Signal::KILL);
+    drill.end();
+    assert!(!servers(&home).is_empty(), "nothing is left that could end it");
+    heal(&home, "").expect(0, &["killed ", "healed"]);
+    eventually("the server ends", || match &servers(&home)[..] {
+        [] => Ok(()),
+        left => Err(format!("{left:?}")),
+    });
+}
+
+/// Starts a drill in the folder `work`, and kills the runner and its watchdog during `setup`.
+fn killed_in_setup(home: &Home) -> PathBuf {
+    let hooks =
+        "setup: [{run: [sleep, '600'], timeout: 1h}]\nteardown: [{run: [rm, -r, ./data]}]\n";
+    home.write("work/s.yaml", &format!("{}{hooks}", firedrill_testkit::SHORT));
+    home.write("work/data/mine", "");
+    home.write("data/precious", "");
+    let mut command = home.command("run s.yaml --out ../reports");
+    command.current_dir(home.path("work"));
+    let mut drill = home.start_command(command);
+    drill.wait_for("setup: sleep 600");
+    kill_process(home.process(" watchdog "), Signal::KILL).unwrap();
+    drill.signal(Signal::KILL);
+    drill.end();
+    home.the_run()
+}
+
+#[test]
+fn heal_runs_commands_only_in_their_original_folder() {
+    let home = Home::new();
+    killed_in_setup(&home);
+    fs::rename(home.path("work"), home.path("away")).unwrap();
+    let folder = home.path("work").display().to_string();
+    heal(&home, "").expect(4, &["rm -r ./data", &folder, "no longer exists"]);
+    assert!(home.path("data/precious").exists());
+    fs::rename(home.path("away"), home.path("work")).unwrap();
+    heal(&home, "").expect(0, &["ran rm -r ./data", "healed"]);
+    assert!(home.path("data/precious").exists() && !home.path("work/data").exists());
+}
+
+#[test]
+fn heal_refuses_runs_of_other_machines_and_users_by_default() {
+    let home = Home::new();
+    let run = killed_in_setup(&home);
+    let journal = run.join("journal.jsonl");
+    let own = fs::read_to_string(&journal).unwrap();
+    let name = run.file_name().unwrap().to_str().unwrap();
+
+    if rustix::process::geteuid().is_root() {
+        chown(&journal, Some(12345), None).unwrap();
+        let said = ["belongs to another user", "rm -r ./data", "--allow-commands"];
+        heal(&home, "").expect(4, &said);
+        chown(&journal, Some(0), None).unwrap();
+    }
+
+    let elsewhere = [r#""machine":""#, r#""boot":""#]
+        .iter()
+        .fold(own, |text, field| text.replacen(field, &format!("{field}other-"), 1));
+    fs::write(&journal, elsewhere).unwrap();
+    heal(&home, "")
+        .expect(4, &["the run was started elsewhere (machine ", "may still run there", "--force"]);
+    let force = format!("{name} --force");
+    heal(&home, &force)
+        .expect(4, &["it was created elsewhere", "rm -r ./data", "--allow-commands"]);
+    assert!(home.path("work/data").exists());
+    heal(&home, &format!("{force} --allow-commands")).expect(0, &["ran rm -r ./data", "healed"]);
+    assert!(!home.path("work/data").exists());
+}
+
+#[test]
+fn heal_reports_where_it_found_no_runs() {
+    let home = Home::new();
+    heal(&home, "--out nowhere").expect(2, &["the folder nowhere does not exist", "--out DIR"]);
+    fs::create_dir(home.path("reports")).unwrap();
+    heal(&home, "").expect(0, &["no runs in reports"]);
+}
+
+/// Starts a fake API server with one node that a run has cordoned. Writes the patches that it receives to a file.
+fn api_server(home: &Home) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = format!("http://{}", listener.local_addr().unwrap());
+    let kubeconfig = format!(
+        "{{clusters: [{{name: c, cluster: {{server: '{server}'}}}}], users: [{{name: u, user: {{}}}}], \
+         contexts: [{{name: x, context: {{cluster: c, user: u}}}}], current-context: x}}"
+    );
+    home.write("kubeconfig", &kubeconfig);
+    let patches = home.path("patches");
+    let machine = r#"{"metadata":{"name":"m1","annotations":{"firedrill.held":"{\"run\":\"gone\",\"closed\":true}"}},"spec":{"unschedulable":true}}"#;
+    std::thread::spawn(move || {
+        for mut connection in listener.incoming().flatten() {
+            let mut lines = BufReader::new(connection.try_clone().unwrap());
+            let (mut first, mut length) = (String::new(), 0);
+            lines.read_line(&mut first).unwrap();
+            let mut line = first.clone();
+            while !line.trim().is_empty() {
+                line.clear();
+                lines.read_line(&mut line).unwrap();
+                if let Some(bytes) = line.to_lowercase().strip_prefix("content-length:") {
+                    length = bytes.trim().parse().unwrap();
+                }
+            }
+            lines.read_exact(&mut vec![0; length]).unwrap();
+            if first.starts_with("PATCH") {
+                fs::write(&patches, &first).unwrap();
+            }
+            let said = match first.split_whitespace().nth(1).unwrap() {
+                path if path.starts_with("/version") => {
+                    r#"{"major":"1","minor":"34","gitVersion":"","gitCommit":"","gitTreeState":"","buildDate":"","goVersion":"","compiler":"","platform":""}"#.into()
+                }
+                path if path.starts_with("/api/v1/nodes/m1") => machine.to_string(),
+                path if path.starts_with("/api/v1/nodes") => {
+                    format!(r#"{{"apiVersion":"v1","kind":"NodeList","metadata":{{}},"items":[{machine}]}}"#)
+                }
+                _ => r#"{"apiVersion":"v1","kind":"List","metadata":{},"items":[]}"#.to_string(),
+            };
+            let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
+            write!(connection, "{head}\r\ncontent-length: {}\r\n\r\n{said}", said.len()).unwrap();
+        }
+    });
+}
+
+#[test]
+fn heal_does_not_uncordon_for_a_drill_that_may_still_run_elsewhere() {
+    let home = Home::new();
+    api_server(&home);
+    let target =
+        "target: {kubernetes: {selector: app=db, kubeconfig: kubeconfig, ports: {client: 1}}}";
+    let scenario = firedrill_testkit::SHORT
+        .replace("target: {local: {zones: {dc1: 1, dc2: 1, dc3: 1}}}", target)
+        .replace("client: store", "client: etcd");
+    home.write("s.yaml", &scenario);
+    let heal = |arguments: &str| heal(&home, &format!("{arguments} --cluster-of s.yaml"));
+    heal("").expect(
+        4,
+        &[
+            "gone: its changes to the cluster were not reverted",
+            "firedrill heal gone --cluster-of s.yaml",
+        ],
+    );
+    heal("another").expect(0, &["nothing to heal"]);
+    assert!(!home.path("patches").exists());
+    heal("gone").expect(0, &["gone: gave machine m1 back"]);
+    assert!(home.path("patches").exists());
+    heal("--force").expect(0, &["gone: gave machine m1 back"]);
+}

@@ -1,0 +1,130 @@
+//! Tests systems that serve every client although they have permanently lost a member. The check `redundancy` must
+//! report which member is missing, its state, and since when.
+
+use std::process::Command;
+
+use firedrill_testkit::{Home, Ran};
+
+/// Kills a follower for one second. The check verifies that it returns.
+const WORKLOAD: &str = r#"
+steady_state: {window: 900ms, success: 20%, rate: 10%}
+faults:
+  - {at: 2s, for: 1s, inject: {kill: {nodes: follower}}}
+checks: [{redundancy: {within: 3s}}, {lost-writes: {max: 0}}]
+recover: 2s
+"#;
+
+/// A scenario with the embedded store, started by this shell command. `"$@"` stands for the store's own command line.
+fn store(command: &str) -> String {
+    let binary = env!("CARGO_BIN_EXE_firedrill");
+    format!(
+        "name: lost-member
+target:
+  local:
+    zones: {{dc1: 1, dc2: 1, dc3: 1}}
+    command: [sh, -c, '{command}', '{{data}}', {binary}, store, '--name={{name}}', '--data={{data}}',
+      '--listen-client={{listen.client}}', '--listen-peer={{listen.peer}}', '--member={{peers}}']
+    peers: '{{name}}={{address.peer}}'
+    ready: {{timeout: 4s}}
+workload: {{client: store, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}}
+{WORKLOAD}"
+    )
+}
+
+/// The status and the summary of the check `redundancy` in the report.
+fn redundancy(home: &Home, ran: &Ran) -> (String, String) {
+    let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
+    let cases = report["runs"][0]["cases"].as_array().unwrap();
+    let case = cases.iter().find(|case| case["name"] == "redundancy");
+    let case = case.unwrap_or_else(|| panic!("{}\n{}", ran.out, ran.err));
+    let text = |field: &str| case[field].as_str().unwrap().to_string();
+    (text("status"), text("summary"))
+}
+
+#[test]
+fn store_is_complete_after_a_killed_node_restarts() {
+    let home = Home::new();
+    home.write("s.yaml", &store("exec \"$@\""));
+    let ran = home.at_work("run s.yaml --json j.json");
+    let ran = ran.expect(0, &["caught up"]);
+    let (status, said) = redundancy(&home, &ran);
+    assert_eq!(status, "pass");
+    // The member may be back at the first request after the heal or at a later one.
+    assert!(said.starts_with("all members caught up "), "{said}");
+    assert!(said.contains("allowed 3s"), "{said}");
+}
+
+/// The node hangs when it is started the second time. It never listens, so the heal cannot be confirmed.
+#[test]
+fn node_that_hangs_after_a_restart_is_reported_missing() {
+    let home = Home::new();
+    let once = "if [ -e \"$0\"/was ]; then exec sleep 600; fi; mkdir -p \"$0\"; : >\"$0\"/was; exec \"$@\"";
+    home.write("s.yaml", &store(once));
+    let ran = home.at_work("run s.yaml --json j.json");
+    let ran = ran.expect(1, &["waiting for all members to catch up", "FAIL  lost-member"]);
+    let (status, said) = redundancy(&home, &ran);
+    assert_eq!(status, "fail", "{said}");
+    for words in
+        [" is not back ", "allowed 3s: absent (", "not full since ", "the heal is not proven"]
+    {
+        assert!(said.contains(words), "no `{words}`: {said}");
+    }
+}
+
+/// Like an etcd member on an emptyDir: the member loses its data with its process, and the others do not accept it
+/// again.
+#[test]
+fn etcd_member_without_its_data_is_reported_missing() {
+    if Command::new("etcd").arg("--version").output().is_err() {
+        println!("skipped: etcd is not installed");
+        assert!(std::env::var_os("CI").is_none(), "CI must have etcd");
+        return;
+    }
+    let home = Home::new();
+    let scenario = "name: lost-member
+target:
+  local:
+    zones: {dc1: 1, dc2: 1, dc3: 1}
+    command: [sh, -c, 'rm -rf \"$0\"/*; exec \"$@\"', '{data}', etcd, '--name={name}', '--data-dir={data}',
+      '--listen-client-urls=http://{listen.client}', '--advertise-client-urls=http://{address.client}',
+      '--listen-peer-urls=http://{listen.peer}', '--initial-advertise-peer-urls=http://{address.peer}',
+      '--initial-cluster={peers}', '--initial-cluster-state=new']
+    peers: '{name}=http://{address.peer}'
+    ready: {timeout: 10s}
+workload: {client: etcd, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}
+";
+    home.write("s.yaml", &(scenario.to_string() + WORKLOAD));
+    let ran = home.at_work("run s.yaml --json j.json");
+    let ran = ran.expect(1, &["FAIL  lost-member"]);
+    let (status, said) = redundancy(&home, &ran);
+    assert_eq!(status, "fail", "{said}");
+    for words in
+        [" is not back ", "allowed 3s: absent (", "not full since ", "its process died at "]
+    {
+        assert!(said.contains(words), "no `{words}`: {said}");
+    }
+}
+
+#[test]
+fn client_without_member_states_makes_redundancy_inconclusive() {
+    let home = Home::new();
+    // Answers each call with a constant, and supports no other request.
+    let client = r#"read -r hello; i=0; while read -r line; do i=$((i+1)); case $line in
+      *call*) echo "{\"id\":$i,\"ok\":{\"value\":null}}";; *) echo "{\"id\":$i,\"unsupported\":true}";; esac; done"#;
+    home.write("client", client);
+    let scenario = format!(
+        "name: lost-member
+target: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}
+workload: {{client: {{exec: {{command: [sh, client]}}}}, model: register, workers: 5, rate: 20/s, keys: 5}}
+{}",
+        WORKLOAD.replace("follower", "one").replace("{lost-writes: {max: 0}}", "{node-deaths: {max: 0}}")
+    );
+    home.write("s.yaml", &scenario);
+    let ran = home.run("run s.yaml --json j.json");
+    assert_eq!(ran.code, Some(3), "{}\n{}", ran.out, ran.err);
+    let (status, said) = redundancy(&home, &ran);
+    assert_eq!(status, "inconclusive", "{said}");
+    for words in ["the state of n", "let your client answer the question `standings`"] {
+        assert!(said.contains(words), "no `{words}`: {said}");
+    }
+}
