@@ -11,7 +11,7 @@ use super::exit::Exit;
 use super::inner::with_name;
 use super::inner_args::OfAgent;
 use super::{CliError, terminal};
-use firedrill_agent::conversation::{Ended, Manners};
+use firedrill_agent::conversation::{ExitReason, SessionOptions};
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_agent::{self as agent, AgentError};
 use firedrill_check::quantity::Span;
@@ -93,8 +93,8 @@ struct Agent {
 }
 
 impl Agent {
-    fn manners(&self) -> Manners {
-        Manners { lease: self.lease.0, after_a_line: self.after_a_line }
+    fn options(&self) -> SessionOptions {
+        SessionOptions { lease: self.lease.0, hello_after_input: self.after_a_line }
     }
 }
 
@@ -102,31 +102,31 @@ impl Agent {
 /// process.
 fn agent(args: Vec<OsString>) -> Result<Exit, CliError> {
     let told = Agent::parse_from(with_name("firedrill agent", args));
-    serve(told.lease, agent::network::serve(told.manners(), !told.without_egress))
+    serve(told.lease, agent::network::serve(told.options(), !told.without_egress))
 }
 
 /// Runs the agent that measures links from the clients' side until its input ends or its lease expires.
 fn agent_client(args: Vec<OsString>) -> Result<Exit, CliError> {
     let told = Agent::parse_from(with_name("firedrill agent-client", args));
-    serve(told.lease, agent::network::serve_client(told.manners()))
+    serve(told.lease, agent::network::serve_client(told.options()))
 }
 
 /// Runs the agent in a node's process namespace until its input ends or its lease expires.
 fn agent_within(args: Vec<OsString>) -> Result<Exit, CliError> {
     let told = Agent::parse_from(with_name("firedrill agent-within", args));
-    serve(told.lease, agent::node_process::serve(told.manners()))
+    serve(told.lease, agent::node_process::serve(told.options()))
 }
 
 fn serve(
     lease: Span,
-    agent: impl Future<Output = Result<Ended, AgentError>>,
+    agent: impl Future<Output = Result<ExitReason, AgentError>>,
 ) -> Result<Exit, CliError> {
     let failed = |e: &dyn std::fmt::Display| CliError::Failed(e.to_string());
     let runtime = Runtime::current_thread()?;
     let ended = runtime.block_on(agent).map_err(|e| failed(&e));
     // A normal shutdown would wait for a pending read of the input.
     runtime.shutdown_background();
-    if ended? == Ended::LeaseExpired {
+    if ended? == ExitReason::LeaseExpired {
         terminal::say(&format!(
             "no line received for {lease}: the agent exits and reverts its changes"
         ));
@@ -145,7 +145,8 @@ fn agent_stress(args: &[OsString]) -> Result<Exit, CliError> {
     };
     let expected = || CliError::Invalid("expected workers, a share, and bytes".into());
     let (workers, share, memory) = stress().ok_or_else(expected)?;
-    agent::node_process::stress_here(workers, share, memory).map_err(CliError::Failed)?;
+    agent::node_process::run_stress(workers, share, memory)
+        .map_err(|e| CliError::Failed(e.to_string()))?;
     Ok(Exit::Pass)
 }
 
@@ -159,7 +160,7 @@ fn agent_reads(args: &[OsString]) -> Result<Exit, CliError> {
     };
     let expected = || CliError::Invalid("expected bytes at a time, and total bytes".into());
     let (piece, bytes) = told().ok_or_else(expected)?;
-    agent::node_process::read_here(piece, bytes).map_err(CliError::Failed)?;
+    agent::node_process::run_reader(piece, bytes).map_err(|e| CliError::Failed(e.to_string()))?;
     Ok(Exit::Pass)
 }
 
@@ -175,15 +176,15 @@ fn agent_limits(args: &[OsString]) -> Result<Exit, CliError> {
     };
     let expected = || CliError::Invalid("expected limits as JSON, and milliseconds".into());
     let (own, patience, set) = told().ok_or_else(expected)?;
-    let kept = agent::node_process::restore_here(&own, set.as_ref(), patience);
-    terminal::data(&kept.map_err(CliError::Failed)?.join(", "))?;
+    let kept = agent::node_process::restore_limits(&own, set.as_ref(), patience);
+    terminal::data(&kept.map_err(|e| CliError::Failed(e.to_string()))?.join(", "))?;
     Ok(Exit::Pass)
 }
 
 /// Prints the current time for each line of input.
 fn clock_witness() -> Result<Exit, CliError> {
     let said =
-        agent::node_process::clock::testify(std::io::stdin().lock(), std::io::stdout().lock());
+        agent::node_process::clock::run_witness(std::io::stdin().lock(), std::io::stdout().lock());
     said.map_err(|e| CliError::Failed(format!("the time cannot be serialised: {e}")))?;
     Ok(Exit::Pass)
 }

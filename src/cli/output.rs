@@ -57,7 +57,7 @@ pub fn update_metrics(file: Option<PathBuf>, runs: &[RunReport]) -> Result<(), C
 
 /// The reports with all known secrets redacted.
 fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
-    match secret::are_known() {
+    match secret::has_known_secrets() {
         true => runs.iter().cloned().map(RunReport::scrubbed).collect(),
         false => Cow::Borrowed(runs),
     }

@@ -131,7 +131,7 @@ pub(super) fn scrub_node_logs(run: &Path) {
         }
         Ok(())
     };
-    if secret::are_known()
+    if secret::has_known_secrets()
         && folder.is_dir()
         && let Err(e) = scrub()
     {

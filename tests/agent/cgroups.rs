@@ -299,7 +299,7 @@ fn disk_limit_is_enforced_and_measured() {
     // On a busy host, the guest may be too slow to complete a read in one of the measurements.
     let mut measured = (0..20).map(|_| agent.measure().reads.unwrap().unwrap());
     let reads = measured.find(|reads| reads.bytes > 0).unwrap();
-    println!("4 MiB took {free:?}, 2 MiB limited {limited:?}; the agent: {}", reads.words());
+    println!("4 MiB took {free:?}, 2 MiB limited {limited:?}; the agent: {}", reads.describe());
     // The first read is not counted, and the kernel may let two periods of 0.1 s pass in advance.
     assert!(limited > Duration::from_millis(1500), "{limited:?}");
     assert!(reads.is_within(mebibyte.read_limit.unwrap()), "{reads:?}");
@@ -310,7 +310,7 @@ fn disk_limit_is_enforced_and_measured() {
             let measured = agent.measure();
             assert_ne!(measured.limits, measured.asked);
             let reads = measured.reads.unwrap().unwrap();
-            println!("without the limit: {}", reads.words());
+            println!("without the limit: {}", reads.describe());
             reads.is_within(mebibyte.read_limit.unwrap()).then_some(reads)
         })
         .collect();

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::clocks::{Subject, can, clocks as program, installed, skewer, truth, vdso};
-use firedrill::agent::node_process::clock::{Released, Skewer, Witness};
+use firedrill::agent::node_process::clock::{ClockSkewer, Released, Witness};
 use firedrill::condition::ClockSkew;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -19,12 +19,12 @@ fn skew(text: &str) -> ClockSkew {
     text.parse().unwrap()
 }
 
-fn hold(skewer: &Skewer, text: &str, lease: Duration) {
+fn hold(skewer: &ClockSkewer, text: &str, lease: Duration) {
     let held = skewer.hold(skew(text), lease).unwrap();
     assert!(held.skewed > 0 && held.refused.is_empty(), "{held:?}");
 }
 
-fn release(skewer: &Skewer) -> usize {
+fn release(skewer: &ClockSkewer) -> usize {
     let Released { exact, inert, failed } = skewer.release(PATIENCE).unwrap();
     assert!(inert.is_empty() && failed.is_empty(), "{inert:?} {failed:?}");
     exact
@@ -43,7 +43,7 @@ fn role() {
         },
         // Skews all processes but itself once, and prints what it measured.
         ("once", text) => {
-            let skewer = Skewer::new("/proc", |_| true).unwrap();
+            let skewer = ClockSkewer::new("/proc", |_| true).unwrap();
             hold(&skewer, text, LONG);
             println!("measured {:?}", skewer.measure().unwrap());
         }
@@ -472,7 +472,7 @@ fn witness_measures_the_skew_and_its_cost() {
     for _ in 0..100 {
         // Matches only this process, so that the time does not depend on the number of processes on the machine.
         let pid = witness.pid();
-        let skewer = Skewer::new("/proc", move |other| other == pid).unwrap();
+        let skewer = ClockSkewer::new("/proc", move |other| other == pid).unwrap();
         let began = Instant::now();
         hold(&skewer, "+1h", LONG);
         patched.push(began.elapsed());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::OnceLock;
 
-use firedrill::agent::node_process::clock::Skewer;
+use firedrill::agent::node_process::clock::ClockSkewer;
 use rustix::time::{ClockId, clock_gettime};
 
 /// An environment variable, which child processes inherit.
@@ -60,7 +60,7 @@ pub fn installed(program: &str) -> bool {
 }
 
 /// Skews all processes with this mark.
-pub fn skewer(mark: &str) -> Skewer {
+pub fn skewer(mark: &str) -> ClockSkewer {
     let entry = format!("{MARK}={mark}");
     let whom = move |pid: u32| {
         // The environment of a running process may be empty for a moment, while the kernel migrates its page.
@@ -68,7 +68,7 @@ pub fn skewer(mark: &str) -> Skewer {
         let environment = (0..3).map(|_| read()).find(|read| !read.is_empty()).unwrap_or_default();
         environment.split(|b| *b == 0).any(|e| e == entry.as_bytes())
     };
-    Skewer::new("/proc", whom).unwrap()
+    ClockSkewer::new("/proc", whom).unwrap()
 }
 
 /// A program that answers each input line with one line; killed on drop.

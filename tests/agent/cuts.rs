@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use firedrill::agent::network::protocol::{HeldLink, Order, Shaping, Way};
+use firedrill::agent::network::protocol::{Direction, LinkFault, Order, Shaping};
 use firedrill::condition::Link;
 use firedrill::quantity::Ratio;
 
@@ -40,10 +40,10 @@ fn one_way_cut_leaves_the_other_direction() {
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
         passes_at_last(&near, &far);
-        agent.hold(&[link(&FAR, Way::Out, Link::CUT)]);
+        agent.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
         assert!(!passes(&near, &far));
         passes_at_last(&far, &near);
-        agent.hold(&[link(&FAR, Way::In, Link::CUT)]);
+        agent.hold(&[link(&FAR, Direction::In, Link::CUT)]);
         assert!(!passes(&far, &near));
         passes_at_last(&near, &far);
         agent.hold(&cut());
@@ -88,7 +88,8 @@ fn replacing_a_cut_leaves_no_gap() {
     let (near, far) = lab.udp_pair(0);
     passes_at_last(&near, &far);
     agent.hold(&cut());
-    let all: Vec<_> = cut().into_iter().chain([link(&[OTHER], Way::Out, Link::CUT)]).collect();
+    let all: Vec<_> =
+        cut().into_iter().chain([link(&[OTHER], Direction::Out, Link::CUT)]).collect();
     let over = AtomicBool::new(false);
     let sent = std::thread::scope(|scope| {
         let stream = scope.spawn(|| {
@@ -138,12 +139,15 @@ fn loss_drops_the_requested_share() {
     let mut agent = lab.agent();
     let (near, far) = lab.udp_pair(0);
     let bursts = Link { correlation: Ratio::new(0.25), ..Link::default() };
-    for (way, kind) in [(Way::Out, Link::default()), (Way::In, Link::default()), (Way::Out, bursts)]
-    {
+    for (way, kind) in [
+        (Direction::Out, Link::default()),
+        (Direction::In, Link::default()),
+        (Direction::Out, bursts),
+    ] {
         if kind == bursts && matches!(agent.hello.shaping, Shaping::Nothing(_)) {
             continue; // bursts need a shaper
         }
-        let (from, to) = if way == Way::Out { (&near, &far) } else { (&far, &near) };
+        let (from, to) = if way == Direction::Out { (&near, &far) } else { (&far, &near) };
         agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(0.3), ..kind })]);
         let arrived = (0..2000).filter(|_| {
             from.send(b"x").unwrap();
@@ -166,7 +170,7 @@ fn loss_drops_the_requested_share() {
 fn cut_applies_to_interfaces_added_later() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
-    agent.hold(&[link(&["10.8.0.2"], Way::Out, Link::CUT)]);
+    agent.hold(&[link(&["10.8.0.2"], Direction::Out, Link::CUT)]);
     let Lab { near, far } = &lab;
     run(&format!("ip -n {near} link add late type veth peer name late netns {far}"));
     for (side, address) in [(near, "10.8.0.1/24"), (far, "10.8.0.2/24")] {
@@ -211,7 +215,7 @@ fn port_cut_leaves_other_ports() {
         let another = std::iter::repeat_with(|| lab.udp_pair(family))
             .find(|(near, far)| is_spared([near.local_addr(), far.local_addr()]))
             .unwrap();
-        let cut = cut().into_iter().map(|held| HeldLink { ports: ports.into(), ..held });
+        let cut = cut().into_iter().map(|held| LinkFault { ports: ports.into(), ..held });
         agent.hold(&cut.collect::<Vec<_>>());
         near.write_all(b"from near").unwrap();
         assert_silent(&mut far);
@@ -231,7 +235,7 @@ fn ports_support_only_cuts() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
     let late = Link { loss: Ratio::new(0.5), ..Link::default() };
-    let held = HeldLink { ports: [80].into(), ..link(&FAR, Way::Out, late) };
+    let held = LinkFault { ports: [80].into(), ..link(&FAR, Direction::Out, late) };
     let refused = agent.order(Order::Hold(vec![held])).unwrap_err();
     assert!(refused.contains("support only cuts"), "{refused}");
 }

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use firedrill::agent::network::protocol::{Order, Shaping, Way};
+use firedrill::agent::network::protocol::{Direction, Order, Shaping};
 use firedrill::condition::Link;
 use firedrill::quantity::{Bandwidth, Ratio, Span};
 use rustix::process::Signal;
@@ -212,7 +212,10 @@ fn each_interface_has_its_own_delay() {
     unshaped.connect(other.local_addr().unwrap()).unwrap();
     let [fast, slow] = [100, 400].map(Duration::from_millis);
     let held = |first, second| {
-        [link(&FAR, Way::Out, late(Span(first))), link(&["10.8.0.2"], Way::Out, late(Span(second)))]
+        [
+            link(&FAR, Direction::Out, late(Span(first))),
+            link(&["10.8.0.2"], Direction::Out, late(Span(second))),
+        ]
     };
     for (first, second) in [(fast, slow), (slow, fast)] {
         agent.hold(&held(first, second));
@@ -229,7 +232,7 @@ fn each_interface_has_its_own_delay() {
         assert!(least[2] < fast, "what is not shaped is late: {least:?}");
     }
     // One link over both interfaces.
-    agent.hold(&[link(&[FAR[0], "10.8.0.2"], Way::Out, late(Span(fast)))]);
+    agent.hold(&[link(&[FAR[0], "10.8.0.2"], Direction::Out, late(Span(fast)))]);
     for (from, to) in [(&first_near, &first_far), (&here, &there)] {
         // Each datagram still leaves through its own interface; otherwise the connected socket on the far side would
         // reject it.
@@ -248,6 +251,6 @@ fn each_interface_has_its_own_delay() {
 
 /// Cuts the second address. The link that covers both addresses stays shaped.
 fn near_cut(agent: &mut Agent, latency: Duration) {
-    let both = link(&[FAR[0], "10.8.0.2"], Way::Out, late(Span(latency)));
-    agent.hold(&[link(&["10.8.0.2"], Way::Out, Link::CUT), both]);
+    let both = link(&[FAR[0], "10.8.0.2"], Direction::Out, late(Span(latency)));
+    agent.hold(&[link(&["10.8.0.2"], Direction::Out, Link::CUT), both]);
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use firedrill::agent::network::protocol::{Done, Order, Probe, Shaping, Way};
+use firedrill::agent::network::protocol::{Direction, Done, Order, Probe, Shaping};
 use firedrill::condition::Link;
 use rustix::process::Signal;
 
@@ -116,13 +116,13 @@ fn probes_measure_both_directions_and_detect_a_cut() {
         };
         assert_eq!(one_way.len(), 20);
     }
-    near.hold(&[link(&FAR, Way::In, Link::CUT)]);
+    near.hold(&[link(&FAR, Direction::In, Link::CUT)]);
     let (number, round_trips) = probe(&mut near, port, FAR[0], SILENCE);
     assert_eq!(round_trips.len(), 0);
     // Only the return path is cut.
     let heard = far.order(Order::Heard { probe: number });
     assert!(matches!(&heard, Ok(Done::Heard { one_way, .. }) if one_way.len() == 20), "{heard:?}");
-    near.hold(&[link(&FAR, Way::Out, Link::CUT)]);
+    near.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
     let (number, round_trips) = probe(&mut near, port, FAR[0], SILENCE);
     assert_eq!(round_trips.len(), 0);
     assert_eq!(
@@ -138,10 +138,10 @@ fn what_cannot_be_applied_is_refused_and_changes_nothing() {
     let (near, far) = lab.udp_pair(0);
     agent.hold(&cut());
     let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
-    let error = agent.order(Order::Hold(vec![link(&FAR, Way::In, late)])).unwrap_err();
+    let error = agent.order(Order::Hold(vec![link(&FAR, Direction::In, late)])).unwrap_err();
     assert!(error.contains("supports only a bandwidth limit"), "{error}");
     if !matches!(agent.hello.shaping, Shaping::Nothing(_)) {
-        let twice = vec![link(&FAR, Way::Out, late), link(&[FAR[0]], Way::Out, late)];
+        let twice = vec![link(&FAR, Direction::Out, late), link(&[FAR[0]], Direction::Out, late)];
         let error = agent.order(Order::Hold(twice)).unwrap_err();
         assert!(error.contains("10.9.0.2 is in two shaped links"), "{error}");
     }

@@ -4,7 +4,7 @@ use std::net::{SocketAddrV6, UdpSocket};
 use std::time::{Duration, Instant};
 
 use firedrill::agent::network::protocol::{
-    Done, HeldLink, Order, Segment, Shaping, Transport, Watched, Way,
+    Direction, Done, LinkFault, Order, Segment, Shaping, Transport, Watched,
 };
 use firedrill::condition::Link;
 use firedrill::quantity::Span;
@@ -20,11 +20,11 @@ fn wire(side: &str, field: &str) -> serde_json::Value {
 }
 
 /// A link to the far side that also knows its hardware address.
-fn to_neighbour(lab: &Lab, way: Way, fault: Link, multicast: bool) -> HeldLink {
+fn to_neighbour(lab: &Lab, way: Direction, fault: Link, multicast: bool) -> LinkFault {
     let mac = wire(&lab.far, "address");
     let bytes = mac.as_str().unwrap().split(':').map(|b| u8::from_str_radix(b, 16).unwrap());
     let hardware = [bytes.collect::<Vec<u8>>().try_into().unwrap()].into();
-    HeldLink {
+    LinkFault {
         segment: Segment { hardware, multicast, ..Segment::default() },
         ..link(&FAR, way, fault)
     }
@@ -61,7 +61,7 @@ fn paths(lab: &Lab, is_outgoing: bool) -> [(UdpSocket, UdpSocket); 3] {
 fn cut_drops_all_traffic_of_a_neighbour() {
     let Some(lab) = Lab::new() else { return };
     let (mut agent, paths) = (lab.agent(), paths(&lab, false));
-    agent.hold(&[to_neighbour(&lab, Way::In, Link::CUT, false)]);
+    agent.hold(&[to_neighbour(&lab, Direction::In, Link::CUT, false)]);
     assert_eq!(paths.each_ref().map(|(from, to)| passes(from, to)), [false; 3]);
     agent.hold(&[]);
     paths.iter().for_each(|(from, to)| passes_at_last(from, to));
@@ -71,7 +71,7 @@ fn cut_drops_all_traffic_of_a_neighbour() {
 fn latency_delays_all_traffic_to_a_neighbour() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (paths, latency) = (paths(&lab, true), Span::millis(150));
-    agent.hold(&[to_neighbour(&lab, Way::Out, Link { latency, ..Link::default() }, true)]);
+    agent.hold(&[to_neighbour(&lab, Direction::Out, Link { latency, ..Link::default() }, true)]);
     for (from, to) in paths {
         while to.hear(&mut [0; 8]).is_ok() {} // skip datagrams that were only late
         to.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -93,7 +93,7 @@ fn cut_off_node_does_not_announce_its_floating_addresses() {
     run(&format!("ip -n {near} addr add {}/64 dev wire nodad preferred_lft 0", FLOATING[1]));
     let assigned = NEAR.iter().map(|address| address.parse().unwrap()).collect();
     let segment = Segment { assigned, ..Segment::default() };
-    agent.hold(&[HeldLink { segment, ..link(&FAR, Way::Out, Link::CUT) }]);
+    agent.hold(&[LinkFault { segment, ..link(&FAR, Direction::Out, Link::CUT) }]);
     for family in [0, 1] {
         // Both sides ask for each other, so the far side could learn the address from a request or from a reply.
         let is_known = |address: &str| {

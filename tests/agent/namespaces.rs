@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use firedrill::agent::network::protocol::{
-    Answer, Done, HeldLink, Hello, Order, Request, Shaping, Way,
+    Answer, Direction, Done, Hello, LinkFault, Order, Request, Shaping,
 };
 use firedrill::condition::{Delivery, Link};
 use rustix::process::{Pid, Signal, kill_process};
@@ -306,7 +306,7 @@ impl Agent {
         answer.result
     }
 
-    pub fn hold(&mut self, links: &[HeldLink]) {
+    pub fn hold(&mut self, links: &[LinkFault]) {
         assert_eq!(self.order(Order::Hold(links.to_vec())), Ok(Done::Held));
     }
 
@@ -346,9 +346,9 @@ impl Drop for Agent {
     }
 }
 
-pub fn link(peers: &[&str], way: Way, link: Link) -> HeldLink {
+pub fn link(peers: &[&str], way: Direction, link: Link) -> LinkFault {
     let peers = peers.iter().map(|peer| peer.parse::<IpAddr>().unwrap()).collect();
-    HeldLink { peers, way, ports: Default::default(), link, segment: Default::default() }
+    LinkFault { peers, way, ports: Default::default(), link, segment: Default::default() }
 }
 
 /// A lab whose agent can shape traffic. In the guest, it must use netem.
@@ -370,16 +370,16 @@ pub fn shaping() -> Option<(Lab, Agent)> {
 }
 
 /// Applies `what` to traffic toward the far side.
-pub fn shaped(what: Link) -> [HeldLink; 1] {
-    [link(&FAR, Way::Out, what)]
+pub fn shaped(what: Link) -> [LinkFault; 1] {
+    [link(&FAR, Direction::Out, what)]
 }
 
 /// Applies `delivery` to one direction of the traffic with the far side.
-pub fn delivered(way: Way, delivery: Delivery) -> HeldLink {
+pub fn delivered(way: Direction, delivery: Delivery) -> LinkFault {
     link(&FAR, way, Link { delivery, ..Link::default() })
 }
 
 /// Cuts both directions.
-pub fn cut() -> Vec<HeldLink> {
-    [Way::In, Way::Out].map(|way| link(&FAR, way, Link::CUT)).to_vec()
+pub fn cut() -> Vec<LinkFault> {
+    [Direction::In, Direction::Out].map(|way| link(&FAR, way, Link::CUT)).to_vec()
 }

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use firedrill::agent::network::protocol::{Order, Shaping, Way};
+use firedrill::agent::network::protocol::{Direction, Order, Shaping};
 use firedrill::condition::Link;
 
 use crate::namespaces::*;
@@ -29,7 +29,7 @@ fn lost_packets_are_no_error_for_the_sender() {
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
         passes_at_last(&near, &far);
-        agent.hold(&[link(&FAR, Way::Out, Link::CUT)]);
+        agent.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
         for _ in 0..3 {
             near.send(b"x").unwrap();
         }

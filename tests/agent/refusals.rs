@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
-use firedrill::agent::network::protocol::Way;
+use firedrill::agent::network::protocol::Direction;
 use firedrill::condition::Delivery;
 
 use crate::namespaces::*;
@@ -19,7 +19,7 @@ fn assert_reset(stream: &mut TcpStream) {
 fn reset_closes_open_connections_and_refuses_new_ones() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
-    let both = [Way::In, Way::Out];
+    let both = [Direction::In, Direction::Out];
     for ways in [&both[..], &both[..1], &both[1..]] {
         for delivery in [Delivery::Reset, Delivery::Reject] {
             for address in FAR {
@@ -50,7 +50,7 @@ fn reset_also_refuses_connections_from_the_far_side() {
     let listener = lab.on(&lab.near, || std::net::TcpListener::bind((NEAR[0], 0)).unwrap());
     let to = listener.local_addr().unwrap();
     let dial = || lab.on(&lab.far, || TcpStream::connect_timeout(&to, PATIENCE));
-    for way in [Way::In, Way::Out] {
+    for way in [Direction::In, Direction::Out] {
         agent.hold(&[delivered(way, Delivery::Reset)]);
         let refused = dial().unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{way:?}");
@@ -65,7 +65,7 @@ fn reset_affects_only_tcp_and_reject_affects_all_traffic() {
     let mut agent = lab.agent();
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
-        let held = |delivery| [Way::In, Way::Out].map(|way| delivered(way, delivery));
+        let held = |delivery| [Direction::In, Direction::Out].map(|way| delivered(way, delivery));
         agent.hold(&held(Delivery::Reset));
         passes_at_last(&near, &far);
         passes_at_last(&far, &near);

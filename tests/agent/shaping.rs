@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use firedrill::agent::network::protocol::{Shaping, Way};
+use firedrill::agent::network::protocol::{Direction, Shaping};
 use firedrill::condition::Link;
 use firedrill::quantity::{Bandwidth, Ratio, Span};
 
@@ -120,7 +120,7 @@ fn incoming_rate_stays_below_the_bandwidth() {
     let bandwidth = Some(Bandwidth::bits(4_000_000));
     for address in FAR {
         let (mut near, mut far) = lab.connect(&lab.listener(address)).unwrap();
-        agent.hold(&[link(&FAR, Way::In, Link { bandwidth, ..Link::default() })]);
+        agent.hold(&[link(&FAR, Direction::In, Link { bandwidth, ..Link::default() })]);
         let begin = Instant::now();
         std::thread::scope(|scope| {
             scope.spawn(|| far.write_all(&[7; 500_000]).unwrap());
@@ -130,7 +130,7 @@ fn incoming_rate_stays_below_the_bandwidth() {
         assert!(agent.count()[0] > 0);
         agent.hold(&[]);
         assert_says(&mut far, &mut near, b"healed");
-        agent.hold(&[link(&FAR, Way::In, Link { bandwidth, ..Link::default() })]);
+        agent.hold(&[link(&FAR, Direction::In, Link { bandwidth, ..Link::default() })]);
         assert_says(&mut near, &mut far, b"and back");
         agent.hold(&cut());
         far.write_all(b"lost").unwrap();

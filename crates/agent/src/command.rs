@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::FallocateFlags;
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::process;
+pub use crate::error::CommandError;
+use crate::{LaunchError, process};
 
 /// Timeout of a heal command.
 pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
@@ -27,66 +28,8 @@ const TAIL_BYTES: usize = 2_000;
 /// The maximum size of the output of a command whose output is its result.
 const OUTPUT_MAX: u64 = 1 << 20;
 
-/// Why a command did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    /// The command did not start.
-    #[error("`{command}` could not be started: {why}")]
-    Start {
-        /// The command line.
-        command: String,
-        /// The system's error message.
-        why: String,
-    },
-    /// The command ended with a non-zero exit code or a signal.
-    #[error("`{command}` ended with {how}{tail}")]
-    Failed {
-        /// The command line.
-        command: String,
-        /// Exit code or signal.
-        how: String,
-        /// The end of the command's output, starting on a new line; empty without output.
-        tail: String,
-    },
-    /// The command exceeded its timeout and was killed.
-    #[error("`{command}` was killed: it took longer than {limit:?}{tail}")]
-    Late {
-        /// The command line.
-        command: String,
-        /// The timeout.
-        limit: Duration,
-        /// The end of the command's output.
-        tail: String,
-    },
-    /// The command wrote too much, and was killed.
-    #[error("`{command}` wrote more than {} MiB, the limit for its output", OUTPUT_MAX >> 20)]
-    TooMuchOutput {
-        /// The command line.
-        command: String,
-    },
-    /// The caller gave up, and the command was killed.
-    #[error("stopped waiting for `{command}`")]
-    GivenUp {
-        /// The command line.
-        command: String,
-    },
-}
-
-impl CommandError {
-    /// The error without the command line.
-    pub fn why(&self) -> String {
-        match self {
-            CommandError::Start { why, .. } => format!("could not be started: {why}"),
-            CommandError::Failed { how, tail, .. } => format!("ended with {how}{tail}"),
-            CommandError::Late { limit, tail, .. } => format!("took longer than {limit:?}{tail}"),
-            CommandError::TooMuchOutput { .. } => "wrote too much".into(),
-            CommandError::GivenUp { .. } => "was not waited for".into(),
-        }
-    }
-}
-
 /// Formats a command for a shell, quoting arguments where necessary.
-pub fn shown(argv: &[String]) -> String {
+pub fn quote(argv: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
     let word = |word: &String| match !word.is_empty() && word.chars().all(plain) {
         true => word.clone(),
@@ -132,13 +75,13 @@ async fn on_thread(
     around: CommandEnv,
     output_max: u64,
 ) -> Result<String, CommandError> {
-    let command = shown(&argv);
+    let command = quote(&argv);
     let dropped = Dropped::default();
     let seen = dropped.0.clone();
     let task = tokio::task::spawn_blocking(move || {
         output_blocking(&argv, limit, &around, output_max, &|| seen.load(Ordering::Relaxed))
     });
-    task.await.unwrap_or_else(|e| Err(CommandError::Start { command, why: e.to_string() }))
+    task.await.unwrap_or_else(|e| Err(CommandError::Start { command, cause: LaunchError::Task(e) }))
 }
 
 /// Sets its flag when dropped, to tell the blocking thread that the caller is gone.
@@ -169,21 +112,22 @@ fn output_blocking(
     output_max: u64,
     give_up: &dyn Fn() -> bool,
 ) -> Result<String, CommandError> {
-    let command = shown(argv);
+    let command = quote(argv);
     if give_up() {
-        return Err(CommandError::GivenUp { command });
+        return Err(CommandError::Cancelled { command });
     }
-    let start = |why: String| CommandError::Start { command: command.clone(), why };
+    let start_error = |cause| CommandError::Start { command: command.clone(), cause };
+    let system_error = |cause| start_error(LaunchError::System(cause));
     // A file instead of a pipe, because a daemon that the command leaves behind may keep it open forever.
-    let file = || unnamed_file().map_err(|e| start(e.to_string()));
+    let file = || unnamed_file().map_err(system_error);
     let (output, errors) = (file()?, file()?);
-    let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(|e| start(e.to_string()));
-    let mut child = program(argv, around.guard.as_deref()).map_err(start)?;
+    let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(system_error);
+    let mut child = program(argv, around.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
     around.run.as_ref().map(|run| child.env(process::RUN, run));
     around.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
-    let mut child = child.spawn().map_err(|e| start(e.to_string()))?;
+    let mut child = child.spawn().map_err(system_error)?;
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {
@@ -192,35 +136,36 @@ fn output_blocking(
             if matches!(status, Ok(None)) {
                 kill(&mut child);
             }
-            return Err(CommandError::TooMuchOutput { command });
+            return Err(CommandError::TooMuchOutput { command, limit: output_max });
         }
         match status {
             Ok(Some(status)) => break status,
             Ok(None) if Instant::now() >= deadline => {
                 kill(&mut child);
-                return Err(CommandError::Late { command, limit, tail: tail([output, errors]) });
+                return Err(CommandError::TimedOut {
+                    command,
+                    limit,
+                    tail: tail([output, errors]),
+                });
             }
             Ok(None) if give_up() => {
                 kill(&mut child);
-                return Err(CommandError::GivenUp { command });
+                return Err(CommandError::Cancelled { command });
             }
             Ok(None) => std::thread::sleep(pause),
-            Err(e) => return Err(start(e.to_string())),
+            Err(e) => return Err(system_error(e)),
         }
         pause = (pause * 2).min(Duration::from_millis(50));
     };
     match status.success() {
         true => Ok(end(output)),
-        false => {
-            let how = status.to_string().replace("exit status: ", "exit code ");
-            Err(CommandError::Failed { command, how, tail: tail([output, errors]) })
-        }
+        false => Err(CommandError::Failed { command, status, tail: tail([output, errors]) }),
     }
 }
 
-fn program(argv: &[String], guard: Option<&Path>) -> Result<Command, String> {
+fn program(argv: &[String], guard: Option<&Path>) -> Result<Command, LaunchError> {
     match (argv, guard) {
-        ([], _) => Err("the command is empty".into()),
+        ([], _) => Err(LaunchError::EmptyCommand),
         (argv, Some(guard)) => process::guarded(guard, argv),
         ([program, arguments @ ..], None) => {
             let mut command = Command::new(program);
@@ -264,10 +209,7 @@ fn end(file: File) -> String {
 fn tail(files: [File; 2]) -> String {
     let texts = files.map(end);
     let texts: Vec<&str> = texts.iter().map(String::as_str).filter(|t| !t.is_empty()).collect();
-    match texts.is_empty() {
-        true => String::new(),
-        false => format!(":\n{}", texts.join("\n")),
-    }
+    texts.join("\n")
 }
 
 #[cfg(test)]
@@ -281,7 +223,7 @@ mod tests {
 
     #[test]
     fn failure_reports_exit_code_and_output() {
-        assert_eq!(sh("true", 5_000), Ok(()));
+        sh("true", 5_000).unwrap();
         let error = sh("echo no such tenant >&2; exit 7", 5_000).unwrap_err().to_string();
         assert!(error.contains("exit code 7") && error.contains("no such tenant"), "{error}");
     }
@@ -298,13 +240,13 @@ mod tests {
     fn timeout_kills_process_group() {
         let began = Instant::now();
         let error = sh("sleep 60 & sleep 60", 50).unwrap_err();
-        assert!(matches!(error, CommandError::Late { .. }), "{error}");
+        assert!(matches!(error, CommandError::TimedOut { .. }), "{error}");
         assert!(began.elapsed() < Duration::from_secs(30));
     }
     #[test]
     fn command_is_quoted_for_shell() {
         let argv = ["sh", "-c", "echo 'a b' > $HOME/x", "", "--to=/etc/x"].map(String::from);
-        assert_eq!(shown(&argv), r"sh -c 'echo '\''a b'\'' > $HOME/x' '' --to=/etc/x");
+        assert_eq!(quote(&argv), r"sh -c 'echo '\''a b'\'' > $HOME/x' '' --to=/etc/x");
     }
 
     #[tokio::test]

@@ -13,7 +13,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
-use super::AgentError;
+use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
 /// Maximum line length in bytes: enough for a thousand links with several addresses each.
@@ -21,13 +21,13 @@ const LINE_MAX: usize = 1 << 20;
 
 /// Why an agent exited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum ExitReason {
     /// Its input was closed.
     InputClosed,
     /// No line arrived within the lease.
     LeaseExpired,
     /// It received SIGTERM, or its output was closed.
-    Told,
+    Terminated,
 }
 
 /// A line to an agent.
@@ -85,12 +85,12 @@ pub(super) trait Obedient {
 
 /// Settings of the connection to an agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Manners {
+pub struct SessionOptions {
     /// Maximum time without input before the agent exits.
     pub lease: Duration,
     /// The agent sends its hello only after the first line of input. Needed if the runner attaches to the stream
     /// after the agent started: it does not receive earlier output.
-    pub after_a_line: bool,
+    pub hello_after_input: bool,
 }
 
 /// Minimum time to wait for the first line, if the agent waits for one.
@@ -98,16 +98,17 @@ const UNMET: Duration = Duration::from_secs(15);
 
 /// Sends the hello, then executes orders until the input ends, the lease expires or SIGTERM arrives.
 pub(super) async fn converse<Node: Obedient>(
-    manners: Manners,
+    options: SessionOptions,
     hello: &impl Serialize,
     node: &mut Node,
-) -> Result<Ended, AgentError> {
-    let Manners { lease, after_a_line } = manners;
-    let system = |what| move |why| AgentError::Kernel { what, why };
-    let mut terminate = signal(SignalKind::terminate()).map_err(system("hear signals"))?;
+) -> Result<ExitReason, AgentError> {
+    let SessionOptions { lease, hello_after_input } = options;
+
+    let mut terminate =
+        signal(SignalKind::terminate()).map_err(|e| KernelOperation::HandleSignals.error(e))?;
     let (say, answers) = unbounded_channel();
     let say = Say(say);
-    let mut is_met = !after_a_line;
+    let mut is_met = !hello_after_input;
     if is_met {
         say.say(hello);
     }
@@ -120,13 +121,13 @@ pub(super) async fn converse<Node: Obedient>(
         let due = node.due();
         let line = tokio::select! {
             biased;
-            _ = terminate.recv() => return Ok(Ended::Told),
-            () = sleep_until(until) => return Ok(Ended::LeaseExpired),
+            _ = terminate.recv() => return Ok(ExitReason::Terminated),
+            () = sleep_until(until) => return Ok(ExitReason::LeaseExpired),
             () = sleep_until(due.unwrap_or(until)), if due.is_some() => {
                 node.do_due();
                 continue;
             }
-            _ = &mut writer => return Ok(Ended::Told),
+            _ = &mut writer => return Ok(ExitReason::Terminated),
             line = lines.next() => line,
         };
         until = Instant::now() + lease;
@@ -144,7 +145,7 @@ pub(super) async fn converse<Node: Obedient>(
                 // After an error, the decoder returns `None` once and then continues.
                 let _ = lines.next().await;
             }
-            None | Some(Err(LinesCodecError::Io(_))) => return Ok(Ended::InputClosed),
+            None | Some(Err(LinesCodecError::Io(_))) => return Ok(ExitReason::InputClosed),
         }
     }
 }

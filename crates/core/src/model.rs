@@ -34,7 +34,7 @@ impl Model {
     pub const OPENING_BALANCE: i64 = firedrill_check::history::OPENING_BALANCE;
 
     /// All models that work on data, which are all except requests.
-    pub const fn of_data() -> &'static [Model] {
+    pub const fn with_data() -> &'static [Model] {
         use Model::*;
         &[Register, Counter, Set, Queue, Log, Bank, ListAppend]
     }
@@ -60,7 +60,7 @@ impl Model {
     }
 
     /// The minimum number of objects (keys) for the model. A transfer needs two accounts.
-    pub const fn fewest_keys(self) -> u32 {
+    pub const fn min_keys(self) -> u32 {
         match self {
             Model::Bank => 2,
             _ => 1,

@@ -16,7 +16,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
-pub use known::{Snapshot, are_known, ordinary, remember, scrub, scrub_bytes, spans};
+pub use known::{Snapshot, exempt, has_known_secrets, remember, scrub, scrub_bytes, spans};
 pub use names::is_secret;
 pub use url::credentials;
 
@@ -75,7 +75,7 @@ impl Secret {
         Secret { reference: None, value: Some(value.into().into()) }
     }
     /// A secret whose value [`Secret::resolve`] sets later.
-    pub fn referring(reference: Reference) -> Secret {
+    pub fn from_reference(reference: Reference) -> Secret {
         Secret { reference: Some(reference), value: None }
     }
     /// Where to read the value from. `None`: the value was given literally.
@@ -147,7 +147,7 @@ impl<'de> Visitor<'de> for SecretVisitor {
         };
         match text.is_empty() || text.contains(['=', '\0']) && what.contains("variable") {
             true => Err(serde::de::Error::custom(format!("expected {what}, found `{text}`"))),
-            false => Ok(Secret::referring(reference)),
+            false => Ok(Secret::from_reference(reference)),
         }
     }
 }
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn secret_is_never_displayed() {
-        let mut secret = Secret::referring(Reference::Env("PW".into()));
+        let mut secret = Secret::from_reference(Reference::Env("PW".into()));
         secret.resolve("kept-out-of-sight".into());
         for secret in [secret, Secret::literal("kept-out-of-sight")] {
             let shown = format!("{secret} {secret:?} {}", serde_json::to_string(&secret).unwrap());

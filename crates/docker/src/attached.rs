@@ -12,7 +12,9 @@ use futures::StreamExt;
 
 use super::agent_image::create_container;
 use super::engine::{removal, words};
-use firedrill_agent::control::{Attached, Input, Lines, NODE_LABEL, RUN_LABEL, Speech, lines};
+use firedrill_agent::control::{
+    AgentConnection, Input, Lines, NODE_LABEL, Protocol, RUN_LABEL, lines,
+};
 
 /// The agent to start, and the container that it runs in.
 #[derive(Debug, Clone)]
@@ -43,11 +45,14 @@ impl Place {
 }
 
 /// Starts an agent. The error is a message for the user.
-pub(super) async fn start<S: Speech>(api: &Api, place: &Place) -> Result<Attached<S>, String> {
+pub(super) async fn start<S: Protocol>(
+    api: &Api,
+    place: &Place,
+) -> Result<AgentConnection<S>, String> {
     let id = create(api, place).await?;
     let met = async {
         let (lines, input) = begin(api, &id).await?;
-        Attached::meet(lines, input, place.lease).await
+        AgentConnection::handshake(lines, input, place.lease).await.map_err(|e| e.to_string())
     };
     let met = met.await;
     if met.is_err() {

@@ -70,7 +70,7 @@ impl Bypasses {
             return vec![];
         }
         let old = std::mem::replace(counters, new);
-        match agent.ask(Order::Watch(watched)).await {
+        match agent.request(Order::Watch(watched)).await {
             Ok(Done::Watched(packets)) => lapses(&old, &packets, counters),
             Err(why) if old.iter().chain(&*counters).any(|counter| counter.bypasses) => {
                 vec![format!("cannot find out whether traffic bypasses its links: {why}")]

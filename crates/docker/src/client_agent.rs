@@ -54,7 +54,7 @@ async fn start_client(with: &Context, to: SocketAddr) -> Result<Agent, String> {
         host,
     };
     let agent: Agent = attached::start(&with.api, &place).await?;
-    match agent.ask(Order::Connect { to, wait: REACHED }).await? {
+    match agent.request(Order::Connect { to, wait: REACHED }).await.map_err(|e| e.to_string())? {
         Done::Connected { how: Connect::Accepted, .. } => Ok(agent),
         _ => Err(format!("an agent in the network of the engine's host cannot reach {to}")),
     }

@@ -255,7 +255,7 @@ impl Compose {
         // Pass the model on standard input: it contains the values of variables, which may be secret.
         let file = ["--file", "-", "--project-directory", &folder, "--project-name", project];
         let argv = self.argv(&[&file[..], &["up", "--detach", "--no-color"]].concat());
-        let mut command = process::guarded(guard, &argv).map_err(TargetError::Other)?;
+        let mut command = process::guarded(guard, &argv).map_err(TargetError::platform)?;
         apart(&mut command).stdin(input(&isolated.model).map_err(|e| self.unclear(&e))?);
         self.run_command(&mut command, &argv).map(drop)
     }

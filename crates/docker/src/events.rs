@@ -175,8 +175,8 @@ async fn follow(up: &Arc<RunningTarget>, member: &Member) -> Result<(), TargetEr
         return Ok(());
     }
     let Some(new) = up.moved(member, &known) else { return Ok(()) };
-    let held = known.node_network.holdings();
-    known.node_network.stands_elsewhere();
+    let held = known.node_network.describe_faults();
+    known.node_network.mark_stale();
     up.wire(member, &mut known).await?;
     drop(known);
     up.rewire(&member.id).await?;
@@ -218,8 +218,8 @@ async fn visit(up: &Arc<RunningTarget>, member: &Member, why: &str) -> Result<()
     }
     let mut moved = false;
     if !same_process || !stands {
-        let held = known.node_network.holdings();
-        known.node_network.leave();
+        let held = known.node_network.describe_faults();
+        known.node_network.remove_agent();
         moved = up.moved(member, &known).is_some();
         up.wire(member, &mut known).await?;
         // If the node restarted, this is not a lapse: the restart is the node's own, and its peers kept their faults.

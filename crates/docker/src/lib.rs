@@ -250,7 +250,7 @@ impl Docker {
         let mut left = vec![];
         for member in up.members.values() {
             let mut known = member.state.lock().await;
-            known.node_network.leave();
+            known.node_network.remove_agent();
             known.asked = ProcessFaults::default();
             if kept && let Err(why) = member.suffer(&up.with, &mut known).await {
                 tracing::warn!("{why}"); // the journal still lists the remaining changes
@@ -411,7 +411,7 @@ impl Target for Docker {
                     let mut known = member.state.lock().await;
                     member.prepare(&up.with, &mut known, &condition).await;
                     let place = known.place();
-                    known.node_network.foresee_names(&place, &condition.dns).await;
+                    known.node_network.record_dns_baseline(&place, &condition.dns).await;
                 })
             });
             // If this is interrupted, requests may still be pending at the engine.

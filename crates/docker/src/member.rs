@@ -91,7 +91,7 @@ pub(super) struct NodeState {
 impl NodeState {
     /// Forgets the node's agents: its process has ended, so no process uses their namespaces any more.
     pub fn alone(&mut self) {
-        self.node_network.leave();
+        self.node_network.remove_agent();
         self.within.forget();
     }
 
@@ -126,9 +126,9 @@ impl NodeState {
     }
 
     /// The node's place in the network.
-    pub fn place(&self) -> control::Place {
+    pub fn place(&self) -> control::NetworkLocation {
         let State { name, running, paused, addresses, networks, gateways, .. } = &self.now;
-        control::Place {
+        control::NetworkLocation {
             name: name.clone(),
             running: *running,
             paused: *paused,
@@ -386,7 +386,7 @@ impl Member {
         let agent = beside::start(&with.api, self.agent_place(with), &network).await;
         let agent = Arc::new(agent.map_err(|why| self.failed(why))?);
         let _ = with.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
-        known.node_network.join(agent.clone());
+        known.node_network.set_agent(agent.clone());
         Ok(agent)
     }
 

@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use super::member::{Context, LOOK, Member, NodeState};
 use super::ready::accepted;
 use super::up::{NAMES, RunningTarget};
-use firedrill_agent::control::judge::{Finding, ms, right, wrong};
-use firedrill_agent::control::{Agent, Field, Standing};
+use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
+use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Life, Peer};
@@ -21,16 +21,16 @@ use firedrill_target::Proof;
 /// How long a running node may take to accept connections before its heal counts as unproven.
 const ACCEPTING: Duration = Duration::from_secs(10);
 
-impl Field for RunningTarget {
+impl Topology for RunningTarget {
     fn nodes(&self) -> Vec<NodeId> {
         self.members.keys().cloned().collect()
     }
 
-    fn standing<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<Standing>> {
+    fn network_node<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<NetworkNode>> {
         async move {
             // Lock one member at a time. Holding one lock while waiting for another could cause a deadlock.
             let known = self.members.get(id)?.state.lock().await;
-            Some(Standing { place: known.place(), agent: known.node_network.agent.clone() })
+            Some(NetworkNode { place: known.place(), agent: known.node_network.agent.clone() })
         }
         .boxed()
     }
@@ -58,16 +58,16 @@ impl RunningTarget {
         self.ensure_client().await;
         let (network, proven) = known.node_network.prove(self, &member.id, &known.place()).await;
         let mut findings: Vec<Finding> = life.into_iter().chain(network).collect();
-        if known.node_network.links.names(&Peer::Clients)
+        if known.node_network.links.involves(&Peer::Clients)
             && let Some(why) = self.with.route.unmeasurable()
         {
-            findings.push(wrong(format!("clients -> {}: cannot be measured: {why}", member.id)));
+            findings.push(refuted(format!("clients -> {}: cannot be measured: {why}", member.id)));
         }
         findings.extend(member.prove_within(&known).await);
         let mut now = member.state.lock().await;
         self.find_bypasses(member, &mut now).await;
         // A failed proof may be repeated, and the repetition must contain all evidence.
-        if findings.iter().all(|finding| finding.as_asked) {
+        if findings.iter().all(|finding| finding.is_confirmed) {
             now.node_network.settle(proven);
             if known.now.running {
                 now.within.load.settle(&known.within.load);
@@ -80,25 +80,26 @@ impl RunningTarget {
     async fn prove_life(&self, member: &Member, known: &mut NodeState) -> Vec<Finding> {
         let with = &self.with;
         if let Err(e) = member.look(with, known).await {
-            return vec![wrong(e.to_string())];
+            return vec![refuted(e.to_string())];
         }
         let now = &known.now;
-        let says = |so: bool, yes: String, no: String| if so { right(yes) } else { wrong(no) };
+        let says =
+            |so: bool, yes: String, no: String| if so { confirmed(yes) } else { refuted(no) };
         let name = &now.name;
         match known.life {
             Life::Running if known.is_done => {
-                vec![right(format!("container {name} ended before the drill began"))]
+                vec![confirmed(format!("container {name} ended before the drill began"))]
             }
             Life::Running if !now.running => {
                 let down = format!("container {name} is down (exit code {})", now.exit_code);
                 let asked = &known.asked;
-                let seen = known.within.inner.faults.seen_before_its_end(&asked.disk);
+                let seen = known.within.inner.faults.last_disk_findings(&asked.disk);
                 // The death itself is reported as an event of the node. A fault that may have caused it is proven if
                 // it was measured before the death.
                 let else_healthy = known.node_network.is_healthy()
                     && asked.load.is_healthy()
                     && asked.clock.is_none();
-                let all_seen = !seen.is_empty() && seen.iter().all(|finding| finding.as_asked);
+                let all_seen = !seen.is_empty() && seen.iter().all(|finding| finding.is_confirmed);
                 let proven = else_healthy && all_seen;
                 vec![says(proven, down.clone(), down)].into_iter().chain(seen).collect()
             }
@@ -152,15 +153,15 @@ impl RunningTarget {
             };
             let took = ms(began.elapsed());
             return Some(match accepted {
-                Ok(at) => right(format!("connection to {at} accepted after {took}")),
+                Ok(at) => confirmed(format!("connection to {at} accepted after {took}")),
                 Err(at) if !linked => {
-                    right(format!("{at}: not ready, because its links have faults"))
+                    confirmed(format!("{at}: not ready, because its links have faults"))
                 }
                 Err(_) if !known.commanded && began.elapsed() < ACCEPTING => {
                     sleep(LOOK * 10).await;
                     continue;
                 }
-                Err(at) => wrong(format!("connection to {at} not accepted within {took}")),
+                Err(at) => refuted(format!("connection to {at} not accepted within {took}")),
             });
         }
     }

@@ -170,7 +170,7 @@ pub(super) async fn accepted(agent: &Agent, now: &State, port: u16) -> Result<St
     };
     let tried = own.iter().map(|address| async move {
         let to = SocketAddr::new(*address, port);
-        let answer = agent.ask(Order::Connect { to, wait: CONNECT }).await;
+        let answer = agent.request(Order::Connect { to, wait: CONNECT }).await;
         matches!(answer, Ok(Done::Connected { how: Connect::Accepted, .. }))
     });
     let accepts = join_all(tried).await.contains(&true);

@@ -8,7 +8,7 @@ use super::member::{Context, Member, NodeState};
 use super::survey::not_filled;
 use super::within::{Access, Within};
 use firedrill_agent::control::judge::Finding;
-use firedrill_agent::control::{Insider as Agent, ProcessFaults};
+use firedrill_agent::control::{ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::Limits;
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
@@ -22,7 +22,7 @@ impl Member {
         order: Order,
         answer: impl FnOnce(&Done) -> Option<T>,
     ) -> Result<T, TargetError> {
-        let done = agent.ask(order).await.map_err(|why| self.failed(why))?;
+        let done = agent.request(order).await.map_err(|why| self.failed(why.to_string()))?;
         let unexpected = || self.failed(format!("unexpected answer from the agent: {done:?}"));
         answer(&done).ok_or_else(unexpected)
     }
@@ -100,7 +100,7 @@ impl Member {
             let why = "lost contact with the agent in the container: its faults had no effect \
                        until a new agent applied them";
             managed::note(&mut known.lapses, why.into());
-            part.faults.repeat();
+            part.faults.resend_all();
         }
         part.agent = Some(agent.clone());
         Ok(agent)
@@ -158,7 +158,7 @@ impl Member {
             return Ok(());
         }
         let agent = self.resource_agent(with, known, Access::Memory).await?;
-        let told = &known.within.inner.faults.told.disk;
+        let told = &known.within.inner.faults.sent.disk;
         let ground = match *told == inner.disk {
             true => Ok(()),
             false => self.check_grounds(&agent, &inner.disk).await,
@@ -181,7 +181,7 @@ impl Member {
         let agent = self.resource_agent(with, known, access).await?;
         let faults = &mut known.within.part(access).faults;
         let injected = faults.inject(&agent, asked, own, &mut known.lapses).await;
-        injected.map_err(|why| self.failed(why))
+        injected.map_err(|why| self.failed(why.to_string()))
     }
 
     /// Measures the requested resource faults, and earlier ones that should be gone.

@@ -195,7 +195,7 @@ fn source_to(to: SocketAddr) -> Option<IpAddr> {
 /// Connects to a node, and returns the sources of the connections that have appeared there. `None`: none appeared.
 async fn sources(agent: &Agent, at: &str, port: u16) -> Option<BTreeSet<IpAddr>> {
     let callers = || async {
-        match agent.ask(Order::Callers { port }).await {
+        match agent.request(Order::Callers { port }).await {
             Ok(Done::Callers(callers)) => Some(callers),
             _ => None,
         }

@@ -84,7 +84,8 @@ impl RunningTarget {
         self.bypasses.add_host(client.hello.addresses.iter().copied());
         let Some(member) = self.members.values().next() else { return };
         let Some(agent) = member.state.lock().await.node_network.alive().cloned() else { return };
-        let lookup = timeout(RESOLVED, agent.ask(Order::Addresses { host: DESKTOP_NAME.into() }));
+        let lookup =
+            timeout(RESOLVED, agent.request(Order::Addresses { host: DESKTOP_NAME.into() }));
         if let Ok(Ok(Done::Addresses(addresses))) = lookup.await {
             self.bypasses.add_host(addresses);
         }
@@ -163,8 +164,8 @@ impl RunningTarget {
         ports::number(&mut condition.links, id, &self.ports);
         let condition = &condition;
         let mut known = member.state.lock().await;
-        known.node_network.ask(condition);
-        known.asked = ProcessFaults::of(condition);
+        known.node_network.set_requested(condition);
+        known.asked = ProcessFaults::from(condition);
         if known.node_network.agent_exited() {
             // The agent may have ended together with the node. A stopped node cannot have an agent.
             member.look(&self.with, &mut known).await?;
@@ -243,7 +244,7 @@ impl RunningTarget {
         let mut all = Ok(());
         for member in self.members.values().filter(|member| member.id != *moved) {
             let mut known = member.state.lock().await;
-            if known.node_network.is_linked(&self.wiring(&known)) {
+            if known.node_network.has_link_faults(&self.wiring(&known)) {
                 all = all.and(self.wire(member, &mut known).await);
             }
         }
@@ -269,6 +270,6 @@ impl RunningTarget {
         }
         let agent = member.agent(&self.with, known).await?;
         let wired = known.node_network.wire(&agent, &self.wiring(known)).await;
-        wired.map_err(|why| member.failed(why))
+        wired.map_err(|why| member.failed(why.to_string()))
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bollard::models::{HostConfig, HostConfigCgroupnsModeEnum};
 
 use super::attached::Place;
-use firedrill_agent::control::{Injected, Insider as Agent, ProcessFaults};
+use firedrill_agent::control::{InjectedFaults, ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::{CGROUPS, Limits};
 
 /// The path of the control groups on the engine's host.
@@ -30,7 +30,7 @@ pub(super) struct Part {
     pub agent: Option<Arc<Agent>>,
     /// Whether the plan has faults for this agent. If so, the agent starts before the first fault.
     pub planned: bool,
-    pub faults: Injected,
+    pub faults: InjectedFaults,
 }
 
 /// What a resource agent has access to.
@@ -49,7 +49,7 @@ impl Part {
 
     /// Whether the agent ended while a fault was active.
     pub fn is_lost(&self) -> bool {
-        self.agent.is_some() && self.alive().is_none() && !self.faults.told.is_healthy()
+        self.agent.is_some() && self.alive().is_none() && !self.faults.sent.is_healthy()
     }
 
     /// Whether these faults are not injected yet, or not any more.

@@ -20,7 +20,7 @@ use tokio_util::io::ReaderStream;
 use super::cluster::words;
 use super::objects::{Event, Pod};
 use super::pod::{RUN, State, helper, other_drill};
-use firedrill_agent::control::{Attached, Input, Lines, Speech, lines};
+use firedrill_agent::control::{AgentConnection, Input, Lines, Protocol, lines};
 
 /// Prefix of the names of the agents' containers.
 pub(super) const PREFIX: &str = "firedrill-";
@@ -96,12 +96,12 @@ impl Place {
 }
 
 /// Starts an agent. `pod` is the watched state of its pod.
-pub(super) async fn start<S: Speech>(
+pub(super) async fn start<S: Protocol>(
     pods: &Api<Pod>,
     events: &Api<Event>,
     pod: watch::Receiver<State>,
     place: &Place,
-) -> Result<Attached<S>, String> {
+) -> Result<AgentConnection<S>, String> {
     let started = begin(pods, events, pod.clone(), place).await;
     started.map_err(|why| match other_drill(&pod.borrow(), &place.run) {
         Some(other) => format!("{why}; drill {other} has an agent there"),
@@ -109,12 +109,12 @@ pub(super) async fn start<S: Speech>(
     })
 }
 
-async fn begin<S: Speech>(
+async fn begin<S: Protocol>(
     pods: &Api<Pod>,
     events: &Api<Event>,
     mut pod: watch::Receiver<State>,
     place: &Place,
-) -> Result<Attached<S>, String> {
+) -> Result<AgentConnection<S>, String> {
     let name = format!("{PREFIX}{:08x}", rand::random::<u32>());
     let (params, patch) = (PatchParams::default(), place.patch(name.clone()));
     let patched = pods.patch_ephemeral_containers(&place.pod, &params, &patch).await;
@@ -136,7 +136,7 @@ async fn begin<S: Speech>(
         input.flush().await
     };
     greeted.await.map_err(|e| format!("its agent's stream: {e}"))?;
-    let met = Attached::meet(lines, input, place.lease).await;
+    let met = AgentConnection::handshake(lines, input, place.lease).await;
     met.map_err(|why| match ended(&pod, &name) {
         Some(how) => format!("its agent {how}"),
         None => format!("its agent: {why}"),

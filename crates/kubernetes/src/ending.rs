@@ -15,7 +15,7 @@ use super::member::{Member, NodeState, SETTLED};
 use super::pod::State;
 use super::up::RunningTarget;
 use super::within::OF_PROCESSES;
-use firedrill_agent::control::Insider;
+use firedrill_agent::control::ProcessAgent;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_target::TargetError;
 
@@ -30,15 +30,15 @@ const AGAIN: Duration = Duration::from_secs(5);
 fn reason(e: TargetError) -> String {
     match e {
         TargetError::Node { why, .. } => why,
-        TargetError::Other(why) => why,
+        other => other.to_string(),
     }
 }
 
 /// Asks an agent to kill the first of the node's processes.
-async fn kill_first(agent: &Insider) -> Result<(), String> {
-    let Err(why) = agent.ask(Order::Crash).await else { return Ok(()) };
+async fn kill_first(agent: &ProcessAgent) -> Result<(), String> {
+    let Err(why) = agent.request(Order::Crash).await else { return Ok(()) };
     // The agent dies with that process, possibly before it answers.
-    timeout(GONE, agent.gone.cancelled()).await.map_err(|_| why)
+    timeout(GONE, agent.gone.cancelled()).await.map_err(|_| why.to_string())
 }
 
 impl RunningTarget {

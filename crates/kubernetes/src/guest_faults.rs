@@ -73,7 +73,7 @@ impl RunningTarget {
         guest.now.send_replace(State::default());
         let up = self.clone();
         runtime::spawn(async move {
-            guest.state.lock().await.node_network.leave();
+            guest.state.lock().await.node_network.remove_agent();
             up.addresses.remove(&guest.id);
             // Another pod may get its address.
             if let Err(e) = up.rewire(&guest.id).await {
@@ -96,12 +96,12 @@ impl RunningTarget {
                 return Ok(()); // it was deleted in the meantime, or has become a node
             }
             if known.node_network.agent_exited() {
-                known.node_network.leave();
+                known.node_network.remove_agent();
             }
             if known.now.leaving && known.node_network.alive().is_none() {
                 return Ok(()); // it has ended, and so has its agent
             }
-            known.node_network.ask(&condition);
+            known.node_network.set_requested(&condition);
             self.addresses.record(&guest.id, &known.now.addresses);
             // Start the agent now, because it takes a second and the zone may be partitioned later.
             match guest.agent(&self.with, &mut known).await {
@@ -129,7 +129,7 @@ impl RunningTarget {
     pub(super) fn toward_guests(&self, links: &Links) -> Links {
         let guests = self.with.guests.all().into_iter().map(|guest| {
             let hosts: Vec<&NodeId> = self.hosts(&guest.zone()).map(|member| &member.id).collect();
-            links.alike(&hosts, &Peer::Node(guest.id.clone()))
+            links.common_toward(&hosts, &Peer::Node(guest.id.clone()))
         });
         guests.fold(Links::default(), Links::join)
     }
@@ -144,7 +144,7 @@ impl RunningTarget {
             let known = guest.state.lock().await.clone();
             let (network, proven) = known.node_network.prove(self, &guest.id, &known.place()).await;
             let mut now = guest.state.lock().await;
-            if network.iter().all(|finding| finding.as_asked) {
+            if network.iter().all(|finding| finding.is_confirmed) {
                 now.node_network.settle(proven);
             }
             findings.extend(network);

@@ -304,7 +304,7 @@ impl Kubernetes {
                     return Err(member.failed(why));
                 }
                 let place = known.place();
-                known.node_network.foresee_names(&place, &condition.dns).await;
+                known.node_network.record_dns_baseline(&place, &condition.dns).await;
             }
             known.takes = takes;
             if wants_agent(&condition) {
@@ -327,7 +327,7 @@ impl Kubernetes {
             let mut known = member.state.lock().await;
             member.look(&mut known);
             let lives = member.live(&up.with, &mut known, Life::Running).await;
-            known.node_network.leave();
+            known.node_network.remove_agent();
             known.insider = None;
             known.sidecar_agents.clear();
             if let Err(e) = lives {
@@ -337,7 +337,7 @@ impl Kubernetes {
         });
         let guests = up.with.guests.all();
         let gone = guests.iter().map(|guest| async {
-            guest.state.lock().await.node_network.leave();
+            guest.state.lock().await.node_network.remove_agent();
             guest.emptied(&up, up.with.options.lease + LEAVING).await
         });
         let (left, gone) = tokio::join!(join_all(left), join_all(gone));

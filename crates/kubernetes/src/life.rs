@@ -90,7 +90,11 @@ impl Member {
         let insider = self.insider(with, known).await?;
         self.causes().halts(&known.now.container.id);
         known.gone = known.now.clone();
-        insider.ask(Order::Halt(true)).await.map(drop).map_err(|why| self.failed(why))
+        insider
+            .request(Order::Halt(true))
+            .await
+            .map(drop)
+            .map_err(|why| self.failed(why.to_string()))
     }
 
     /// Continues a paused process.
@@ -104,7 +108,11 @@ impl Member {
         let Some(insider) = there else {
             return Ok(()); // without the agent, the processes already run
         };
-        insider.ask(Order::Halt(false)).await.map(drop).map_err(|why| self.failed(why))
+        insider
+            .request(Order::Halt(false))
+            .await
+            .map(drop)
+            .map_err(|why| self.failed(why.to_string()))
     }
 
     /// Waits until the node is ready: the cluster reports it as ready, and its ready port accepts connections.

@@ -254,7 +254,7 @@ impl Held {
             let Some(Away { by, late: Some(why) }) = machine.made().await.away.clone() else {
                 continue;
             };
-            late.push(format!("{why}, though `{}` ran", command::shown(&by.heal)));
+            late.push(format!("{why}, though `{}` ran", command::quote(&by.heal)));
         }
         late
     }

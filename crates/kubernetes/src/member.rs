@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::exit_cause::Causes;
 use super::pod::State;
-use firedrill_agent::control::{self, Injected, Insider, NodeNetwork, ProcessFaults};
+use firedrill_agent::control::{self, InjectedFaults, NodeNetwork, ProcessAgent, ProcessFaults};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
 use firedrill_target::TargetError;
@@ -54,14 +54,14 @@ pub(super) struct NodeState {
     /// The node's network, and its network agent.
     pub node_network: NodeNetwork,
     /// The agent among the node's processes.
-    pub insider: Option<Arc<Insider>>,
+    pub insider: Option<Arc<ProcessAgent>>,
     /// The agents that can kill the pod's other containers, by container id.
-    pub sidecar_agents: BTreeMap<String, Arc<Insider>>,
+    pub sidecar_agents: BTreeMap<String, Arc<ProcessAgent>>,
     /// The capabilities that `insider` needs in this drill.
     pub takes: &'static [&'static str],
     /// The requested faults of its resources and clocks, and those that this agent injects.
     pub asked: ProcessFaults,
-    pub within: Injected,
+    pub within: InjectedFaults,
     /// The pod that was deleted, or whose container was killed or paused.
     pub gone: State,
     /// The requested state of its machine.
@@ -93,10 +93,10 @@ pub(super) struct NodeState {
 
 impl NodeState {
     /// The node's place in the network.
-    pub fn place(&self) -> control::Place {
+    pub fn place(&self) -> control::NetworkLocation {
         let State { pod, machine, addresses, .. } = &self.now;
         let from = addresses.iter().filter_map(|address| own_address(*address));
-        control::Place {
+        control::NetworkLocation {
             name: pod.clone(),
             running: self.is_there(),
             paused: false, // its network keeps responding
@@ -117,7 +117,7 @@ impl NodeState {
     /// Describes the faults that ended because the agent is gone, if the node's processes still run.
     pub fn is_let_go(&self) -> Option<&'static str> {
         self.insider.as_ref().filter(|insider| insider.gone.is_cancelled())?;
-        match (self.life == Life::Paused, self.within.told.is_healthy()) {
+        match (self.life == Life::Paused, self.within.sent.is_healthy()) {
             (true, _) => Some("its processes went on"),
             (false, false) => Some("nothing was taken from it"),
             (false, true) => None,
@@ -209,8 +209,8 @@ impl Member {
         }
         let another = now.uid != known.now.uid;
         if another {
-            known.lapses.extend(known.node_network.let_go());
-            known.node_network.leave();
+            known.lapses.extend(known.node_network.lease_lapses());
+            known.node_network.remove_agent();
         }
         let anew = another || now.container.id != known.now.container.id;
         if anew {

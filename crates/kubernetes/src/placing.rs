@@ -17,7 +17,7 @@ use super::pod::GRACE;
 use super::restore::{Restore, What};
 use super::shared_change::Turn;
 use super::up::RunningTarget;
-use firedrill_agent::control::judge::{Finding, right, wrong};
+use firedrill_agent::control::judge::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
 use firedrill_target::{self as target, TargetError};
 
@@ -203,7 +203,7 @@ impl RunningTarget {
         let mut found = vec![];
         for (name, part) in asked {
             found.push(match api.get(&name).await {
-                Err(e) => wrong(format!("machine {name}: {}", super::cluster::words(&e))),
+                Err(e) => refuted(format!("machine {name}: {}", super::cluster::words(&e))),
                 Ok(node) => {
                     // A fault that also ends the pod has an effect on every machine.
                     let had_before = || match known.life {
@@ -211,17 +211,17 @@ impl RunningTarget {
                         _ => None,
                     };
                     match ownership::differs(&node, &part.asked).or_else(had_before) {
-                        Some(how) => wrong(format!("machine {name} {how}")),
-                        None => right(format!("machine {name} is {}", part.asked.words())),
+                        Some(how) => refuted(format!("machine {name} {how}")),
+                        None => confirmed(format!("machine {name} is {}", part.asked.words())),
                     }
                 }
             });
             if part.command.is_some() {
                 found.push(match self.held.await_loss(&api, &name).await {
                     Ok(after) => {
-                        right(format!("machine {name} is not ready, seen after {after:.1?}"))
+                        confirmed(format!("machine {name} is not ready, seen after {after:.1?}"))
                     }
-                    Err(why) => wrong(why),
+                    Err(why) => refuted(why),
                 });
             }
         }
@@ -231,13 +231,13 @@ impl RunningTarget {
             }
             found.push(match api.get(name).await {
                 Ok(node) if ownership::is_marked(&node) => {
-                    wrong(format!("machine {name} still holds what firedrill changed"))
+                    refuted(format!("machine {name} still holds what firedrill changed"))
                 }
-                Ok(_) => right(format!("machine {name} is as it was")),
+                Ok(_) => confirmed(format!("machine {name} is as it was")),
                 Err(e) if super::cluster::is_missing(&e) => {
-                    right(format!("machine {name} is gone"))
+                    confirmed(format!("machine {name} is gone"))
                 }
-                Err(e) => wrong(format!("machine {name}: {}", super::cluster::words(&e))),
+                Err(e) => refuted(format!("machine {name}: {}", super::cluster::words(&e))),
             });
         }
         let back = known.now.container.running && known.now.uid != known.gone.uid;
@@ -245,14 +245,16 @@ impl RunningTarget {
             let (pod, on) = (&known.now.pod, &known.now.machine);
             let anywhere = known.machine.closed == Closed::Machine;
             found.push(match self.machines.get(on) {
-                _ if asked_of.contains(on) => wrong(format!("pod {pod} runs on {on} all the same")),
-                None if !anywhere => wrong(format!(
+                _ if asked_of.contains(on) => {
+                    refuted(format!("pod {pod} runs on {on} all the same"))
+                }
+                None if !anywhere => refuted(format!(
                     "pod {pod} runs on {on}, of which nobody knows whether it is of zone {}: label \
                      the machines ({})",
                     member.zone(),
                     self.with.options.pods.zone_label
                 )),
-                _ => right(format!("pod {pod} took its place elsewhere, on {on}")),
+                _ => confirmed(format!("pod {pod} took its place elsewhere, on {on}")),
             });
         }
         if known.machine.evicts() {
@@ -269,15 +271,15 @@ impl RunningTarget {
         let (kind, name) = self.controller().filter(|_| !asked.is_healthy())?;
         let now = match controller::standing(&self.cluster, kind, &name).await {
             Ok(now) => now,
-            Err(e) => return Some(wrong(format!("{name}: {}", super::cluster::words(&e)))),
+            Err(e) => return Some(refuted(format!("{name}: {}", super::cluster::words(&e)))),
         };
         let (kept, updated, ready) = (now.replicas, now.updated, now.ready);
         let wanted = asked.replicas.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
         Some(match wanted {
-            Some(to) if kept != to => wrong(format!("{name} keeps {kept} pods, not {to}")),
-            Some(to) => right(format!("{name} keeps {to} pods, {ready} are ready")),
-            None if !now.seen => right(format!("{name} is told to make its pods anew")),
-            None => right(format!("{name} makes its pods anew: {updated} of {kept} are new")),
+            Some(to) if kept != to => refuted(format!("{name} keeps {kept} pods, not {to}")),
+            Some(to) => confirmed(format!("{name} keeps {to} pods, {ready} are ready")),
+            None if !now.seen => confirmed(format!("{name} is told to make its pods anew")),
+            None => confirmed(format!("{name} makes its pods anew: {updated} of {kept} are new")),
         })
     }
 }
@@ -288,7 +290,7 @@ async fn driven_out(member: &Member, known: &NodeState) -> Finding {
     let mut now = member.now.subscribe();
     let goes = now.wait_for(|now| now.uid != *uid || now.leaving);
     let gone = uid.is_empty() || tokio::time::timeout(DRIVEN_OUT, goes).await.is_ok();
-    right(match gone {
+    confirmed(match gone {
         true => "its pod is driven out".into(),
         false => format!("pod {pod} stays, as if it tolerated the taint"),
     })

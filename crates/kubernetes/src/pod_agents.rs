@@ -15,7 +15,7 @@ use super::member::{Member, NodeState};
 use super::pod::{State, is_the_machines, mixes_processes};
 use super::up::RunningTarget;
 use super::within::OF_PROCESSES;
-use firedrill_agent::control::{Agent, Insider};
+use firedrill_agent::control::{Agent, ProcessAgent};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
 use firedrill_target::TargetError;
@@ -31,7 +31,7 @@ impl Member {
         &self,
         with: &Context,
         known: &mut NodeState,
-    ) -> Result<Arc<Insider>, TargetError> {
+    ) -> Result<Arc<ProcessAgent>, TargetError> {
         self.look(known);
         if !known.now.container.running {
             let why = &known.now.container.why;
@@ -55,7 +55,10 @@ impl Member {
         if let Some(what) = known.is_let_go() {
             known.lapses.push(format!("its agent was gone: {what} until a new agent came"));
             if known.life == Life::Paused {
-                insider.ask(Order::Halt(true)).await.map_err(|why| self.failed(why))?;
+                insider
+                    .request(Order::Halt(true))
+                    .await
+                    .map_err(|why| self.failed(why.to_string()))?;
             }
         }
         known.within.forget(); // the new agent has not injected anything else yet
@@ -149,7 +152,7 @@ impl Member {
         let agent = Arc::new(agent.map_err(|why| self.failed(why))?);
         // The receiver is gone after the drill.
         let _ = with.agents.send((self.id.clone(), agent.gone.clone()));
-        known.node_network.join(agent.clone());
+        known.node_network.set_agent(agent.clone());
         Ok(agent)
     }
 

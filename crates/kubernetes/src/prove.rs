@@ -13,8 +13,8 @@ use super::life::LOOK;
 use super::member::{Member, NodeState, SETTLED};
 use super::pod::State;
 use super::up::RunningTarget;
-use firedrill_agent::control::judge::{Finding, ms, right, wrong};
-use firedrill_agent::control::{Field, Standing};
+use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
+use firedrill_agent::control::{NetworkNode, Topology};
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Connect;
@@ -28,16 +28,16 @@ const ACCEPTING: Duration = Duration::from_secs(10);
 /// How long a deleted pod's port must not respond before its process counts as ended.
 const SILENCE: Duration = Duration::from_millis(300);
 
-impl Field for RunningTarget {
+impl Topology for RunningTarget {
     fn nodes(&self) -> Vec<NodeId> {
         self.members.keys().cloned().collect()
     }
 
-    fn standing<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<Standing>> {
+    fn network_node<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<NetworkNode>> {
         async move {
             // Lock only one node at a time, to avoid deadlocks.
             let known = self.members.get(id)?.state.lock().await;
-            Some(Standing { place: known.place(), agent: known.node_network.agent.clone() })
+            Some(NetworkNode { place: known.place(), agent: known.node_network.agent.clone() })
         }
         .boxed()
     }
@@ -71,7 +71,7 @@ impl RunningTarget {
         let is_within = known.life == Life::Paused || !known.asked.is_healthy();
         if is_within && !known.now.sidecars.is_empty() {
             let name = &known.now.container.name;
-            findings.insert(0, right(format!("the fault is in container {name}")));
+            findings.insert(0, confirmed(format!("the fault is in container {name}")));
         }
         findings.extend(self.prove_place(member, &known).await);
         findings.extend(member.prove_within(&known).await);
@@ -82,7 +82,7 @@ impl RunningTarget {
         let lapses = {
             let mut now = member.state.lock().await;
             // A failed proof may be repeated, and the repetition must contain all evidence.
-            if findings.iter().all(|finding| finding.as_asked) {
+            if findings.iter().all(|finding| finding.is_confirmed) {
                 now.node_network.settle(proven);
                 if known.now.container.running {
                     now.within.settle(&known.within);
@@ -100,23 +100,23 @@ impl RunningTarget {
             Life::Running if known.may_be_away() => {
                 let there = !known.now.uid.is_empty() && container.running;
                 let how = if there { format!("pod {pod} runs") } else { "it has no pod".into() };
-                vec![right(format!("{how}, and may be away"))]
+                vec![confirmed(format!("{how}, and may be away"))]
             }
             Life::Running if known.now.uid.is_empty() => {
-                vec![wrong("it has no pod: nothing took its place".into())]
+                vec![refuted("it has no pod: nothing took its place".into())]
             }
             Life::Running if !container.running => {
-                vec![wrong(format!("pod {pod}: its container {}", container.why))]
+                vec![refuted(format!("pod {pod}: its container {}", container.why))]
             }
             Life::Running => {
                 let runs =
-                    right(format!("pod {pod} ({}) runs on {machine}", short(&known.now.uid)));
+                    confirmed(format!("pod {pod} ({}) runs on {machine}", short(&known.now.uid)));
                 let ready = self.ready(member, known).await;
                 vec![runs].into_iter().chain(ready).collect()
             }
             Life::Paused if known.is_restarted() => {
                 let how = container.how();
-                vec![right(format!("it did not answer, and the cluster restarts it ({how})"))]
+                vec![confirmed(format!("it did not answer, and the cluster restarts it ({how})"))]
             }
             Life::Paused => vec![standstill(known).await],
             Life::Crashed => {
@@ -129,17 +129,17 @@ impl RunningTarget {
                 };
                 let text = format!("container {} of pod {pod} is gone; {then}", was.name);
                 let still = format!("container {} of pod {pod} is still there", was.name);
-                vec![if gone { right(text) } else { wrong(still) }]
+                vec![if gone { confirmed(text) } else { refuted(still) }]
             }
             Life::Evicted => match (&known.refused, known.expect_refusal) {
                 (Some((why, _)), true) => {
-                    vec![right(format!("its eviction is refused, as expected: {why}"))]
+                    vec![confirmed(format!("its eviction is refused, as expected: {why}"))]
                 }
-                (Some((why, times)), false) => vec![wrong(format!(
+                (Some((why, times)), false) => vec![refuted(format!(
                     "pod {pod} was not evicted: the cluster refused {times} times: {why} (a \
                      scenario that tests the budget says `expect_refusal: true`)"
                 ))],
-                (None, true) => vec![wrong(format!(
+                (None, true) => vec![refuted(format!(
                     "pod {} was evicted, expected a refusal (`expect_refusal`)",
                     known.gone.pod
                 ))],
@@ -149,13 +149,13 @@ impl RunningTarget {
             Life::Killed => {
                 let how = known.killed.as_ref().map(|killed| match killed {
                     Ok(()) if known.killed_containers == [known.gone.container.name.as_str()] => {
-                        right("its process was killed by SIGKILL".into())
+                        confirmed("its process was killed by SIGKILL".into())
                     }
                     Ok(()) => {
                         let names = known.killed_containers.join(", ");
-                        right(format!("its containers were killed by SIGKILL: {names}"))
+                        confirmed(format!("its containers were killed by SIGKILL: {names}"))
                     }
-                    Err(why) => right(format!("its process was {ASKED_FIRST}: {why}")),
+                    Err(why) => confirmed(format!("its process was {ASKED_FIRST}: {why}")),
                 });
                 how.into_iter().chain(self.prove_gone(known).await).collect()
             }
@@ -170,17 +170,17 @@ impl RunningTarget {
         let began = Instant::now();
         loop {
             if member.accepts(&self.with, &known.now).await {
-                return Some(right(format!(
+                return Some(confirmed(format!(
                     "connect to {at} accepted after {}",
                     ms(began.elapsed())
                 )));
             }
             if !known.node_network.links.is_healthy() {
-                return Some(right(format!("{at}: not ready, because its links have faults")));
+                return Some(confirmed(format!("{at}: not ready, because its links have faults")));
             }
             let is_same = member.now.borrow().container.id == known.now.container.id;
             if known.commanded || !is_same || began.elapsed() >= ACCEPTING {
-                return Some(wrong(format!("connect to {at} is not accepted")));
+                return Some(refuted(format!("connect to {at} is not accepted")));
             }
             sleep(LOOK).await;
         }
@@ -191,16 +191,16 @@ impl RunningTarget {
     async fn prove_gone(&self, known: &NodeState) -> Vec<Finding> {
         let State { pod, uid, addresses, .. } = &known.gone;
         if uid.is_empty() {
-            return vec![right("it had no pod".into())];
+            return vec![confirmed("it had no pod".into())];
         }
         if known.now.uid == *uid {
-            return vec![wrong(format!("pod {pod} ({}) is still there", short(uid)))];
+            return vec![refuted(format!("pod {pod} ({}) is still there", short(uid)))];
         }
         let then = match known.now.uid.is_empty() {
             true => "nothing has taken its place yet".to_string(),
             false => format!("{} ({}) takes its place", known.now.pod, short(&known.now.uid)),
         };
-        let mut found = vec![right(format!("pod {pod} ({}) is gone; {then}", short(uid)))];
+        let mut found = vec![confirmed(format!("pod {pod} ({}) is gone; {then}", short(uid)))];
         // With port-forwarding, the pods' addresses never respond from here.
         let old = addresses
             .iter()
@@ -225,31 +225,31 @@ async fn is_silent(at: SocketAddr, grace: Option<Duration>) -> Finding {
     match how {
         Connect::Accepted => match grace {
             Some(grace) => {
-                right(format!("{at}, where it was, still accepts: it has {grace:?} to end"))
+                confirmed(format!("{at}, where it was, still accepts: it has {grace:?} to end"))
             }
-            None => wrong(format!("{at}, where it was, still accepts after {took}")),
+            None => refuted(format!("{at}, where it was, still accepts after {took}")),
         },
-        Connect::Refused => right(format!("{at}, where it was, refuses after {took}")),
-        Connect::Silent => right(format!("{at}, where it was, is silent for {took}")),
+        Connect::Refused => confirmed(format!("{at}, where it was, refuses after {took}")),
+        Connect::Silent => confirmed(format!("{at}, where it was, is silent for {took}")),
     }
 }
 
 async fn standstill(known: &NodeState) -> Finding {
     let Some(insider) = &known.insider else {
-        return wrong("nobody holds its processes".into());
+        return refuted("nobody holds its processes".into());
     };
-    match insider.ask(Order::Measure { folders: Default::default() }).await {
+    match insider.request(Order::Measure { folders: Default::default() }).await {
         Ok(Done::Measured(measured)) => match measured.standstill {
             Some(still) if still.threads == still.stopped && still.threads > 0 => {
-                right(format!("its {} threads stand still", still.threads))
+                confirmed(format!("its {} threads stand still", still.threads))
             }
             Some(still) => {
-                wrong(format!("{} of its {} threads stand still", still.stopped, still.threads))
+                refuted(format!("{} of its {} threads stand still", still.stopped, still.threads))
             }
-            None => wrong("its processes go on".into()),
+            None => refuted("its processes go on".into()),
         },
-        Ok(other) => wrong(format!("the agent answered {other:?}")),
-        Err(why) => wrong(why),
+        Ok(other) => refuted(format!("the agent answered {other:?}")),
+        Err(why) => refuted(why.to_string()),
     }
 }
 

@@ -103,7 +103,7 @@ impl Survey {
                  `deployment`"
                     .to_string()
             });
-            let cut = own.filter(|c| self.forwarded && c.links.names(&Peer::Clients));
+            let cut = own.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
             let cut = cut.map(|_| {
                 "clients reach it over the API server, and are within the pod by then: they cannot \
                  be cut off from it; run where its address answers, or in the cluster"

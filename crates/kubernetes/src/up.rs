@@ -169,8 +169,8 @@ impl RunningTarget {
         // A failure does not stop the other steps, so that a heal reverts as much as possible.
         let placed = self.place(member, condition).await;
         let mut known = member.state.lock().await;
-        known.node_network.ask(condition);
-        known.asked = ProcessFaults::of(condition);
+        known.node_network.set_requested(condition);
+        known.asked = ProcessFaults::from(condition);
         member.look(&mut known);
         // Only the injection retries an eviction, not the heal of another fault.
         let was_refused = known.refused.is_some() && !known.expect_refusal;
@@ -221,7 +221,7 @@ impl RunningTarget {
         let members = self.members.values().chain(guests.iter().map(Arc::as_ref));
         for member in members.filter(|member| member.id != *moved) {
             let mut known = member.state.lock().await;
-            if known.node_network.is_linked(&self.wiring(&known)) {
+            if known.node_network.has_link_faults(&self.wiring(&known)) {
                 all = all.and(self.wire(member, &mut known).await);
             }
         }
@@ -257,7 +257,7 @@ impl RunningTarget {
         let allowed = confinement::allowed(known, pods.filter(|pod| pod.zone() == zone));
         let confined = known.node_network.confine(&agent, allowed).await;
         let wired = known.node_network.wire(&agent, &self.wiring(known)).await;
-        confined.and(wired).map_err(|why| member.failed(why))
+        confined.and(wired).map_err(|why| member.failed(why.to_string()))
     }
 
     /// Updates the node's addresses for clients, or withdraws them.
@@ -311,7 +311,7 @@ mod tests {
         suffers.machine.closed = Closed::Machine;
         suffers.links.from.insert(Peer::Clients, Link::CUT);
         up.place(member, &suffers).await.unwrap();
-        member.state.lock().await.node_network.ask(&suffers);
+        member.state.lock().await.node_network.set_requested(&suffers);
         server.refuses.store(true, Ordering::Relaxed);
         let why = up.apply(&member.id, &Condition::default()).await.unwrap_err().to_string();
         assert!(why.contains("machine n1: not now"), "{why}");

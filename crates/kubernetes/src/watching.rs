@@ -333,7 +333,7 @@ async fn equip(
     if up.ending.is_cancelled() {
         return Ok(None);
     }
-    let (uid, held) = (known.now.uid.clone(), known.node_network.holdings());
+    let (uid, held) = (known.now.uid.clone(), known.node_network.describe_faults());
     member.look(&mut known);
     // A pod that is not scheduled yet is handled once it is.
     if known.now.uid.is_empty() || known.now.leaving || known.now.machine.is_empty() {
@@ -341,7 +341,7 @@ async fn equip(
     }
     let (same_pod, agent_exited) = (known.now.uid == uid, known.node_network.agent_exited());
     if agent_exited {
-        known.node_network.leave();
+        known.node_network.remove_agent();
     }
     let seen = known.now.clone();
     let moved = up.addresses.record(&member.id, &known.now.addresses).is_some();

@@ -4,7 +4,7 @@
 
 use super::life::Context;
 use super::member::{Member, NodeState};
-use firedrill_agent::control::judge::{Finding, wrong};
+use firedrill_agent::control::judge::{Finding, refuted};
 use firedrill_agent::node_process::Limits;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_target::TargetError;
@@ -38,7 +38,7 @@ impl Member {
         let agent = self.insider(with, known).await?;
         // This target never changes the container's limits.
         let injected = known.within.inject(&agent, &known.asked, Limits::new(), &mut known.lapses);
-        injected.await.map_err(|why| self.failed(why))
+        injected.await.map_err(|why| self.failed(why.to_string()))
     }
 
     /// Measures the requested faults, and whether earlier ones are healed.
@@ -51,10 +51,10 @@ impl Member {
             Some(agent) => within.prove(agent, None).await,
             // The faults ended with the agent.
             None if asked.is_healthy() => vec![],
-            None => vec![wrong("nobody holds what is asked of it".into())],
+            None => vec![refuted("nobody holds what is asked of it".into())],
         };
-        if within.told != *asked {
-            found.push(wrong("its agent was not told all that is asked".into()));
+        if within.sent != *asked {
+            found.push(refuted("its agent was not told all that is asked".into()));
         }
         found
     }

@@ -66,7 +66,7 @@ pub struct Options {
 pub fn cannot(condition: &Condition) -> Option<String> {
     let Condition { links, load, disk, clock, dns, .. } = condition;
     let docker = |why: &str| Some(format!("{why}, such as docker"));
-    if condition.wants_orchestrator() {
+    if condition.needs_orchestrator() {
         return Some(
             "its nodes are local processes, without machines or controllers; target kubernetes \
              has both"
@@ -95,7 +95,7 @@ pub fn cannot(condition: &Condition) -> Option<String> {
         );
     }
     let mut all = links.from.values().chain(links.to.values());
-    let sees_packets = |link: &Link| link.draws_lots() || link.delivery == Delivery::Reject;
+    let sees_packets = |link: &Link| link.has_random_faults() || link.delivery == Delivery::Reject;
     match all.any(sees_packets) {
         true => {
             docker("its proxies forward streams, not packets; use a target with network namespaces")
@@ -320,7 +320,8 @@ impl RunningTarget {
         let own = Peer::Node(node.clone());
         self.peers().all(|peer| {
             let healthy = Link::default();
-            self.board.asked(&own, &peer) == healthy && self.board.asked(&peer, &own) == healthy
+            self.board.requested(&own, &peer) == healthy
+                && self.board.requested(&peer, &own) == healthy
         })
     }
 }

@@ -141,10 +141,11 @@ impl LocalNode {
         let (notices, node) = (self.notices.clone(), self.launch.node.clone());
         let roster = self.roster.clone();
         runtime::spawn(async move {
-            let how = process.wait().await;
+            let exit = process.wait().await;
+            let how = exit.to_string();
             let kind = match meant.load(Ordering::Acquire) {
                 true => NodeEventKind::Ended(how),
-                false if is_in_background(&roster, &node, &how) => {
+                false if is_in_background(&roster, &node, &exit) => {
                     NodeEventKind::Died(format!("{how}: {IN_BACKGROUND}"))
                 }
                 false => NodeEventKind::Died(how),
@@ -199,7 +200,7 @@ impl LocalNode {
     async fn down(&self, state: &mut State, life: Life) -> Result<(), TargetError> {
         state.meant.store(true, Ordering::Release);
         let (roster, node, root) = (&self.roster, &self.launch.node, state.root());
-        state.ended = roster.of(node);
+        state.ended = roster.members_of(node);
         match life {
             Life::Evicted | Life::Stopped => {
                 process::stop(roster, node, root, self.stop_timeout).await
@@ -249,8 +250,8 @@ impl LocalNode {
 const IN_BACKGROUND: &str = "the server put itself into the background: run it in the foreground";
 
 /// Whether a process that ended left children behind, as a daemon does.
-fn is_in_background(roster: &Roster, node: &NodeId, how: &str) -> bool {
-    how == "exit code 0" && !roster.of(node).is_empty()
+fn is_in_background(roster: &Roster, node: &NodeId, exit: &process::ProcessExit) -> bool {
+    exit.is_success() && !roster.members_of(node).is_empty()
 }
 
 /// Waits until the parents of these processes have reaped them. Until then their PIDs are in use, and a server that

@@ -35,8 +35,8 @@ pub(super) struct Asked {
 }
 
 impl Asked {
-    fn finding(&self, as_asked: bool, what: impl std::fmt::Display) -> Finding {
-        Finding { text: format!("{} -> {}: {what}", self.from, self.to), as_asked }
+    fn finding(&self, is_confirmed: bool, what: impl std::fmt::Display) -> Finding {
+        Finding { text: format!("{} -> {}: {what}", self.from, self.to), is_confirmed }
     }
 }
 
@@ -131,7 +131,7 @@ async fn one_way(asked: &Asked, mut out: OwnedWriteHalf, mut into: OwnedReadHalf
         (Ok(Ok(_)), _) => {
             let late = delayed(asked, took);
             match link.bandwidth {
-                Some(bandwidth) if late.as_asked => burst(asked, bandwidth, out, into).await,
+                Some(bandwidth) if late.is_confirmed => burst(asked, bandwidth, out, into).await,
                 _ => late,
             }
         }

@@ -19,7 +19,7 @@ use super::node::{LocalNode, State};
 use super::probe::{self, Asked, ms};
 use firedrill_agent::process::{Member, stopped_threads};
 use firedrill_check::inventory::NodeId;
-use firedrill_core::condition::finding::{Finding, right, wrong};
+use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Life, Link, Links, Peer, Replaced};
 use firedrill_target::{Proof, TargetError};
 
@@ -56,11 +56,11 @@ impl RunningTarget {
         let asked = |from: &Peer, to: &Peer| Asked {
             from: from.clone(),
             to: to.clone(),
-            link: self.board.asked(from, to),
+            link: self.board.requested(from, to),
         };
         let replaced = self.replaced().get(id).cloned().unwrap_or_default();
         let settled = |(there, back): &(Asked, Asked)| {
-            let healed = replaced.iter().any(|old| old.names(&there.from));
+            let healed = replaced.iter().any(|old| old.involves(&there.from));
             there.link == Link::default() && back.link == Link::default() && !healed
         };
         let pairs = self.peers().filter(|p| *p != own).map(|p| (asked(&p, &own), asked(&own, &p)));
@@ -71,7 +71,7 @@ impl RunningTarget {
             Some(async move { probe::measure(&self.dialers, front, there, back).await })
         });
         let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
-        if findings.iter().all(|f| f.as_asked) {
+        if findings.iter().all(|f| f.is_confirmed) {
             self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
         }
         findings
@@ -87,9 +87,9 @@ impl RunningTarget {
 async fn prove_life(node: &LocalNode, linked: bool) -> Vec<Finding> {
     // Use a copy, so that a measurement does not delay the next change.
     let state = node.state.lock().await.clone();
-    let members = node.roster.of(&node.launch.node);
+    let members = node.roster.members_of(&node.launch.node);
     match state.life {
-        None => vec![wrong("it was never started".into())],
+        None => vec![refuted("it was never started".into())],
         Some(Life::Running) => {
             let (port, is_open) = port_open(node, linked).await;
             vec![alive(&state, &members, is_open), port]
@@ -109,19 +109,21 @@ fn pids(members: &[Member]) -> String {
 /// `is_open`: the node's port accepts connections. If its own process has ended, a user's command may have started
 /// another one.
 fn alive(state: &State, members: &[Member], is_open: bool) -> Finding {
-    let Some(process) = &state.process else { return wrong("it has no process".into()) };
+    let Some(process) = &state.process else { return refuted("it has no process".into()) };
     let pid = process.pid.as_raw_nonzero();
     let stopped = stopped_threads(process.pid).0;
     match process.ended() {
-        Some(how) if is_open => right(format!("process {pid} ended ({how}), and another one runs")),
-        Some(how) => wrong(format!("process {pid} died unexpectedly: {how}")),
+        Some(how) if is_open => {
+            confirmed(format!("process {pid} ended ({how}), and another one runs"))
+        }
+        Some(how) => refuted(format!("process {pid} died unexpectedly: {how}")),
         None if !members.iter().any(|m| m.pid == process.pid) => {
-            wrong(format!("process {pid} does not exist"))
+            refuted(format!("process {pid} does not exist"))
         }
         None if state.life == Some(Life::Running) && stopped > 0 => {
-            wrong(format!("process {pid} is alive, but {stopped} of its threads are stopped"))
+            refuted(format!("process {pid} is alive, but {stopped} of its threads are stopped"))
         }
-        None => right(format!("process {pid} is alive")),
+        None => confirmed(format!("process {pid} is alive")),
     }
 }
 
@@ -130,13 +132,13 @@ fn paused(members: &[Member]) -> Finding {
     let (stopped, all) = threads.fold((0, 0), |(s, a), (stopped, all)| (s + stopped, a + all));
     let text =
         format!("{stopped} of {all} threads in {} processes are stopped (state T)", members.len());
-    Finding { text, as_asked: stopped == all && all > 0 }
+    Finding { text, is_confirmed: stopped == all && all > 0 }
 }
 
 fn gone(members: &[Member]) -> Finding {
     match members {
-        [] => right("none of its processes is left".into()),
-        some => wrong(format!("processes are still running: {}", pids(some))),
+        [] => confirmed("none of its processes is left".into()),
+        some => refuted(format!("processes are still running: {}", pids(some))),
     }
 }
 
@@ -146,10 +148,12 @@ async fn port_open(node: &LocalNode, linked: bool) -> (Finding, bool) {
     let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
     let (took, is_open) = (ms(began.elapsed()), matches!(answer, Ok(Ok(_))));
     let finding = match answer {
-        Ok(Ok(_)) => right(format!("connection accepted after {took}")),
-        Ok(Err(e)) if !linked => right(format!("{e}: not ready, because its links have faults")),
-        Ok(Err(e)) => wrong(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
-        Err(_) => wrong(format!("port `{}` at {}: no answer", node.ready_port, node.ready)),
+        Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
+        Ok(Err(e)) if !linked => {
+            confirmed(format!("{e}: not ready, because its links have faults"))
+        }
+        Ok(Err(e)) => refuted(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
+        Err(_) => refuted(format!("port `{}` at {}: no answer", node.ready_port, node.ready)),
     };
     (finding, is_open)
 }
@@ -160,11 +164,13 @@ async fn port_closed(node: &LocalNode) -> Finding {
     let took = ms(began.elapsed());
     match answer {
         Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => {
-            right(format!("connection refused after {took}"))
+            confirmed(format!("connection refused after {took}"))
         }
-        Ok(Err(e)) => wrong(format!("connection to {} failed unexpectedly: {e}", node.ready)),
-        Ok(Ok(_)) => wrong(format!("{} still accepts connections, expected a refusal", node.ready)),
-        Err(_) => wrong(format!("connection to {} timed out, expected a refusal", node.ready)),
+        Ok(Err(e)) => refuted(format!("connection to {} failed unexpectedly: {e}", node.ready)),
+        Ok(Ok(_)) => {
+            refuted(format!("{} still accepts connections, expected a refusal", node.ready))
+        }
+        Err(_) => refuted(format!("connection to {} timed out, expected a refusal", node.ready)),
     }
 }
 
@@ -204,7 +210,7 @@ mod tests {
         up.board.sabotage(&n1, &n2, done);
         let findings = up.prove_links(&"n2".into(), true).await;
         let finding = findings.into_iter().find(|f| f.text.starts_with("n1 -> n2")).unwrap();
-        (finding.text, finding.as_asked)
+        (finding.text, finding.is_confirmed)
     }
 
     fn delivery(delivery: Delivery) -> Link {
@@ -221,8 +227,8 @@ mod tests {
     async fn working_proxy_is_proven() {
         let all = [Link::CUT, delivery(Delivery::Reset), late(30), slow(1_000_000), slow(8)];
         for link in all {
-            let (text, as_asked) = verdict(link, link).await;
-            assert!(as_asked, "{link:?}: {text}");
+            let (text, is_confirmed) = verdict(link, link).await;
+            assert!(is_confirmed, "{link:?}: {text}");
         }
     }
 
@@ -238,8 +244,8 @@ mod tests {
             (slow(1_000_000), fine, "limit 1mbit"),
             (slow(1_000_000), slow(2_000_000), "limit 1mbit"),
         ] {
-            let (text, as_asked) = verdict(asked, done).await;
-            assert!(!as_asked && text.contains(why), "{asked:?}, but {done:?}: {text}");
+            let (text, is_confirmed) = verdict(asked, done).await;
+            assert!(!is_confirmed && text.contains(why), "{asked:?}, but {done:?}: {text}");
         }
     }
 
@@ -252,12 +258,12 @@ mod tests {
         for injection_is_proven in [false, true] {
             up.set_links(&"n2".into(), &cut);
             if injection_is_proven {
-                assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.as_asked));
+                assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.is_confirmed));
             }
             up.set_links(&"n2".into(), &Links::default());
             up.board.sabotage(&n1, &n2, Link::CUT);
             let findings = up.prove_links(&"n2".into(), true).await;
-            let wrong: Vec<_> = findings.iter().filter(|f| !f.as_asked).collect();
+            let wrong: Vec<_> = findings.iter().filter(|f| !f.is_confirmed).collect();
             assert_eq!(wrong.len(), 1);
             assert!(wrong[0].text.contains("n1 -> n2: no data within"), "{wrong:?}");
         }

@@ -27,13 +27,13 @@ impl Probe for Program {
                 Ok(output) => figure(&output),
                 Err(
                     error @ (CommandError::Start { .. }
-                    | CommandError::GivenUp { .. }
+                    | CommandError::Cancelled { .. }
                     | CommandError::TooMuchOutput { .. }),
                 ) => {
                     return Err(error.to_string());
                 }
-                Err(error @ CommandError::Late { .. }) => SampleValue::Unknown(error.why()),
-                Err(error) => SampleValue::Fails(error.why()),
+                Err(error @ CommandError::TimedOut { .. }) => SampleValue::Unknown(error.reason()),
+                Err(error) => SampleValue::Fails(error.reason()),
             };
             Ok(value.into())
         })

@@ -105,8 +105,9 @@ pub(super) async fn discover(
         }
     }
     // Relabelling can give a job another name.
-    let are_known = scraping.iter().all(|name| jobs.iter().any(|job| job.job_name == *name));
-    let is_relevant = |name| scraping.is_empty() || !are_known || scraping.contains(name);
+    let has_known_secrets =
+        scraping.iter().all(|name| jobs.iter().any(|job| job.job_name == *name));
+    let is_relevant = |name| scraping.is_empty() || !has_known_secrets || scraping.contains(name);
     let relevant = jobs.iter().filter(|job| is_relevant(&job.job_name));
     let timing =
         sources.timing(relevant.filter_map(|job| promql::duration(&job.scrape_interval)).max());

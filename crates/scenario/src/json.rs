@@ -102,7 +102,10 @@ impl<'de> Visitor<'de> for JsonVisitor {
             (fields.len(), fields.first_key_value())
             && let Some(reference) = reference(name, text)
         {
-            return Ok(Json::Secret(At { value: Secret::referring(reference), place: *place }));
+            return Ok(Json::Secret(At {
+                value: Secret::from_reference(reference),
+                place: *place,
+            }));
         }
         Ok(Json::Map(fields.into_iter().map(|(name, field)| (name, field.value)).collect()))
     }

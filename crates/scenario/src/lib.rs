@@ -176,7 +176,7 @@ impl Scenario {
         // The words in the files' names appear in reports, so they must not be redacted.
         let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
         let words = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
-        secret::ordinary(words.map(String::from));
+        secret::exempt(words.map(String::from));
         let mut ids = tree::Ids::default();
         // First, so that its secrets are also redacted in the scenario.
         let config = config.and_then(|config| config.parse(&mut ids));

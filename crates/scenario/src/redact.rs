@@ -46,7 +46,7 @@ pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Hidden {
     let mut search = Search { text, is_override, ..Search::default() };
     let (parents, name) = path.rsplit_once('.').unwrap_or(("", path));
     search.value(parents, name, root);
-    secret::ordinary(search.ordinary);
+    secret::exempt(search.ordinary);
     search.values.iter().for_each(|value| secret::remember(value));
     let spans = with_copies(search.spans, text);
     let holds = |bytes: &Range<usize>| {

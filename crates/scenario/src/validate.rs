@@ -241,7 +241,7 @@ impl Rules<'_> {
     fn keys(&mut self) {
         let Some(workload) = &self.scenario.workload else { return };
         let (model, keys) = (workload.model, workload.keys.value);
-        let fewest = model.fewest_keys();
+        let fewest = model.min_keys();
         if keys < fewest {
             let message = format!("the model {model} needs at least {fewest} keys, found {keys}");
             self.refuse(workload.keys.place, message, None);

@@ -98,7 +98,7 @@ impl ClientSpec {
     /// The models that the client supports.
     pub fn models(&self) -> &'static [Model] {
         match self {
-            ClientSpec::Store | ClientSpec::Etcd(_) => Model::of_data(),
+            ClientSpec::Store | ClientSpec::Etcd(_) => Model::with_data(),
             ClientSpec::Redis(_) => {
                 &[Model::Register, Model::Counter, Model::Set, Model::Queue, Model::Log]
             }

@@ -48,7 +48,7 @@ pub struct Proof {
 impl Proof {
     /// Combines the measurements of a node.
     pub fn of(findings: Vec<Finding>, lapses: Vec<String>) -> Proof {
-        let wrong = findings.iter().filter(|found| !found.as_asked);
+        let wrong = findings.iter().filter(|found| !found.is_confirmed);
         let wrong: Vec<&str> = wrong.map(|found| found.text.as_str()).collect();
         let unproven = (!wrong.is_empty()).then(|| wrong.join("; "));
         Proof { measured: findings.into_iter().map(|found| found.text).collect(), unproven, lapses }

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::conversation::{Answer, Request};
+use crate::error::ControlError;
 use firedrill_core::runtime;
 
 /// Label of an agent's container or pod, with the name of its node.
@@ -28,7 +29,7 @@ const ANSWER: Duration = Duration::from_secs(5);
 const BEATS_PER_LEASE: u32 = 4;
 
 /// The protocol of one kind of agent.
-pub trait Speech: 'static {
+pub trait Protocol: 'static {
     /// The agent's first line.
     type Hello: DeserializeOwned + Send + Sync;
     /// The orders it supports.
@@ -39,12 +40,12 @@ pub trait Speech: 'static {
     /// Returns the firedrill version of the agent.
     fn version(hello: &Self::Hello) -> &str;
     /// Returns an order that only renews the lease.
-    fn beat() -> Self::Order;
+    fn heartbeat() -> Self::Order;
     /// Returns how long an order may take.
-    fn takes(order: &Self::Order) -> Duration;
+    fn max_duration(order: &Self::Order) -> Duration;
 }
 
-type Open<S> = oneshot::Sender<Result<<S as Speech>::Done, String>>;
+type Open<S> = oneshot::Sender<Result<<S as Protocol>::Done, String>>;
 
 /// The input stream of an agent.
 pub type Input = Pin<Box<dyn AsyncWrite + Send>>;
@@ -54,7 +55,7 @@ pub type Input = Pin<Box<dyn AsyncWrite + Send>>;
 pub type Lines = Pin<Box<dyn Stream<Item = Result<String, String>> + Send>>;
 
 /// A connection to a running agent. The agent exits when this value is dropped.
-pub struct Attached<S: Speech> {
+pub struct AgentConnection<S: Protocol> {
     /// The agent's hello.
     pub hello: S::Hello,
     orders: mpsc::UnboundedSender<(S::Order, Open<S>)>,
@@ -68,28 +69,27 @@ pub struct Attached<S: Speech> {
 /// it has. An answer counts as of the time of its request, because a stalled stream may deliver answers late.
 type Heard = Arc<Mutex<(Instant, Option<Instant>)>>;
 
-impl<S: Speech> std::fmt::Debug for Attached<S> {
+impl<S: Protocol> std::fmt::Debug for AgentConnection<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Attached").field("gone", &self.gone.is_cancelled()).finish_non_exhaustive()
     }
 }
 
-impl<S: Speech> Attached<S> {
-    /// Waits for the agent's hello and starts the connection, which sends several heartbeats per `lease`. The error
-    /// says what failed.
-    pub async fn meet(
+impl<S: Protocol> AgentConnection<S> {
+    /// Waits for the agent's hello and starts the connection, which sends several heartbeats per `lease`.
+    pub async fn handshake(
         mut lines: Lines,
         input: Input,
         lease: Duration,
-    ) -> Result<Attached<S>, String> {
+    ) -> Result<AgentConnection<S>, ControlError> {
         let first = timeout(HELLO, lines.next()).await;
-        let first = first.map_err(|_| format!("the agent sent nothing within {HELLO:?}"))?;
-        let first = first.ok_or("the agent exited immediately")??;
+        let first = first.map_err(|_| ControlError::NoHello(HELLO))?;
+        let first = first.ok_or(ControlError::ExitedImmediately)?.map_err(ControlError::Remote)?;
         let hello: S::Hello = serde_json::from_str(&first)
-            .map_err(|e| format!("unexpected first message from the agent, {first:?}: {e}"))?;
-        let (ours, theirs) = (env!("CARGO_PKG_VERSION"), S::version(&hello));
-        if theirs != ours {
-            return Err(format!("the agent's version is {theirs}, expected {ours}"));
+            .map_err(|cause| ControlError::InvalidHello { line: first, cause })?;
+        let (expected, found) = (env!("CARGO_PKG_VERSION"), S::version(&hello));
+        if found != expected {
+            return Err(ControlError::VersionMismatch { found: found.into(), expected });
         }
         let (orders, told) = mpsc::unbounded_channel();
         let gone = CancellationToken::new();
@@ -97,7 +97,7 @@ impl<S: Speech> Attached<S> {
         let beat = lease / BEATS_PER_LEASE;
         let talk = Talk::<S> { input, lines, told, beat, heard: heard.clone() };
         runtime::spawn(talk.go(gone.clone()));
-        Ok(Attached { hello, orders, gone, lease, heard })
+        Ok(AgentConnection { hello, orders, gone, lease, heard })
     }
 
     /// Returns how long the agent received no message, if that exceeded its lease: the agent then reverted its
@@ -109,15 +109,15 @@ impl<S: Speech> Attached<S> {
     }
 
     /// Sends an order, and waits for the result.
-    pub async fn ask(&self, order: S::Order) -> Result<S::Done, String> {
-        let patience = ANSWER + S::takes(&order);
+    pub async fn request(&self, order: S::Order) -> Result<S::Done, ControlError> {
+        let patience = ANSWER + S::max_duration(&order);
         let (answer, answered) = oneshot::channel();
-        let gone = || "the connection to the agent was lost".to_string();
-        self.orders.send((order, answer)).map_err(|_| gone())?;
+
+        self.orders.send((order, answer)).map_err(|_| ControlError::Disconnected)?;
         match timeout(patience, answered).await {
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(gone()),
-            Err(_) => Err(format!("the agent did not answer within {patience:?}")),
+            Ok(Ok(result)) => result.map_err(ControlError::Remote),
+            Ok(Err(_)) => Err(ControlError::Disconnected),
+            Err(_) => Err(ControlError::Timeout(patience)),
         }
     }
 }
@@ -144,7 +144,7 @@ pub fn lines<P: AsRef<[u8]> + 'static>(
 }
 
 /// The task that exchanges messages with an agent.
-struct Talk<S: Speech> {
+struct Talk<S: Protocol> {
     input: Input,
     lines: Lines,
     told: mpsc::UnboundedReceiver<(S::Order, Open<S>)>,
@@ -152,7 +152,7 @@ struct Talk<S: Speech> {
     heard: Heard,
 }
 
-impl<S: Speech> Talk<S> {
+impl<S: Protocol> Talk<S> {
     async fn go(mut self, gone: CancellationToken) {
         let _gone = gone.drop_guard();
         self.talk().await;
@@ -196,7 +196,7 @@ impl<S: Speech> Talk<S> {
                     }
                     None => return,
                 },
-                _ = beat.tick() => (S::beat(), None),
+                _ = beat.tick() => (S::heartbeat(), None),
             };
             last += 1;
             open.insert(last, (Instant::now(), answer));
@@ -227,7 +227,7 @@ mod tests {
 
     struct Plain;
 
-    impl Speech for Plain {
+    impl Protocol for Plain {
         type Hello = String;
         type Order = ();
         type Done = ();
@@ -235,8 +235,8 @@ mod tests {
         fn version(hello: &String) -> &str {
             hello
         }
-        fn beat() {}
-        fn takes((): &()) -> Duration {
+        fn heartbeat() {}
+        fn max_duration((): &()) -> Duration {
             Duration::ZERO
         }
     }
@@ -249,7 +249,8 @@ mod tests {
             futures::stream::unfold(lines, async |mut lines| Some((lines.recv().await?, lines)));
         agent.send(Ok(format!("{:?}", env!("CARGO_PKG_VERSION")))).unwrap();
         let input = Box::pin(tokio::io::sink());
-        let attached = Attached::<Plain>::meet(Box::pin(lines), input, lease).await.unwrap();
+        let attached =
+            AgentConnection::<Plain>::handshake(Box::pin(lines), input, lease).await.unwrap();
         tokio::time::sleep(lease * 3).await;
         agent.send(Ok(r#"{"id": 1, "result": {"Ok": null}}"#.into())).unwrap();
         drop(agent);

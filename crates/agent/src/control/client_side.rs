@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::network::Agent;
+use crate::error::ControlError;
 use crate::network::connect::connect;
 use crate::network::probe::Prober;
 use crate::network::protocol::{Connect, Done, Order, Probe};
@@ -28,26 +29,30 @@ pub(super) struct Echoes {
 
 impl ClientSide<'_> {
     /// Sends a probe and waits for the echoes.
-    pub async fn probe(&self, probe: Probe) -> Result<Echoes, String> {
+    pub async fn probe(&self, probe: Probe) -> Result<Echoes, ControlError> {
         match self {
             ClientSide::Runner(prober) => {
                 let (sent, times) = prober.probe(&probe).await;
                 Ok(Echoes { sent, over: times.over(), round_trips: times.each })
             }
-            ClientSide::Agent(agent) => match agent.ask(Order::Probe(probe)).await? {
+            ClientSide::Agent(agent) => match agent.request(Order::Probe(probe)).await? {
                 Done::Probed { sent, round_trips, over } => Ok(Echoes { sent, round_trips, over }),
-                other => Err(format!("unexpected answer from the agent: {other:?}")),
+                other => Err(ControlError::unexpected(other)),
             },
         }
     }
 
     /// Connects to an address. Returns the outcome and the duration in nanoseconds.
-    pub async fn connect(&self, to: SocketAddr, wait: Duration) -> Result<(Connect, u64), String> {
+    pub async fn connect(
+        &self,
+        to: SocketAddr,
+        wait: Duration,
+    ) -> Result<(Connect, u64), ControlError> {
         match self {
             ClientSide::Runner(_) => Ok(connect(to, wait).await),
-            ClientSide::Agent(agent) => match agent.ask(Order::Connect { to, wait }).await? {
+            ClientSide::Agent(agent) => match agent.request(Order::Connect { to, wait }).await? {
                 Done::Connected { how, took } => Ok((how, took)),
-                other => Err(format!("unexpected answer from the agent: {other:?}")),
+                other => Err(ControlError::unexpected(other)),
             },
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::attached::{Attached, Speech};
+use super::attached::{AgentConnection, Protocol};
 use crate::node_process::protocol::{Done, Hello, Order};
 
 /// Timeout for a load to start: its memory must be allocated.
@@ -12,9 +12,9 @@ const MEASURING: Duration = Duration::from_secs(5);
 
 /// The protocol of an agent inside a node's process namespace.
 #[derive(Debug)]
-pub struct Inside;
+pub struct ProcessProtocol;
 
-impl Speech for Inside {
+impl Protocol for ProcessProtocol {
     type Hello = Hello;
     type Order = Order;
     type Done = Done;
@@ -22,10 +22,10 @@ impl Speech for Inside {
     fn version(hello: &Hello) -> &str {
         &hello.version
     }
-    fn beat() -> Order {
+    fn heartbeat() -> Order {
         Order::Beat
     }
-    fn takes(order: &Order) -> Duration {
+    fn max_duration(order: &Order) -> Duration {
         match order {
             Order::Load { .. } => LOADING,
             Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURING,
@@ -38,4 +38,4 @@ impl Speech for Inside {
 }
 
 /// A connection to an agent inside a node's process namespace.
-pub type Insider = Attached<Inside>;
+pub type ProcessAgent = AgentConnection<ProcessProtocol>;

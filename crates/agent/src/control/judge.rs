@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::network::probe::Datagram;
 use crate::network::protocol::Connect;
 use firedrill_check::quantity::Bandwidth;
-pub use firedrill_core::condition::finding::{Finding, right, wrong};
+pub use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Delivery, Link};
 
 /// Number of datagrams to test whether a link passes traffic.
@@ -59,7 +59,7 @@ pub(super) struct Came {
 /// Returns the datagrams that test whether a link passes traffic, with what delay, and with what random faults.
 pub(super) fn sample(link: Link) -> Volley {
     let count = match link.bandwidth {
-        _ if link.draws_lots() => SAMPLE,
+        _ if link.has_random_faults() => SAMPLE,
         Some(_) => LIMITED,
         None => DATAGRAMS,
     };
@@ -103,16 +103,16 @@ pub(super) fn passes(what: &str, link: Link, came: &Came, silence: Duration) -> 
     let (asked, slack) = (link.latency.0, link.jitter.0 + TIME_SLACK);
     let early = came.each.iter().filter(|took| **took + slack < asked).count();
     match link.delivery {
-        Delivery::Drop | Delivery::Reject if arrived == 0 => right(text),
-        Delivery::Drop | Delivery::Reject => wrong(format!("{text}, expected none")),
+        Delivery::Drop | Delivery::Reject if arrived == 0 => confirmed(text),
+        Delivery::Drop | Delivery::Reject => refuted(format!("{text}, expected none")),
         _ if link.reorder.fraction() == 0.0 && early > 0 => {
-            wrong(format!("{text}, expected a latency of {}", ms(asked)))
+            refuted(format!("{text}, expected a latency of {}", ms(asked)))
         }
-        _ if link.draws_lots() => lots(text, link, came, early),
+        _ if link.has_random_faults() => lots(text, link, came, early),
         // The system's own traffic may fill a link with low bandwidth.
-        _ if link.bandwidth.is_some() && arrived > 0 => right(text),
-        _ if arrived < sent as usize => wrong(format!("{text}, expected all")),
-        _ => right(text),
+        _ if link.bandwidth.is_some() && arrived > 0 => confirmed(text),
+        _ if arrived < sent as usize => refuted(format!("{text}, expected all")),
+        _ => confirmed(text),
     }
 }
 
@@ -154,8 +154,8 @@ fn lots(text: String, link: Link, came: &Came, early: usize) -> Finding {
         false => text,
     };
     match wrongs.into_iter().find(|(so, _)| *so) {
-        Some((_, (what, share))) => wrong(format!("{text}, expected {what} of {share}")),
-        None => right(text),
+        Some((_, (what, share))) => refuted(format!("{text}, expected {what} of {share}")),
+        None => confirmed(text),
     }
 }
 
@@ -164,7 +164,7 @@ fn lots(text: String, link: Link, came: &Came, early: usize) -> Finding {
 pub(super) fn rate(what: &str, most: Bandwidth, volley: Volley, came: &Came) -> Finding {
     let (arrived, sent) = (came.arrived, came.sent);
     if arrived < 2 {
-        return right(format!(
+        return confirmed(format!(
             "{what}: link saturated, {arrived} of {sent} datagrams of a burst arrived"
         ));
     }
@@ -177,8 +177,8 @@ pub(super) fn rate(what: &str, most: Bandwidth, volley: Volley, came: &Came) -> 
         measured / 1e6
     );
     match measured > most.bits_per_second() as f64 * RATE_SLACK {
-        true => wrong(format!("{text}, limit {most}")),
-        false => right(text),
+        true => refuted(format!("{text}, limit {most}")),
+        false => confirmed(text),
     }
 }
 
@@ -190,9 +190,9 @@ pub(super) fn connects(what: &str, refused: bool, how: Connect, took: Duration) 
         Connect::Silent => format!("{what}: connection timed out after {}", ms(took)),
     };
     match (refused, how) {
-        (true, Connect::Refused) | (false, Connect::Accepted) => right(text),
-        (true, _) => wrong(format!("{text}, expected a refusal")),
-        (false, _) => wrong(format!("{text}, expected it to be accepted")),
+        (true, Connect::Refused) | (false, Connect::Accepted) => confirmed(text),
+        (true, _) => refuted(format!("{text}, expected a refusal")),
+        (false, _) => refuted(format!("{text}, expected it to be accepted")),
     }
 }
 
@@ -210,9 +210,9 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    fn as_asked(link: Link, sent: u32, each: Vec<Duration>) -> bool {
+    fn is_confirmed(link: Link, sent: u32, each: Vec<Duration>) -> bool {
         let came = Came { sent, arrived: each.len(), each, ..Came::default() };
-        passes("a -> b", link, &came, at(300)).as_asked
+        passes("a -> b", link, &came, at(300)).is_confirmed
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
             (late, vec![at(51), at(52), at(20)], false),
             (late, vec![at(1); 3], false),
         ] {
-            assert_eq!(as_asked(link, 3, one_way.clone()), expected, "{link:?} {one_way:?}");
+            assert_eq!(is_confirmed(link, 3, one_way.clone()), expected, "{link:?} {one_way:?}");
         }
     }
 
@@ -258,7 +258,7 @@ mod tests {
             (twice, 400, false),
             (twice, 100, false),
         ] {
-            let found = as_asked(link, 200, vec![at(1); arrived]);
+            let found = is_confirmed(link, 200, vec![at(1); arrived]);
             assert_eq!(found, expected, "{link:?} {arrived}");
         }
     }
@@ -269,7 +269,7 @@ mod tests {
         for (early, expected) in [(60, true), (0, false), (150, false)] {
             let mut each = vec![at(1); early];
             each.resize(200, at(51));
-            assert_eq!(as_asked(ahead, 200, each), expected, "{early}");
+            assert_eq!(is_confirmed(ahead, 200, each), expected, "{early}");
         }
     }
 
@@ -283,7 +283,7 @@ mod tests {
             let took = Duration::from_secs_f64(bits / (mbits as f64 * 1e6));
             let judged = |over: Duration, arrived: usize| {
                 let came = Came { sent: volley.count, arrived, over, ..Came::default() };
-                rate("a -> b", most, volley, &came).as_asked
+                rate("a -> b", most, volley, &came).is_confirmed
             };
             let all = volley.count as usize;
             assert!(judged(took, all) && judged(took * 3, all), "{mbits}");
@@ -305,7 +305,7 @@ mod tests {
             (false, Connect::Silent, false),
         ] {
             assert_eq!(
-                connects("a -> b", refused, how, at(1)).as_asked,
+                connects("a -> b", refused, how, at(1)).is_confirmed,
                 expected,
                 "{refused} {how:?}"
             );

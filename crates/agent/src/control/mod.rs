@@ -14,12 +14,15 @@ mod node_network;
 mod resources;
 mod shaping;
 
-pub use attached::{Attached, Input, Lines, NODE_LABEL, Speech, lines};
-pub use inside::{Inside, Insider};
+pub use attached::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
+pub use inside::{ProcessAgent, ProcessProtocol};
 pub use kernel::is_old as is_old_kernel;
-pub use network::{Agent, Network};
-pub use node_network::{Field, NodeAddresses, NodeNetwork, Place, Proven, Standing, Wiring};
-pub use resources::{Injected, ProcessFaults};
+pub use network::{Agent, NetworkProtocol};
+pub use node_network::{
+    NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork, ProvenRevisions, Topology, Wiring,
+};
+pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped};
 
 pub use crate::RUN_LABEL;
+pub use crate::error::ControlError;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::attached::{Attached, Speech};
+use super::attached::{AgentConnection, Protocol};
 use crate::network::protocol::{Done, Hello, Order};
 
 /// The protocol of a network agent.
 #[derive(Debug)]
-pub struct Network;
+pub struct NetworkProtocol;
 
-impl Speech for Network {
+impl Protocol for NetworkProtocol {
     type Hello = Hello;
     type Order = Order;
     type Done = Done;
@@ -17,10 +17,10 @@ impl Speech for Network {
     fn version(hello: &Hello) -> &str {
         &hello.version
     }
-    fn beat() -> Order {
+    fn heartbeat() -> Order {
         Order::Beat
     }
-    fn takes(order: &Order) -> Duration {
+    fn max_duration(order: &Order) -> Duration {
         match order {
             Order::Probe(probe) => probe.every * probe.count + probe.wait,
             Order::Connect { wait, .. } | Order::LookUp { wait, .. } => *wait,
@@ -30,4 +30,4 @@ impl Speech for Network {
 }
 
 /// A connection to a network agent.
-pub type Agent = Attached<Network>;
+pub type Agent = AgentConnection<NetworkProtocol>;

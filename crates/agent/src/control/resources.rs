@@ -3,8 +3,9 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
-use super::inside::Insider;
-use super::judge::{Finding, ms, right, wrong};
+use super::inside::ProcessAgent;
+use super::judge::{Finding, confirmed, ms, refuted};
+use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::node_process::{Limits, files_of};
 use firedrill_check::quantity::Bytes;
@@ -21,13 +22,14 @@ pub struct ProcessFaults {
     pub clock: ClockSkew,
 }
 
-impl ProcessFaults {
-    /// Returns these faults of a condition.
-    pub fn of(condition: &Condition) -> ProcessFaults {
+impl From<&Condition> for ProcessFaults {
+    fn from(condition: &Condition) -> ProcessFaults {
         let Condition { load, disk, clock, .. } = condition;
         ProcessFaults { load: load.clone(), disk: disk.clone(), clock: *clock }
     }
+}
 
+impl ProcessFaults {
     /// Returns true if there is no fault.
     pub fn is_healthy(&self) -> bool {
         *self == ProcessFaults::default()
@@ -36,9 +38,9 @@ impl ProcessFaults {
 
 /// The faults that one agent injects, and which of them are proven.
 #[derive(Debug, Default, Clone)]
-pub struct Injected {
+pub struct InjectedFaults {
     /// The faults that the current agent was asked to inject.
-    pub told: ProcessFaults,
+    pub sent: ProcessFaults,
     /// Earlier faults that are not yet proven to be gone.
     replaced: Replaced<ProcessFaults>,
     /// Whether a new agent must receive all these faults again.
@@ -47,7 +49,7 @@ pub struct Injected {
     seen: (Disk, Vec<Finding>),
 }
 
-impl Injected {
+impl InjectedFaults {
     /// Call this when the faults have ended with their agent or with the node's process.
     pub fn forget(&mut self) {
         self.replace(ProcessFaults::default());
@@ -56,58 +58,58 @@ impl Injected {
 
     /// Sets the faults that the agent holds. Returns the previous ones.
     fn replace(&mut self, faults: ProcessFaults) -> ProcessFaults {
-        self.replaced.record(&self.told, &faults);
-        std::mem::replace(&mut self.told, faults)
+        self.replaced.record(&self.sent, &faults);
+        std::mem::replace(&mut self.sent, faults)
     }
 
     /// Call this after a successful proof. `measured` is the copy on which it was made.
-    pub fn settle(&mut self, measured: &Injected) {
+    pub fn settle(&mut self, measured: &InjectedFaults) {
         self.replaced.settle(measured.replaced.revision());
     }
 
     /// Returns the current faults, and the earlier ones that a proof must show to be gone.
     fn to_measure(&self) -> impl Iterator<Item = &ProcessFaults> {
-        self.replaced.iter().chain([&self.told])
+        self.replaced.iter().chain([&self.sent])
     }
 
     /// Call this when a new agent takes over these faults. Limits outlive an agent, so it must also receive healthy
     /// values.
-    pub fn repeat(&mut self) {
+    pub fn resend_all(&mut self) {
         self.again = true;
     }
 
     /// Returns true if the agent has not received exactly these faults.
     pub fn is_due(&self, asked: &ProcessFaults) -> bool {
-        self.again || self.told != *asked
+        self.again || self.sent != *asked
     }
 
     /// Returns true if there are no faults, and the healing of earlier ones is proven.
     pub fn is_idle(&self) -> bool {
-        self.told.is_healthy() && self.replaced.is_empty()
+        self.sent.is_healthy() && self.replaced.is_empty()
     }
 
     /// Injects the changed faults. Continues after a failure. `own` are the node's original limits, if the agent can
     /// change them. Adds interruptions of earlier faults to `lapses`.
     pub async fn inject(
         &mut self,
-        agent: &Insider,
+        agent: &ProcessAgent,
         asked: &ProcessFaults,
         own: Limits,
         lapses: &mut Vec<String>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ControlError> {
         // Set before the injection, so that a partial failure is measured against the request.
-        let told = self.replace(asked.clone());
+        let sent = self.replace(asked.clone());
         let again = std::mem::take(&mut self.again);
         let ProcessFaults { load, disk, clock } = asked.clone();
         let orders = [
-            (load != told.load || again && !load.is_healthy()).then_some(Order::Load { load, own }),
-            (disk != told.disk || again && !disk.is_healthy()).then_some(Order::Disk(disk)),
-            (clock != told.clock || again && !clock.is_none()).then_some(Order::Clock(clock)),
+            (load != sent.load || again && !load.is_healthy()).then_some(Order::Load { load, own }),
+            (disk != sent.disk || again && !disk.is_healthy()).then_some(Order::Disk(disk)),
+            (clock != sent.clock || again && !clock.is_none()).then_some(Order::Clock(clock)),
         ];
         let mut done = Ok(());
         for order in orders.into_iter().flatten() {
             let of_disk = matches!(order, Order::Disk(_));
-            done = done.and(match agent.ask(order).await {
+            done = done.and(match agent.request(order).await {
                 Ok(Done::Held { lapses: more, rooms }) => {
                     lapses.extend(more);
                     if of_disk {
@@ -116,7 +118,7 @@ impl Injected {
                     }
                     Ok(())
                 }
-                Ok(other) => Err(format!("unexpected answer from the agent: {other:?}")),
+                Ok(other) => Err(ControlError::unexpected(other)),
                 Err(why) => Err(why),
             });
         }
@@ -124,41 +126,41 @@ impl Injected {
     }
 
     /// Returns the measurements from before the node ended, or nothing if they do not prove the requested disk faults.
-    pub fn seen_before_its_end(&self, asked: &Disk) -> Vec<Finding> {
+    pub fn last_disk_findings(&self, asked: &Disk) -> Vec<Finding> {
         let (disk, seen) = &self.seen;
         if asked.is_healthy() || disk != asked { vec![] } else { seen.clone() }
     }
 
     /// Measures the requested faults, and whether earlier ones are healed. `own` are the node's original limits, if
     /// the agent can change them.
-    pub async fn prove(&self, agent: &Insider, own: Option<&Limits>) -> Vec<Finding> {
-        let told = &self.told;
+    pub async fn prove(&self, agent: &ProcessAgent, own: Option<&Limits>) -> Vec<Finding> {
+        let sent = &self.sent;
         let folders =
             self.to_measure().flat_map(|faults| faults.disk.full.keys().cloned()).collect();
-        let measured = match agent.ask(Order::Measure { folders }).await {
+        let measured = match agent.request(Order::Measure { folders }).await {
             Ok(Done::Measured(measured)) => measured,
             Ok(other) => {
-                return vec![wrong(format!("unexpected answer from the agent: {other:?}"))];
+                return vec![refuted(ControlError::unexpected(other).to_string())];
             }
             Err(why) => {
                 // The node may just have ended, and its platform has not noticed yet.
-                let seen = self.seen_before_its_end(&told.disk);
+                let seen = self.last_disk_findings(&sent.disk);
                 let ended = agent.gone.is_cancelled() && !seen.is_empty();
-                return if ended { seen } else { vec![wrong(why)] };
+                return if ended { seen } else { vec![refuted(why.to_string())] };
             }
         };
         let mut found = vec![];
         if self.to_measure().any(|faults| !faults.load.is_healthy()) {
             found.extend(match own {
-                Some(own) => of_load(&told.load, own, &measured),
-                None => of_stress(&told.load, &measured),
+                Some(own) => of_load(&sent.load, own, &measured),
+                None => of_stress(&sent.load, &measured),
             });
             if found.is_empty() {
-                found.push(right("the stress process has ended".into()));
+                found.push(confirmed("the stress process has ended".into()));
             }
         }
-        found.extend(of_disk(&told.disk, &measured));
-        found.extend(measured.clocks.as_ref().map(|clocks| of_clocks(told.clock, clocks)));
+        found.extend(of_disk(&sent.disk, &measured));
+        found.extend(measured.clocks.as_ref().map(|clocks| of_clocks(sent.clock, clocks)));
         found
     }
 }
@@ -175,17 +177,17 @@ fn of_load(asked: &Resources, own: &Limits, measured: &Measured) -> Vec<Finding>
     };
     let differing: Vec<String> = wanted.into_iter().flatten().filter_map(differs).collect();
     if asked.has_limits() && wanted.is_none() {
-        return vec![wrong("the agent did not report which limits it set".into())];
+        return vec![refuted("the agent did not report which limits it set".into())];
     }
     let is_set = |limit: &Limit| {
         let mut files = files_of(*limit).iter();
         wanted.is_some_and(|wanted| files.any(|file| wanted.contains_key(*file)))
     };
     if let Some(limit) = asked.limits().iter().find(|limit| !is_set(limit)) {
-        return vec![wrong(format!("no limit of {limit:?} was set"))];
+        return vec![refuted(format!("no limit of {limit:?} was set"))];
     }
     match (differing.is_empty(), asked.has_limits()) {
-        (false, _) => found.push(wrong(differing.join("; "))),
+        (false, _) => found.push(refuted(differing.join("; "))),
         (true, true) => {
             let changed = |(file, value): &(&String, &String)| own.get(*file) != Some(*value);
             let shown = limits.into_iter().flatten().filter(changed);
@@ -193,13 +195,13 @@ fn of_load(asked: &Resources, own: &Limits, measured: &Measured) -> Vec<Finding>
                 .map(|(file, value)| format!("{file} is {}", value.replace('\n', ", ")))
                 .collect();
             found.push(match shown.is_empty() {
-                true => wrong(
+                true => refuted(
                     "its original limits are already as low, so the fault has no effect".into(),
                 ),
-                false => right(format!("the kernel reports {}", shown.join("; "))),
+                false => confirmed(format!("the kernel reports {}", shown.join("; "))),
             });
         }
-        (true, false) => found.push(right("its original limits are restored".into())),
+        (true, false) => found.push(confirmed("its original limits are restored".into())),
     }
     found.extend(of_reads(asked, measured));
     found.extend(of_stress(asked, measured));
@@ -212,22 +214,22 @@ fn of_stress(asked: &Resources, measured: &Measured) -> Vec<Finding> {
     match (asked.cpu_workers, measured.stress_cpus) {
         (0, None) => {}
         (0, Some(cpus)) => {
-            found.push(wrong(format!("the stress process still uses {cpus:.2} CPUs")))
+            found.push(refuted(format!("the stress process still uses {cpus:.2} CPUs")))
         }
         (_, Some(cpus)) if cpus > 0.0 => {
-            found.push(right(format!("the stress process uses {cpus:.2} CPUs")));
+            found.push(confirmed(format!("the stress process uses {cpus:.2} CPUs")));
         }
-        _ => found.push(wrong("the stress process uses no CPU time".into())),
+        _ => found.push(refuted("the stress process uses no CPU time".into())),
     }
     match (asked.memory, measured.stress_memory) {
         (None, None) => {}
         (None, Some(held)) => {
-            found.push(wrong(format!("the stress process still holds {}", Bytes::of(held))))
+            found.push(refuted(format!("the stress process still holds {}", Bytes::of(held))))
         }
         (Some(size), held) => {
             let held = held.unwrap_or_default();
             let text = format!("the stress process holds {} KiB, expected {size}", held / 1024);
-            found.push(if held >= size.count() { right(text) } else { wrong(text) });
+            found.push(if held >= size.count() { confirmed(text) } else { refuted(text) });
         }
     }
     found
@@ -237,9 +239,9 @@ fn of_stress(asked: &Resources, measured: &Measured) -> Vec<Finding> {
 fn of_reads(asked: &Resources, measured: &Measured) -> Option<Finding> {
     let limit = asked.read_limit?;
     Some(match measured.reads.as_ref()? {
-        Ok(reads) if reads.is_within(limit) => right(reads.words()),
-        Ok(reads) => wrong(format!("{}, limit {limit}", reads.words())),
-        Err(why) => right(format!("read throughput was not measured: {why}")),
+        Ok(reads) if reads.is_within(limit) => confirmed(reads.describe()),
+        Ok(reads) => refuted(format!("{}, limit {limit}", reads.describe())),
+        Err(why) => confirmed(format!("read throughput was not measured: {why}")),
     })
 }
 
@@ -248,17 +250,18 @@ fn of_disk(asked: &Disk, measured: &Measured) -> Vec<Finding> {
     let finding = |(folder, room): (&String, &Room)| {
         let free = room.available / 1024;
         match (asked.full.contains_key(folder), room.refused) {
-            (true, true) => right(format!(
+            (true, true) => confirmed(format!(
                 "{folder} is full: {} KiB filled, {free} KiB free, the next block was rejected",
                 room.filled / 1024
             )),
-            (true, false) => wrong(format!("{folder} is not full: {free} KiB free")),
-            (false, false) => right(format!("{folder} has room: {free} KiB free")),
-            (false, true) => wrong(format!("{folder} is still full: {free} KiB free")),
+            (true, false) => refuted(format!("{folder} is not full: {free} KiB free")),
+            (false, false) => confirmed(format!("{folder} has room: {free} KiB free")),
+            (false, true) => refuted(format!("{folder} is still full: {free} KiB free")),
         }
     };
     let missing = asked.full.keys().filter(|folder| !measured.rooms.contains_key(*folder));
-    let missing = missing.map(|folder| wrong(format!("{folder} is not full: it is not writable")));
+    let missing =
+        missing.map(|folder| refuted(format!("{folder} is not full: it is not writable")));
     measured.rooms.iter().map(finding).chain(missing).collect()
 }
 
@@ -268,15 +271,15 @@ fn of_clocks(asked: ClockSkew, clocks: &Clocks) -> Finding {
     let off = *wall as f64 / 1e9;
     let text = format!("the clock of a process is off by {off:+.6} s (resolution {})", ms(*width));
     match (odd.first(), as_asked) {
-        (None, true) => right(format!("{text}; {processes} of {processes} processes")),
+        (None, true) => confirmed(format!("{text}; {processes} of {processes} processes")),
         (Some(first), _) => {
             let count = odd.len();
-            wrong(format!(
+            refuted(format!(
                 "{count} of {processes} processes have a wrong clock offset, expected {asked}: \
                  {first}"
             ))
         }
-        (None, false) => wrong(format!("{text}, expected {asked}")),
+        (None, false) => refuted(format!("{text}, expected {asked}")),
     }
 }
 
@@ -288,7 +291,7 @@ mod tests {
     fn heal_is_measured_if_an_older_proof_ends_after_that_of_the_injection() {
         let load = Resources { cpu_workers: 2, ..Resources::default() };
         let stress = ProcessFaults { load, ..ProcessFaults::default() };
-        let mut faults = Injected::default();
+        let mut faults = InjectedFaults::default();
         let older = faults.clone();
         faults.replace(stress.clone());
         faults.settle(&faults.clone());
@@ -305,7 +308,7 @@ mod tests {
     fn folder_without_a_measurement_is_not_proven_to_be_full() {
         let asked = Disk { full: [("/typo".into(), Bytes::of(4096))].into() };
         let found = of_disk(&asked, &Measured::default());
-        assert_eq!(found, [wrong("/typo is not full: it is not writable".into())]);
+        assert_eq!(found, [refuted("/typo is not full: it is not writable".into())]);
         assert_eq!(of_disk(&Disk::default(), &Measured::default()), []);
     }
 }

@@ -43,7 +43,7 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
 /// limited here.
 pub(super) fn received(peer: &Peer, link: Link) -> Link {
     let bandwidth = link.bandwidth.filter(|_| *peer == Peer::Clients);
-    Link { bandwidth, ..link.delivery_alone() }
+    Link { bandwidth, ..link.delivery_only() }
 }
 
 /// Returns the faults that a node's agent applies to outgoing traffic. Clients have no agent, so the faults of their
@@ -53,7 +53,7 @@ pub(super) fn sent(links: &Links) -> BTreeMap<&Peer, Link> {
         links.to.iter().map(|(peer, link)| (peer, *link)).collect();
     if let Some(clients) = links.from.get(&Peer::Clients) {
         let both = sent.entry(&Peer::Clients).or_default();
-        *both = both.answering(Link { bandwidth: None, ..*clients });
+        *both = both.for_replies(Link { bandwidth: None, ..*clients });
     }
     sent
 }

@@ -6,23 +6,22 @@ use super::connect;
 use super::interfaces::addresses;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
-use crate::AgentError;
-use crate::conversation::{Ended, Manners, Obedient, Say, converse};
+use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives.
-pub async fn serve_client(manners: Manners) -> Result<Ended, AgentError> {
-    let system = |what| move |why| AgentError::Kernel { what, why };
-    let prober = Prober::sender().map_err(system("open a socket for probes"))?;
+pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentError> {
+    let prober = Prober::sender().map_err(|e| KernelOperation::OpenProbeSocket.error(e))?;
     let hello = Hello {
         version: env!("CARGO_PKG_VERSION").into(),
         probe_port: prober.port(),
         connect_port: 0,
-        addresses: addresses().map_err(system("list the addresses of this network namespace"))?,
+        addresses: addresses().map_err(|e| KernelOperation::ListAddresses.error(e))?,
         gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
     };
-    converse(manners, &hello, &mut Client { prober }).await
+    converse(options, &hello, &mut Client { prober }).await
 }
 
 struct Client {

@@ -10,10 +10,10 @@ use super::dns::Resolvers;
 use super::interfaces::interfaces;
 use super::netem::Netem;
 use super::netfilter::{Netfilter, Wire};
-use super::protocol::{Counted, HeldLink, Shaping, Watched, Way};
+use super::protocol::{Counted, Direction, LinkFault, Shaping, Watched};
 use super::shaper::Shaper;
 use super::{destroy, devices, netem, netfilter, shaper};
-use crate::AgentError;
+use crate::{AgentError, KernelOperation};
 use firedrill_core::condition::{Dns, Link};
 
 /// Attempts to apply a change while interfaces come and go.
@@ -30,7 +30,7 @@ const LOOK: Duration = Duration::from_millis(20);
 pub fn shaping() -> Shaping {
     match Netfilter::claim(true) {
         Ok(filter) => shaping_with(&filter),
-        Err(AgentError::Kernel { why, .. }) if netfilter::is_claimed(&why) => by_devices(),
+        Err(AgentError::Kernel { cause, .. }) if netfilter::is_claimed(&cause) => by_devices(),
         Err(other) => Shaping::Unfiltered(other.to_string()),
     }
 }
@@ -59,7 +59,7 @@ pub fn sweep() -> Result<usize, AgentError> {
     let _claimed = loop {
         match Netfilter::claim(true) {
             Ok(filter) => break filter,
-            Err(AgentError::Kernel { why, .. }) if netfilter::is_claimed(&why) => {
+            Err(AgentError::Kernel { cause, .. }) if netfilter::is_claimed(&cause) => {
                 if Instant::now() >= deadline {
                     return Ok(0);
                 }
@@ -73,8 +73,7 @@ pub fn sweep() -> Result<usize, AgentError> {
 
 /// The caller must have claimed the namespace.
 fn swept() -> Result<usize, AgentError> {
-    let what = "remove the devices that an earlier agent left here";
-    devices::sweep().map_err(|why| AgentError::Kernel { what, why })
+    devices::sweep().map_err(|e| KernelOperation::RemoveDevices.error(e))
 }
 
 /// The active faults of this namespace. The drop order matters: the packet filter goes first, so that no more traffic
@@ -85,7 +84,7 @@ pub(super) struct Keeper {
     netem: Netem,
     /// Started when first needed.
     shaper: Option<Shaper>,
-    held: Vec<HeldLink>,
+    held: Vec<LinkFault>,
     wires: Vec<Wire>,
     shaping: Shaping,
     resolvers: Resolvers,
@@ -115,7 +114,7 @@ impl Keeper {
     }
 
     /// Replaces the active links with exactly these. On an error the previous ones stay active.
-    pub(super) fn hold(&mut self, links: Vec<HeldLink>) -> Result<(), String> {
+    pub(super) fn hold(&mut self, links: Vec<LinkFault>) -> Result<(), String> {
         self.refuse_impossible(&links)?;
         self.apply(&links).map_err(|why| format!("the kernel rejected the change: {why}"))?;
         self.held = links;
@@ -177,7 +176,7 @@ impl Keeper {
         let packets = self.filter.count(self.held.len());
         let packets =
             packets.map_err(|why| format!("cannot read the packet filter's rules: {why}"))?;
-        let counted = |(held, packets): (&HeldLink, u64)| Counted {
+        let counted = |(held, packets): (&LinkFault, u64)| Counted {
             peers: held.peers.clone(),
             way: held.way,
             packets,
@@ -190,15 +189,16 @@ impl Keeper {
         self.filter.watch(watched).map_err(|why| format!("cannot count packets: {why}"))
     }
 
-    fn refuse_impossible(&self, links: &[HeldLink]) -> Result<(), String> {
-        let cut = |held: &&HeldLink| held.link == Link::CUT;
+    fn refuse_impossible(&self, links: &[LinkFault]) -> Result<(), String> {
+        let cut = |held: &&LinkFault| held.link == Link::CUT;
         if let Some(held) = links.iter().find(|held| !held.ports.is_empty() && !cut(held)) {
             return Err(format!("ports {:?} support only cuts", held.ports));
         }
         let mut shaped = BTreeSet::new();
         for held in links.iter().filter(|held| held.is_shaped()) {
             let Link { delivery, bandwidth, .. } = held.link;
-            if held.way == Way::In && held.link != (Link { delivery, bandwidth, ..Link::default() })
+            if held.way == Direction::In
+                && held.link != (Link { delivery, bandwidth, ..Link::default() })
             {
                 return Err("incoming traffic supports only a bandwidth limit".into());
             }
@@ -219,7 +219,7 @@ impl Keeper {
         Ok(())
     }
 
-    fn apply(&mut self, links: &[HeldLink]) -> io::Result<()> {
+    fn apply(&mut self, links: &[LinkFault]) -> io::Result<()> {
         let mut tries = 0;
         loop {
             tries += 1;
@@ -233,14 +233,14 @@ impl Keeper {
 
     /// Splits the shaped links into those that netem handles and those that the agent's own shaper handles. With
     /// netem, the second list contains only links of incoming traffic.
-    fn shaped(&self, links: &[HeldLink]) -> [Vec<HeldLink>; 2] {
+    fn shaped(&self, links: &[LinkFault]) -> [Vec<LinkFault>; 2] {
         let shaped = links.iter().filter(|held| held.is_shaped()).cloned();
         let (laned, taken) =
-            shaped.partition(|held| self.shaping == Shaping::Netem && held.way == Way::Out);
+            shaped.partition(|held| self.shaping == Shaping::Netem && held.way == Direction::Out);
         [laned, taken]
     }
 
-    fn apply_once(&mut self, links: &[HeldLink]) -> io::Result<()> {
+    fn apply_once(&mut self, links: &[LinkFault]) -> io::Result<()> {
         let interfaces = interfaces()?;
         let (shaped, before) = (self.shaped(links), self.shaped(&self.held));
         if self.shaper.is_none() && !shaped[1].is_empty() {
@@ -262,15 +262,15 @@ impl Keeper {
     /// the rules have changed.
     fn tell(
         &mut self,
-        links: &[HeldLink],
-        [laned, taken]: &[Vec<HeldLink>; 2],
-        before: &[Vec<HeldLink>; 2],
+        links: &[LinkFault],
+        [laned, taken]: &[Vec<LinkFault>; 2],
+        before: &[Vec<LinkFault>; 2],
         wires: &[Wire],
     ) -> io::Result<()> {
         self.netem.sweep();
         self.netem.prepare(laned, longest(wires))?;
         if let Some(shaper) = &self.shaper {
-            let replaces = |new: &HeldLink, old: &HeldLink| {
+            let replaces = |new: &LinkFault, old: &LinkFault| {
                 new.way == old.way && !new.peers.is_disjoint(&old.peers)
             };
             let kept = before[1].iter().filter(|old| !taken.iter().any(|new| replaces(new, old)));
@@ -285,7 +285,7 @@ impl Keeper {
     }
 
     /// Restores the previous links after a failed change, as far as the kernel allows.
-    fn put_back(&mut self, [laned, taken]: &[Vec<HeldLink>; 2]) {
+    fn put_back(&mut self, [laned, taken]: &[Vec<LinkFault>; 2]) {
         if let Err(why) = self.netem.prepare(laned, longest(&self.wires)) {
             tracing::warn!("cannot restore the previous state of a shaped link: {why}");
         }

@@ -56,7 +56,7 @@ pub enum Shaping {
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
     /// Replaces the active link faults with this list. Idempotent; an empty list heals all links.
-    Hold(Vec<HeldLink>),
+    Hold(Vec<LinkFault>),
     /// Drops the traffic with all addresses except these. Idempotent; `None` heals. Independent of [`Order::Hold`].
     Confine(Option<BTreeSet<IpAddr>>),
     /// Renews the lease, as every other order does.
@@ -133,15 +133,15 @@ pub type Mac = [u8; 6];
 /// A fault on the traffic with some addresses, in one direction.
 ///
 /// Cuts and refusals may be applied in both directions and at both ends; TCP is always refused in both directions.
-/// Loss adds up if applied twice, so apply it at one end only. Apply shaping ([`HeldLink::is_shaped`]) to outgoing
+/// Loss adds up if applied twice, so apply it at one end only. Apply shaping ([`LinkFault::is_shaped`]) to outgoing
 /// traffic. Incoming traffic supports only a bandwidth limit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct HeldLink {
+pub struct LinkFault {
     /// Addresses of the peer.
     pub peers: BTreeSet<IpAddr>,
     /// Direction of the traffic.
-    pub way: Way,
+    pub way: Direction,
     /// Restricts the fault to TCP and UDP traffic on these ports, whichever end listens there. Empty means all
     /// traffic. Traffic of single ports can only be cut.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -173,7 +173,7 @@ impl Segment {
     }
 }
 
-impl HeldLink {
+impl LinkFault {
     /// Returns true if the packet filter alone cannot apply the fault.
     pub fn is_shaped(&self) -> bool {
         self.link.is_shaped()
@@ -183,19 +183,19 @@ impl HeldLink {
 /// Direction of traffic, seen from the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Way {
+pub enum Direction {
     /// Incoming.
     In,
     /// Outgoing.
     Out,
 }
 
-impl Way {
+impl Direction {
     /// Returns the opposite direction.
-    pub fn other(self) -> Way {
+    pub fn other(self) -> Direction {
         match self {
-            Way::In => Way::Out,
-            Way::Out => Way::In,
+            Direction::In => Direction::Out,
+            Direction::Out => Direction::In,
         }
     }
 }
@@ -300,7 +300,7 @@ pub struct Counted {
     /// Addresses of the peer.
     pub peers: BTreeSet<IpAddr>,
     /// Direction of the traffic.
-    pub way: Way,
+    pub way: Direction,
     /// Number of packets that the rules matched.
     pub packets: u64,
 }

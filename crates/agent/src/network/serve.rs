@@ -14,26 +14,26 @@ use super::keeper::Keeper;
 use super::netfilter::is_claimed;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
-use crate::AgentError;
-use crate::conversation::{Ended, Manners, Obedient, Say, converse};
+use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
 /// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16.
-pub async fn serve(manners: Manners, egress: bool) -> Result<Ended, AgentError> {
-    let system = |what| move |why| AgentError::Kernel { what, why };
-    let prober = Prober::bind().map_err(system("listen for probes"))?;
-    let connect_port = connect::accept_all().await.map_err(system("listen for connects"))?;
+pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, AgentError> {
+    let prober = Prober::bind().map_err(|e| KernelOperation::ListenForProbes.error(e))?;
+    let connect_port =
+        connect::accept_all().await.map_err(|e| KernelOperation::ListenForConnects.error(e))?;
     let keeper = match Keeper::claim(egress) {
         // The runner learns the reason from the agent's first line.
-        Err(AgentError::Kernel { what, why }) if !is_claimed(&why) => {
-            Err(AgentError::Kernel { what, why }.to_string())
+        Err(AgentError::Kernel { operation, cause }) if !is_claimed(&cause) => {
+            Err(AgentError::Kernel { operation, cause }.to_string())
         }
         claimed => Ok(claimed?),
     };
     let mut node = Node { keeper, prober, connect_port };
     let hello = node.hello()?;
-    converse(manners, &hello, &mut node).await
+    converse(options, &hello, &mut node).await
 }
 
 struct Node {
@@ -45,14 +45,11 @@ struct Node {
 
 impl Node {
     fn hello(&self) -> Result<Hello, AgentError> {
-        let addresses = addresses();
-        let system =
-            |why| AgentError::Kernel { what: "list the addresses of this network namespace", why };
         Ok(Hello {
             version: env!("CARGO_PKG_VERSION").into(),
             probe_port: self.prober.port(),
             connect_port: self.connect_port,
-            addresses: addresses.map_err(system)?,
+            addresses: addresses().map_err(|e| KernelOperation::ListAddresses.error(e))?,
             gateways: gateways().ok(),
             shaping: match &self.keeper {
                 Ok(keeper) => keeper.shaping().clone(),

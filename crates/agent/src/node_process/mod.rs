@@ -21,6 +21,6 @@ mod stress;
 mod time;
 
 pub use cgroup::{Cgroup, Limits, files_of};
-pub use reading::{Reads, read_here};
-pub use serve::{CGROUPS, restore_here, serve};
-pub use stress::stress_here;
+pub use reading::{Reads, run_reader};
+pub use serve::{CGROUPS, restore_limits, serve};
+pub use stress::run_stress;

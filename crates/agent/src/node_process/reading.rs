@@ -57,7 +57,7 @@ impl Reads {
     }
 
     /// Describes the result as text.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         let (bytes, ms) = (Bytes::of(self.bytes), self.took.as_millis());
         match self.bytes {
             0 => format!("fewer than two uncached reads completed within {ms} ms"),
@@ -158,7 +158,7 @@ fn counted(text: &str, disks: &[String]) -> u64 {
 
 /// Main function of the reader process: reads this executable in pieces, past the page cache, and prints a line for
 /// each.
-pub fn read_here(piece: usize, bytes: u64) -> Result<(), String> {
+pub fn run_reader(piece: usize, bytes: u64) -> Result<(), String> {
     let parent = getppid();
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
     // The parent may have exited before the call above.

@@ -19,7 +19,7 @@ use super::seize::{self, Grip};
 use super::stress::{Stress, is_stress};
 use super::time::Timekeeper;
 use crate::AgentError;
-use crate::conversation::{Ended, Manners, Obedient, Say, converse};
+use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
 use firedrill_core::condition::{ClockSkew, Resources};
 use firedrill_core::runtime;
 
@@ -36,7 +36,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(50);
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
 /// process reverts the faults.
-pub async fn serve(manners: Manners) -> Result<Ended, AgentError> {
+pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
     let hello = Hello { version: env!("CARGO_PKG_VERSION").into() };
     let kept = node.clone();
@@ -53,7 +53,7 @@ pub async fn serve(manners: Manners) -> Result<Ended, AgentError> {
         }
     });
     let mut shared = Shared { node: node.clone(), orders: JoinSet::new() };
-    let ended = converse(manners, &hello, &mut shared).await;
+    let ended = converse(options, &hello, &mut shared).await;
     // Abort pending orders; a stress process that is still starting ends with its order.
     shared.orders.shutdown().await;
     // Limits are the only faults that do not revert with the process. Restoring them here is faster than by any other
@@ -256,7 +256,7 @@ fn group() -> Result<Cgroup, String> {
 /// Restores a node's original limits, from a separate process without a runner. Checks repeatedly for `patience`,
 /// because an agent may still apply its last order. `set` contains the limits that the run set, if known: files with
 /// other values are left unchanged. Returns these files.
-pub fn restore_here(
+pub fn restore_limits(
     own: &Limits,
     set: Option<&Limits>,
     patience: Duration,

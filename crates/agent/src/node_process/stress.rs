@@ -124,7 +124,7 @@ fn resident(pid: u32) -> Option<u64> {
 }
 
 /// Main function of the stress process. Runs until its input or its parent ends.
-pub fn stress_here(workers: u32, share: f64, memory: usize) -> Result<(), String> {
+pub fn run_stress(workers: u32, share: f64, memory: usize) -> Result<(), String> {
     let parent = getppid();
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
     // The parent may have exited before the call above.

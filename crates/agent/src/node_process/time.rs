@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::clock::{Held, Skewer, Witness};
+use super::clock::{ClockSkewer, Held, Witness};
 use super::protocol::Clocks;
 use firedrill_core::condition::ClockSkew;
 
@@ -22,7 +22,7 @@ const SLACK: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub(super) struct Timekeeper {
     /// Created when first needed.
-    skewer: Option<Arc<Skewer>>,
+    skewer: Option<Arc<ClockSkewer>>,
     skew: ClockSkew,
     /// Time of the last renewal; `None` without an active skew.
     renewed: Option<Instant>,
@@ -67,7 +67,7 @@ impl Timekeeper {
             return Ok(());
         }
         if self.skewer.is_none() {
-            let all = Skewer::new("/proc", |_| true).map_err(|e| e.to_string())?;
+            let all = ClockSkewer::new("/proc", |_| true).map_err(|e| e.to_string())?;
             self.skewer = Some(Arc::new(all));
         }
         self.skew = skew;

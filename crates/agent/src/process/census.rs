@@ -101,7 +101,7 @@ impl Roster {
         census(&self.run, &roots)
     }
     /// Returns the live processes of one node.
-    pub fn of(&self, node: &NodeId) -> Vec<Member> {
+    pub fn members_of(&self, node: &NodeId) -> Vec<Member> {
         let mut members = self.members();
         members.retain(|m| m.node == *node);
         members

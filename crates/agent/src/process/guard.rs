@@ -19,10 +19,11 @@ use std::process::Command;
 use rustix::process::{Signal, getpgrp, getpid, getppid, set_parent_process_death_signal, setsid};
 
 use super::{NODE, RUN, RUNNER, mark};
+use crate::LaunchError;
 
 /// Returns a command that runs `argv` under the guard. `binary` is the firedrill executable. Reports an invalid
 /// program name before it starts a guard.
-pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, String> {
+pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, LaunchError> {
     find_program(argv.first().map(String::as_str).unwrap_or_default())?;
     let mut command = Command::new(binary);
     command.args(["guard", "--"]).args(argv).env(RUNNER, std::process::id().to_string());
@@ -30,24 +31,20 @@ pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, String> {
 }
 
 /// Checks the program before a guard is started for it.
-fn find_program(program: &str) -> Result<(), String> {
+fn find_program(program: &str) -> Result<(), LaunchError> {
     if program.is_empty() {
-        return Err("the command is empty; name a program".into());
+        return Err(LaunchError::EmptyProgram);
     }
     if program.contains('/') {
         return match Path::new(program).is_file() {
             true => Ok(()),
-            false => Err(
-                "the file does not exist; paths are relative to the folder in which firedrill was \
-                 started"
-                    .into(),
-            ),
+            false => Err(LaunchError::NoSuchFile),
         };
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
     match std::env::split_paths(&path).any(|folder| folder.join(program).is_file()) {
         true => Ok(()),
-        false => Err("the program is not in PATH; install it, or give its full path".into()),
+        false => Err(LaunchError::NotInPath),
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::census::{Member, Roster, Stat};
-use crate::AgentError;
+use crate::{AgentError, StuckState};
 use firedrill_check::inventory::NodeId;
 
 /// Timeout for signals that a process cannot block. Only a process stuck in the kernel takes longer.
@@ -25,7 +25,7 @@ pub async fn kill(roster: &Roster, node: &NodeId, root: Option<Pid>) -> Result<(
         m.signal(Signal::KILL);
         false
     };
-    repeat(roster, node, PROMPT, "still alive", look).await
+    repeat(roster, node, PROMPT, StuckState::Alive, look).await
 }
 
 /// Sends SIGTERM to all processes of a node, and kills the remaining ones after `patience`.
@@ -35,11 +35,11 @@ pub async fn stop(
     root: Option<Pid>,
     patience: Duration,
 ) -> Result<(), AgentError> {
-    for member in roster.of(node) {
+    for member in roster.members_of(node) {
         member.signal(Signal::TERM);
         member.signal(Signal::CONT); // a stopped process handles SIGTERM only after SIGCONT
     }
-    match repeat(roster, node, patience, "still alive", |_| false).await {
+    match repeat(roster, node, patience, StuckState::Alive, |_| false).await {
         Ok(()) => Ok(()),
         Err(_) => kill(roster, node, root).await,
     }
@@ -54,7 +54,7 @@ pub async fn pause(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
         }
         stopped == all
     };
-    repeat(roster, node, PROMPT, "not stopped", look).await
+    repeat(roster, node, PROMPT, StuckState::Running, look).await
 }
 
 /// Resumes a node's processes (SIGCONT). Returns when none is stopped.
@@ -66,7 +66,7 @@ pub async fn resume(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
         }
         stopped == 0
     };
-    repeat(roster, node, PROMPT, "still stopped", look).await
+    repeat(roster, node, PROMPT, StuckState::Stopped, look).await
 }
 
 /// Returns how many threads of a process are stopped by a signal, and how many there are.
@@ -86,20 +86,20 @@ async fn repeat(
     roster: &Roster,
     node: &NodeId,
     within: Duration,
-    what: &'static str,
+    state: StuckState,
     settled: impl Fn(&Member) -> bool,
 ) -> Result<(), AgentError> {
     let end = Instant::now() + within;
     let mut wait = Duration::from_micros(500);
     loop {
-        let unsettled: Vec<Member> = roster.of(node).into_iter().filter(|m| !settled(m)).collect();
+        let unsettled: Vec<Member> =
+            roster.members_of(node).into_iter().filter(|m| !settled(m)).collect();
         if unsettled.is_empty() {
             return Ok(());
         }
         if Instant::now() >= end {
-            let pids: Vec<String> =
-                unsettled.iter().map(|m| m.pid.as_raw_nonzero().to_string()).collect();
-            return Err(AgentError::Signal { what, after: within, pids: pids.join(", ") });
+            let pids = unsettled.iter().map(|m| m.pid.as_raw_nonzero().get()).collect();
+            return Err(AgentError::Signal { state, after: within, pids });
         }
         tokio::time::sleep(wait).await;
         wait = (wait * 2).min(Duration::from_millis(10));

@@ -16,7 +16,7 @@ mod spawner;
 pub use census::{Member, Roster, Stat, marked, reap, stat};
 pub use guard::{guard, guarded};
 pub use life::{kill, pause, resume, stop, stopped_threads};
-pub use spawner::{Launch, Process, Spawner};
+pub use spawner::{Launch, Process, ProcessExit, Spawner};
 
 /// The environment variable with the run ID.
 pub const RUN: &str = "FIREDRILL_RUN";

@@ -2,18 +2,19 @@
 //! when this thread ends, so dropping the last spawner also ends every node.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, ExitStatus, Stdio};
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::{oneshot, watch};
 
 use super::{NODE, RUN, guard::guarded, stat};
-use crate::AgentError;
+use crate::{AgentError, LaunchError};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::secret::files;
 
@@ -41,19 +42,47 @@ pub struct Process {
     pub pid: Pid,
     /// Start time, as in [`super::Stat`].
     pub started: u64,
-    exit: watch::Receiver<Option<String>>,
+    exit: watch::Receiver<Option<ProcessExit>>,
 }
 
 impl Process {
-    /// Returns how the process ended (`exit code 1`, `signal 9`); `None` while it runs.
-    pub fn ended(&self) -> Option<String> {
+    /// Returns how the process ended; `None` while it runs.
+    pub fn ended(&self) -> Option<ProcessExit> {
         self.exit.borrow().clone()
     }
     /// Waits until the process ends, and returns how. Cancel-safe.
-    pub async fn wait(&mut self) -> String {
-        match self.exit.wait_for(Option::is_some).await {
-            Ok(how) => how.clone().unwrap_or_default(),
-            Err(_) => "unknown exit status".to_string(),
+    pub async fn wait(&mut self) -> ProcessExit {
+        let exit = self.exit.wait_for(Option::is_some).await;
+        exit.ok().and_then(|exit| exit.clone()).unwrap_or(ProcessExit::Unknown(None))
+    }
+}
+
+/// How a process ended. Displays as `exit code 1` or `signal 9`.
+#[derive(Debug, Clone)]
+pub enum ProcessExit {
+    /// The kernel reported this status.
+    Status(ExitStatus),
+    /// The wait for the process failed, or its thread ended without a result.
+    Unknown(Option<Arc<io::Error>>),
+}
+
+impl ProcessExit {
+    /// Returns true if the exit code is 0.
+    pub fn is_success(&self) -> bool {
+        matches!(self, ProcessExit::Status(status) if status.success())
+    }
+}
+
+impl fmt::Display for ProcessExit {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            ProcessExit::Status(status) => match (status.code(), status.signal()) {
+                (Some(code), _) => write!(f, "exit code {code}"),
+                (_, Some(signal)) => write!(f, "signal {signal}"),
+                _ => status.fmt(f),
+            },
+            ProcessExit::Unknown(Some(cause)) => write!(f, "unknown exit status: {cause}"),
+            ProcessExit::Unknown(None) => f.write_str("unknown exit status"),
         }
     }
 }
@@ -90,7 +119,7 @@ impl Spawner {
     pub async fn launch(&self, launch: Launch) -> Result<Process, AgentError> {
         let gone = || AgentError::Launch {
             command: "firedrill guard".into(),
-            why: "the thread that starts processes has ended".into(),
+            cause: LaunchError::SpawnerEnded,
         };
         let (reply, answer) = oneshot::channel();
         self.requests.send((launch, reply)).map_err(|_| gone())?;
@@ -100,11 +129,12 @@ impl Spawner {
 
 fn spawn(launch: &Launch) -> Result<Process, AgentError> {
     let program = launch.argv.first().map(String::as_str).unwrap_or_default();
-    let failed = |why: String| AgentError::Launch { command: program.to_string(), why };
+    let failed = |cause| AgentError::Launch { command: program.to_string(), cause };
     let mut command = guarded(&launch.guard, &launch.argv).map_err(failed)?;
     let log = files::options().create(true).append(true).open(&launch.log);
-    let log = log.map_err(|e| failed(format!("its log {}: {e}", launch.log.display())))?;
-    let both = log.try_clone().map_err(|e| failed(format!("its log: {e}")))?;
+    let log =
+        log.map_err(|cause| failed(LaunchError::OpenLog { path: launch.log.clone(), cause }))?;
+    let both = log.try_clone().map_err(|e| failed(LaunchError::DuplicateLog(e)))?;
     let child = command
         .envs(&launch.env)
         .env(RUN, &launch.run)
@@ -113,9 +143,8 @@ fn spawn(launch: &Launch) -> Result<Process, AgentError> {
         .stdout(log)
         .stderr(both)
         .spawn()
-        .map_err(|e| failed(format!("its guard {}: {e}", launch.guard.display())))?;
-    watch_over(child, &launch.node)
-        .map_err(|e| failed(format!("cannot start the thread that waits for it: {e}")))
+        .map_err(|cause| failed(LaunchError::Guard { path: launch.guard.clone(), cause }))?;
+    watch_over(child, &launch.node).map_err(|e| failed(LaunchError::WaitThread(e)))
 }
 
 /// Starts a thread that waits for the process. The process is thus reaped as soon as it ends, without polling and on
@@ -126,17 +155,9 @@ fn watch_over(mut child: Child, node: &NodeId) -> io::Result<Process> {
     let started = stat(pid).map_or(0, |s| s.started);
     let (told, exit) = watch::channel(None);
     let wait = move || {
-        let how = child.wait().map_or_else(|e| format!("unknown exit status: {e}"), in_words);
-        told.send_replace(Some(how));
+        let unknown = |e| ProcessExit::Unknown(Some(Arc::new(e)));
+        told.send_replace(Some(child.wait().map_or_else(unknown, ProcessExit::Status)));
     };
     thread::Builder::new().name(format!("wait {node}")).stack_size(128 << 10).spawn(wait)?;
     Ok(Process { pid, started, exit })
-}
-
-fn in_words(status: ExitStatus) -> String {
-    match (status.code(), status.signal()) {
-        (Some(code), _) => format!("exit code {code}"),
-        (_, Some(signal)) => format!("signal {signal}"),
-        _ => status.to_string(),
-    }
 }

@@ -67,7 +67,7 @@ impl Fronts {
 
     /// Listens on a front's address. Must be called in a tokio runtime.
     pub fn listen(&self, front: &Front) -> Result<Listening, AgentError> {
-        let failed = |why| AgentError::Listen { address: front.address, why };
+        let failed = |cause| AgentError::Listen { address: front.address, cause };
         let socket = match front.address {
             SocketAddr::V4(_) => TcpSocket::new_v4(),
             SocketAddr::V6(_) => TcpSocket::new_v6(),

@@ -71,7 +71,7 @@ impl Switchboard {
     }
 
     /// Returns the state of a link that the conditions require.
-    pub fn asked(&self, from: &Peer, to: &Peer) -> Link {
+    pub fn requested(&self, from: &Peer, to: &Peer) -> Link {
         effective(&self.asked.lock().unwrap_or_else(|p| p.into_inner()), from, to)
     }
 

@@ -27,12 +27,12 @@ impl ClockSkew {
     /// No offset.
     pub const NONE: ClockSkew = ClockSkew { nanoseconds: 0 };
     /// Maximum offset in either direction.
-    pub const MOST: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+    pub const MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
     /// Returns an offset that puts the clock ahead; `None` if it is out of range.
     pub fn ahead(by: Duration) -> Option<ClockSkew> {
         let nanoseconds = i64::try_from(by.as_nanos()).ok()?;
-        (by <= Self::MOST).then_some(ClockSkew { nanoseconds })
+        (by <= Self::MAX).then_some(ClockSkew { nanoseconds })
     }
     /// Returns an offset that puts the clock behind; `None` if it is out of range.
     pub fn behind(by: Duration) -> Option<ClockSkew> {
@@ -104,7 +104,7 @@ impl JsonSchema for ClockSkew {
         "ClockSkew".into()
     }
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
-        let offset = duration_pattern(Self::MOST);
+        let offset = duration_pattern(Self::MAX);
         schemars::json_schema!({
             "type": ["string", "number"],
             "pattern": format!("^\\s*[+-]?\\s*({offset})\\s*$"),
@@ -146,13 +146,13 @@ mod tests {
             assert!(error.contains("such as -10m") && error.contains(text), "{text}: {error}");
         }
         assert!("-3650days".parse::<ClockSkew>().is_ok());
-        assert_eq!(ClockSkew::ahead(ClockSkew::MOST + Duration::from_nanos(1)), None);
+        assert_eq!(ClockSkew::ahead(ClockSkew::MAX + Duration::from_nanos(1)), None);
     }
 
     /// Generates many small offsets, so that equal magnitudes occur often, and some arbitrary ones.
     fn skew() -> impl Strategy<Value = ClockSkew> {
         let small = (-2..=2_i64).prop_map(|n| n * 1_000_000_000);
-        let most = i64::try_from(ClockSkew::MOST.as_nanos()).unwrap();
+        let most = i64::try_from(ClockSkew::MAX.as_nanos()).unwrap();
         prop_oneof![small, -most..=most].prop_map(|nanoseconds| ClockSkew { nanoseconds })
     }
 

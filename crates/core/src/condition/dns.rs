@@ -79,7 +79,7 @@ const NAME_MAX: usize = 253;
     "invalid name pattern `{0}`: write `*`, `*.example.com` or `db.example.com`, in lower case \
      and without a trailing dot"
 )]
-pub struct NotAPattern(String);
+pub struct InvalidPattern(String);
 
 impl NamePattern {
     /// Returns the pattern that matches every name.
@@ -108,14 +108,14 @@ impl NamePattern {
 }
 
 impl FromStr for NamePattern {
-    type Err = NotAPattern;
+    type Err = InvalidPattern;
 
-    fn from_str(text: &str) -> Result<NamePattern, NotAPattern> {
+    fn from_str(text: &str) -> Result<NamePattern, InvalidPattern> {
         let name = text.strip_prefix("*.").unwrap_or(text);
         let is_name = name.len() <= NAME_MAX && name.split('.').all(is_label);
         match text == "*" || is_name {
             true => Ok(NamePattern(text.into())),
-            false => Err(NotAPattern(text.into())),
+            false => Err(InvalidPattern(text.into())),
         }
     }
 }
@@ -128,8 +128,8 @@ fn is_label(label: &str) -> bool {
 }
 
 impl TryFrom<String> for NamePattern {
-    type Error = NotAPattern;
-    fn try_from(text: String) -> Result<NamePattern, NotAPattern> {
+    type Error = InvalidPattern;
+    fn try_from(text: String) -> Result<NamePattern, InvalidPattern> {
         text.parse()
     }
 }

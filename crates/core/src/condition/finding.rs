@@ -6,15 +6,15 @@ pub struct Finding {
     /// A description with the measured values.
     pub text: String,
     /// Whether the result matches the request.
-    pub as_asked: bool,
+    pub is_confirmed: bool,
 }
 
 /// Creates a finding that matches the request.
-pub fn right(text: String) -> Finding {
-    Finding { text, as_asked: true }
+pub fn confirmed(text: String) -> Finding {
+    Finding { text, is_confirmed: true }
 }
 
 /// Creates a finding that does not match the request.
-pub fn wrong(text: String) -> Finding {
-    Finding { text, as_asked: false }
+pub fn refuted(text: String) -> Finding {
+    Finding { text, is_confirmed: false }
 }

@@ -84,7 +84,7 @@ impl Links {
         *self == Links::default()
     }
     /// Returns true if there is a fault between the node and this peer.
-    pub fn names(&self, peer: &Peer) -> bool {
+    pub fn involves(&self, peer: &Peer) -> bool {
         let ports = self.ports_from.contains_key(peer) || self.ports_to.contains_key(peer);
         ports || self.from.contains_key(peer) || self.to.contains_key(peer)
     }
@@ -266,7 +266,7 @@ impl Link {
     /// Returns only the delivery. Unlike the other faults, it can be applied at both ends of a link without adding
     /// up.
     #[must_use]
-    pub fn delivery_alone(self) -> Link {
+    pub fn delivery_only(self) -> Link {
         Link { delivery: self.delivery, ..Link::default() }
     }
 
@@ -278,7 +278,7 @@ impl Link {
     /// Returns the faults to apply to a node's answers so that the peer sees the delays of both directions. Needed
     /// for peers whose own traffic cannot be delayed.
     #[must_use]
-    pub fn answering(self, asked: Link) -> Link {
+    pub fn for_replies(self, asked: Link) -> Link {
         let sum = |a: Span, b: Span| Span(a.0 + b.0);
         Link {
             delivery: self.delivery,
@@ -313,7 +313,7 @@ impl Link {
     }
 
     /// Returns true if the fault affects packets at random, which requires control over single packets.
-    pub fn draws_lots(&self) -> bool {
+    pub fn has_random_faults(&self) -> bool {
         let shares = [self.loss, self.duplicate, self.corrupt, self.reorder];
         shares.iter().any(|share| !is_none(share))
     }

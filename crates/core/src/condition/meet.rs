@@ -42,7 +42,7 @@ impl Links {
 
     /// Returns the faults that the links to all of these nodes have in common, as faults of the link to `peer`.
     #[must_use]
-    pub fn alike(&self, nodes: &[&NodeId], peer: &Peer) -> Links {
+    pub fn common_toward(&self, nodes: &[&NodeId], peer: &Peer) -> Links {
         Links {
             from: toward(&self.from, nodes, peer),
             to: toward(&self.to, nodes, peer),
@@ -128,8 +128,8 @@ mod tests {
         let (n1, n2, n3): (NodeId, NodeId, NodeId) = ("n1".into(), "n2".into(), "n3".into());
         let guest = Peer::Node("guest".into());
         let seen = links(&[("n1", Link::CUT), ("n2", Link::CUT.join(late(5)))]);
-        assert_eq!(seen.alike(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));
-        assert_eq!(seen.alike(&[&n1, &n3], &guest), Links::default());
-        assert_eq!(seen.alike(&[], &guest), Links::default());
+        assert_eq!(seen.common_toward(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));
+        assert_eq!(seen.common_toward(&[&n1, &n3], &guest), Links::default());
+        assert_eq!(seen.common_toward(&[], &guest), Links::default());
     }
 }

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 pub use clock::ClockSkew;
-pub use dns::{Dns, NamePattern, NotAPattern, Resolution};
+pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
 pub use links::{Delivery, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;
@@ -131,7 +131,7 @@ impl Condition {
     }
     /// Returns true if the condition requires an orchestrator that places nodes on machines. For a node that stays
     /// down, the state of its machine does not matter.
-    pub fn wants_orchestrator(&self) -> bool {
+    pub fn needs_orchestrator(&self) -> bool {
         let placed = !self.machine.is_healthy() && self.life < Life::Stopped;
         placed || self.life == Life::Evicted || !self.controller.is_healthy()
     }

@@ -101,7 +101,7 @@ impl Snapshot {
 
 /// Registers words that a scenario uses openly, such as the name of a client. A secret that equals one of them is not
 /// searched for, because every report would otherwise lose that word.
-pub fn ordinary(words: impl IntoIterator<Item = String>) {
+pub fn exempt(words: impl IntoIterator<Item = String>) {
     update(|known| known.ordinary.extend(words));
 }
 
@@ -159,7 +159,7 @@ fn forms(value: &str) -> Vec<(String, bool)> {
 }
 
 /// Whether there is anything to search for.
-pub fn are_known() -> bool {
+pub fn has_known_secrets() -> bool {
     !KNOWN.read().unwrap_or_else(PoisonError::into_inner).forms.is_empty()
 }
 
@@ -200,7 +200,7 @@ pub fn scrub(text: &str) -> Cow<'_, str> {
 
 /// Like [`scrub`], for bytes that should be text. Other bytes remain unchanged.
 pub fn scrub_bytes(bytes: &[u8]) -> Cow<'_, [u8]> {
-    if !are_known() {
+    if !has_known_secrets() {
         return Cow::Borrowed(bytes);
     }
     match scrub(&String::from_utf8_lossy(bytes)) {
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn ordinary_words_and_short_numbers_remain() {
-        ordinary(["zookeeper".to_string()]);
+        exempt(["zookeeper".to_string()]);
         ["zookeeper", "firedrill", "4711", "abc", "swordfish"].into_iter().for_each(remember);
         let text = "firedrill run zookeeper.yaml: 4711 abc swordfishes";
         assert_eq!(scrub(text), text);

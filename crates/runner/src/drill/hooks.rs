@@ -34,7 +34,7 @@ impl Drill {
         for command in &self.options.setup {
             let ran = self.hook("setup", command, &self.stop.soft).await;
             ran.map_err(|e| match e {
-                CommandError::GivenUp { .. } => INTERRUPTED.into(),
+                CommandError::Cancelled { .. } => INTERRUPTED.into(),
                 e => format!("setup: {e}"),
             })?;
         }
@@ -53,10 +53,10 @@ impl Drill {
                         tracing::warn!("{e}"); // the teardown itself succeeded
                     }
                 }
-                Err(CommandError::GivenUp { .. }) => return Err(INTERRUPTED.into()),
+                Err(CommandError::Cancelled { .. }) => return Err(INTERRUPTED.into()),
                 Err(e) => {
                     if let Some((journal, id)) = journaled {
-                        journal.failed(id, e.why());
+                        journal.failed(id, e.reason());
                     }
                     failures.push(format!("teardown: {e}"));
                 }
@@ -72,11 +72,11 @@ impl Drill {
         Command { argv, limit }: &Command,
         stop: &CancellationToken,
     ) -> Result<(), CommandError> {
-        self.tell(Event::Command { stage, command: command::shown(argv) });
+        self.tell(Event::Command { stage, command: command::quote(argv) });
         let around = command::CommandEnv { guard: self.safety.guard.clone(), ..Default::default() };
         tokio::select! {
             biased;
-            () = stop.cancelled() => Err(CommandError::GivenUp { command: command::shown(argv) }),
+            () = stop.cancelled() => Err(CommandError::Cancelled { command: command::quote(argv) }),
             ran = command::run(argv.clone(), *limit, around) => ran,
         }
     }

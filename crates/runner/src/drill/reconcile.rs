@@ -322,7 +322,7 @@ impl Reconciler {
         let Proof { mut measured, unproven: mut why, lapses } = proof;
         measured.extend(ended_early);
         for own in healed {
-            let shown = command::shown(&own.prove);
+            let shown = command::quote(&own.prove);
             match self.unmarked(&own.prove).await {
                 Ok(()) => {
                     why = why.or(Some(format!("`{shown}` reports that the fault is still active")))
@@ -339,7 +339,7 @@ impl Reconciler {
         for own in in_effect {
             match self.unmarked(&own.prove).await {
                 Ok(()) => {
-                    let shown = command::shown(&own.prove);
+                    let shown = command::quote(&own.prove);
                     measured.insert(0, format!("`{shown}` reports that the fault is active"));
                     state.lock().await.proven.insert(own);
                 }

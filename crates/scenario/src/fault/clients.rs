@@ -12,7 +12,7 @@ pub(super) fn suffer_with(zone: &str, inventory: &Inventory, effect: &mut Effect
     for node in inventory.nodes().iter().filter(|node| node.zone != zone) {
         // Links from peers and to peers are handled separately.
         let Some(links) = effect.conditions.get(&node.id).map(|c| &c.links) else { continue };
-        let links = links.alike(&hosts, &Peer::Clients);
+        let links = links.common_toward(&hosts, &Peer::Clients);
         let add = Condition { links, ..Condition::default() };
         let held = effect.conditions.remove(&node.id).unwrap_or_default();
         effect.conditions.insert(node.id.clone(), held.join(add));

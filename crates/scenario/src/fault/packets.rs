@@ -47,7 +47,7 @@ impl Packets {
     }
 
     fn new(ends: Ends, link: Link, direction: Direction) -> Result<Packets, String> {
-        if !link.draws_lots() {
+        if !link.has_random_faults() {
             return Err("expected a probability above 0%".into());
         }
         Ok(Packets { links: ends.try_into()?, link, direction })

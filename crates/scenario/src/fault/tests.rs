@@ -459,10 +459,10 @@ fn machine_faults_apply_to_selected_nodes() {
     let lost = of(serde_json::json!({"datacenter-loss": {"zone": "dc1", "how": "nodes"}}));
     for condition in lost.conditions.values() {
         assert_eq!((condition.life, condition.machine.closed), (Life::Killed, Closed::Zone));
-        assert!(!condition.wants_orchestrator(), "killed for good where nobody brings it back");
+        assert!(!condition.needs_orchestrator(), "killed for good where nobody brings it back");
     }
     for fault in [cordon, drain, taint("NoSchedule")] {
-        assert!(fault.conditions.values().all(Condition::wants_orchestrator));
+        assert!(fault.conditions.values().all(Condition::needs_orchestrator));
     }
 }
 

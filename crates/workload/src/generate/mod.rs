@@ -92,7 +92,7 @@ impl std::fmt::Debug for Generator {
 impl Generator {
     /// Returns a generator that uses `keys` objects at a time, or the model's minimum if that is higher.
     pub fn new(model: Model, keys: u32, seed: u64, mix: Mix) -> Generator {
-        let keys = keys.max(model.fewest_keys());
+        let keys = keys.max(model.min_keys());
         let script: Box<dyn Script> = match model {
             Model::Register => Box::new(register::Registers::new(keys)),
             Model::Counter => Box::new(counter::Counters { keys }),

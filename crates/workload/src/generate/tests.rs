@@ -63,7 +63,7 @@ fn elements_are_unique_within_the_drill() {
 
 #[test]
 fn every_written_key_is_read_at_the_end() {
-    for &model in Model::of_data() {
+    for &model in Model::with_data() {
         let mut generator = Generator::new(model, 3, 1, Mix::of(model));
         let mut written = BTreeSet::new();
         for i in 0..5_000 {

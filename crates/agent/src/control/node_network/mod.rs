@@ -8,7 +8,7 @@ mod ports;
 mod prove;
 mod wiring;
 
-pub use prove::{Field, Standing};
+pub use prove::{NetworkNode, Topology};
 pub use wiring::{NodeAddresses, Wiring};
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::network::Agent;
-use crate::network::protocol::HeldLink;
+use crate::network::protocol::LinkFault;
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::{Condition, Dns, Links, Replaced, Revision};
 use names::Names;
@@ -24,7 +24,7 @@ use ports::Host;
 
 /// Network location of a node.
 #[derive(Debug, Clone, Default)]
-pub struct Place {
+pub struct NetworkLocation {
     /// Host name of the node, which its resolver knows.
     pub name: String,
     /// Whether it has a network.
@@ -41,9 +41,9 @@ pub struct Place {
     pub clock: String,
 }
 
-impl Place {
+impl NetworkLocation {
     /// Returns the address at which another node reaches this one; `None` if they share no network.
-    pub fn address_for(&self, other: &Place) -> Option<IpAddr> {
+    pub fn address_for(&self, other: &NetworkLocation) -> Option<IpAddr> {
         if self.networks.is_empty() || other.networks.is_empty() {
             return self.addresses.first().copied();
         }
@@ -62,7 +62,7 @@ pub struct NodeNetwork {
     /// The requested DNS faults.
     pub dns: Dns,
     /// The link faults that the agent holds.
-    held: Vec<HeldLink>,
+    held: Vec<LinkFault>,
     /// The only addresses that the agent lets the node reach. `None`: all.
     allowed: Option<BTreeSet<IpAddr>>,
     /// Whether the agent must receive the same link faults again.
@@ -78,7 +78,7 @@ pub struct NodeNetwork {
 
 /// The replaced faults that a proof has covered; `None` for each part that it could not measure.
 #[derive(Debug, Default)]
-pub struct Proven {
+pub struct ProvenRevisions {
     links: Revision,
     cuts: Option<Revision>,
     names: Option<Revision>,
@@ -86,7 +86,7 @@ pub struct Proven {
 
 impl NodeNetwork {
     /// Stores the requested network faults. Does not send them to the agent.
-    pub fn ask(&mut self, condition: &Condition) {
+    pub fn set_requested(&mut self, condition: &Condition) {
         self.replaced_links.record(&self.links, &condition.links);
         self.replaced_cuts.record(&self.links, &condition.links);
         self.names.replaced.record(&self.dns, &condition.dns);
@@ -110,7 +110,7 @@ impl NodeNetwork {
     }
 
     /// Sets a new agent, which holds no faults.
-    pub fn join(&mut self, agent: Arc<Agent>) {
+    pub fn set_agent(&mut self, agent: Arc<Agent>) {
         self.agent = Some(agent);
         self.forget();
     }
@@ -123,7 +123,7 @@ impl NodeNetwork {
     }
 
     /// Removes the agent.
-    pub fn leave(&mut self) {
+    pub fn remove_agent(&mut self) {
         self.agent = None;
         self.forget();
     }
@@ -135,12 +135,12 @@ impl NodeNetwork {
     }
 
     /// Marks the link faults for resending, because the node's network interfaces have changed.
-    pub fn stands_elsewhere(&mut self) {
+    pub fn mark_stale(&mut self) {
         self.stale = true;
     }
 
     /// Describes the faults that the agent holds, if any.
-    pub fn holdings(&self) -> Vec<String> {
+    pub fn describe_faults(&self) -> Vec<String> {
         let links = self.held.len();
         let links = (links > 0).then(|| format!("{links} of its links"));
         let names = (!self.names.told.is_healthy()).then(|| "its DNS lookups".to_string());
@@ -149,7 +149,7 @@ impl NodeNetwork {
     }
 
     /// Describes the faults that ended early because the agent lost its connection for longer than its lease.
-    pub fn let_go(&self) -> Vec<String> {
+    pub fn lease_lapses(&self) -> Vec<String> {
         let Some(silence) = self.agent.as_ref().and_then(|agent| agent.silence()) else {
             return vec![];
         };
@@ -159,12 +159,12 @@ impl NodeNetwork {
                 "{what} recovered before the heal: no contact with its agent for {for_how_long}"
             )
         };
-        self.holdings().into_iter().map(whole).collect()
+        self.describe_faults().into_iter().map(whole).collect()
     }
 
     /// Call this after a successful proof. The healed faults that it has covered are not measured again.
-    pub fn settle(&mut self, proven: Proven) {
-        let Proven { links, cuts, names } = proven;
+    pub fn settle(&mut self, proven: ProvenRevisions) {
+        let ProvenRevisions { links, cuts, names } = proven;
         self.replaced_links.settle(links);
         if let Some(cuts) = cuts {
             self.replaced_cuts.settle(cuts);

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::prove::Standing;
-use super::{NodeNetwork, Place};
-use crate::control::judge::{Finding, ms, right, wrong};
+use super::prove::NetworkNode;
+use super::{NetworkLocation, NodeNetwork};
+use crate::control::judge::{Finding, confirmed, ms, refuted};
 use crate::control::network::Agent;
+use crate::error::ControlError;
 use crate::network::protocol::{Done, LookUp, Order};
 use firedrill_core::condition::{Dns, NamePattern, Replaced, Resolution, Revision};
 
@@ -32,7 +33,7 @@ pub(super) struct Names {
 
 impl NodeNetwork {
     /// Looks up the names before they are affected, and stores the results.
-    pub async fn foresee_names(&mut self, place: &Place, dns: &Dns) {
+    pub async fn record_dns_baseline(&mut self, place: &NetworkLocation, dns: &Dns) {
         let Some(agent) = self.alive().cloned() else { return };
         for pattern in dns.names.keys() {
             let name = name_of(pattern, &place.name);
@@ -44,7 +45,7 @@ impl NodeNetwork {
 
     /// Looks up the names with a requested fault and those with a replaced one. Also returns the revision
     /// of the replaced faults, unless the node cannot look up names now.
-    pub(super) async fn prove_names(&self, own: &Standing) -> (Vec<Finding>, Option<Revision>) {
+    pub(super) async fn prove_names(&self, own: &NetworkNode) -> (Vec<Finding>, Option<Revision>) {
         let (asked, replaced) = (&self.dns, &self.names.replaced);
         let patterns: BTreeSet<&NamePattern> =
             replaced.iter().chain([asked]).flat_map(|dns| dns.names.keys()).collect();
@@ -63,19 +64,19 @@ impl NodeNetwork {
                         replaced.iter().map(|old| old.resolution(plain)).chain([None]);
                     let finding = earlier.all(|was| judged(suffers, was, truth, &how));
                     let text = format!("{} after {}", told(plain, &how), ms(took));
-                    if finding { right(text) } else { wrong(text) }
+                    if finding { confirmed(text) } else { refuted(text) }
                 }
-                Err(why) => wrong(format!("cannot look up `{plain}`: {why}")),
+                Err(why) => refuted(format!("cannot look up `{plain}`: {why}")),
             }
         });
         (join_all(looked_up).await, Some(replaced.revision()))
     }
 }
 
-async fn look_up(agent: &Agent, name: &str) -> Result<(LookUp, Duration), String> {
-    match agent.ask(Order::LookUp { name: name.to_string(), wait: WAIT }).await? {
+async fn look_up(agent: &Agent, name: &str) -> Result<(LookUp, Duration), ControlError> {
+    match agent.request(Order::LookUp { name: name.to_string(), wait: WAIT }).await? {
         Done::LookedUp { how, took } => Ok((how, Duration::from_nanos(took))),
-        other => Err(format!("unexpected answer from the agent: {other:?}")),
+        other => Err(ControlError::unexpected(other)),
     }
 }
 

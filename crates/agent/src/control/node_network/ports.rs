@@ -14,10 +14,11 @@ use std::time::Duration;
 use futures::future::{FutureExt, join_all};
 
 use super::NodeNetwork;
-use super::prove::{Field, SILENCE, Standing, not_measured, tried};
+use super::prove::{NetworkNode, SILENCE, Topology, not_measured, tried};
 use super::wiring::numbers;
-use crate::control::judge::{Finding, ms, right, wrong};
+use crate::control::judge::{Finding, confirmed, ms, refuted};
 use crate::control::network::Agent;
+use crate::error::ControlError;
 use crate::network::connect::connect;
 use crate::network::protocol::{Connect, Done, Order};
 use firedrill_check::inventory::NodeId;
@@ -61,7 +62,7 @@ fn cuts(links: &Links, names: &BTreeMap<String, u16>) -> Cuts {
 
 impl NodeNetwork {
     /// Returns true if the addresses of a requested outside host are not known yet.
-    pub fn is_to_find(&self) -> bool {
+    pub fn has_unresolved_hosts(&self) -> bool {
         !self.hosts().is_subset(&self.outside.keys().cloned().collect())
     }
 
@@ -80,18 +81,18 @@ impl NodeNetwork {
         let hosts = self.hosts();
         // A cut is measured again after it has healed.
         let replaced = |host: &String| {
-            self.replaced_cuts.iter().any(|links| links.names(&Peer::Outside(host.clone())))
+            self.replaced_cuts.iter().any(|links| links.involves(&Peer::Outside(host.clone())))
         };
         self.outside.retain(|host, _| hosts.contains(host) || replaced(host));
     }
 
     /// Resolves the outside hosts of the requested cuts, once for the duration of each cut. Also tests whether they
     /// answer before the cut.
-    pub async fn find_outside(
+    pub async fn resolve_outside_hosts(
         &mut self,
         agent: &Arc<Agent>,
         ports: &BTreeMap<String, u16>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ControlError> {
         for name in self.hosts() {
             if let Entry::Vacant(place) = self.outside.entry(name) {
                 let addresses = match place.key().parse::<IpAddr>() {
@@ -110,7 +111,7 @@ impl NodeNetwork {
             });
             let untried = all.filter(|at| !host.answered.contains_key(at));
             let tried = untried.map(|to| async move {
-                let answer = agent.ask(Order::Connect { to, wait: SILENCE }).await;
+                let answer = agent.request(Order::Connect { to, wait: SILENCE }).await;
                 let answered =
                     matches!(answer, Ok(Done::Connected { how, .. }) if how != Connect::Silent);
                 (to, answered)
@@ -127,9 +128,9 @@ impl NodeNetwork {
     /// they cannot be measured now.
     pub(super) async fn prove_cuts(
         &self,
-        field: &dyn Field,
+        field: &dyn Topology,
         id: &NodeId,
-        own: &Standing,
+        own: &NetworkNode,
     ) -> (Vec<Finding>, Option<Revision>) {
         if !own.place.running || own.place.paused {
             return (vec![], None);
@@ -165,16 +166,16 @@ impl NodeNetwork {
 
     async fn one_cut(
         &self,
-        field: &dyn Field,
+        field: &dyn Topology,
         id: &NodeId,
-        own: &Standing,
+        own: &NetworkNode,
         peer: Peer,
         port: u16,
         cut: bool,
     ) -> Vec<Finding> {
         match &peer {
             Peer::Node(other) => {
-                let Some(there) = field.standing(other).await else { return vec![] };
+                let Some(there) = field.network_node(other).await else { return vec![] };
                 let source = there.agent.filter(|_| there.place.running && !there.place.paused);
                 let address = own.place.address_for(&there.place);
                 let (Some(source), Some(address)) = (source, address) else { return vec![] };
@@ -192,7 +193,7 @@ impl NodeNetwork {
                 let answering = self.outside.get(host).map(|host| host.answering(port));
                 let answering = answering.unwrap_or_default();
                 if answering.is_empty() && cut {
-                    return vec![wrong(mute(id, host, port))];
+                    return vec![refuted(mute(id, host, port))];
                 }
                 let tries = answering.into_iter().map(|to| async move {
                     let what = format!("{id} -> {host} ({to})");
@@ -211,10 +212,10 @@ fn mute(id: &NodeId, host: &str, port: u16) -> String {
     )
 }
 
-async fn addresses(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, String> {
-    match agent.ask(Order::Addresses { host: host.to_string() }).await? {
+async fn addresses(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, ControlError> {
+    match agent.request(Order::Addresses { host: host.to_string() }).await? {
         Done::Addresses(addresses) => Ok(addresses),
-        other => Err(format!("unexpected answer from the agent: {other:?}")),
+        other => Err(ControlError::unexpected(other)),
     }
 }
 
@@ -232,9 +233,9 @@ async fn tries(
         async move {
             let (how, took) = match source {
                 None => connect(to, SILENCE).await,
-                Some(agent) => match agent.ask(Order::Connect { to, wait: SILENCE }).await? {
+                Some(agent) => match agent.request(Order::Connect { to, wait: SILENCE }).await? {
                     Done::Connected { how, took } => (how, took),
-                    other => return Err(format!("unexpected answer from the agent: {other:?}")),
+                    other => return Err(ControlError::unexpected(other)),
                 },
             };
             Ok(answered(what, cut, must, how, Duration::from_nanos(took)))
@@ -247,7 +248,7 @@ async fn tries(
 fn answered(what: &str, cut: bool, must: bool, how: Connect, took: Duration) -> Finding {
     if cut && how == Connect::Silent && took < SILENCE {
         // The local kernel reported an error immediately, which does not prove a cut.
-        return wrong(format!("{what}: no route, with or without the fault"));
+        return refuted(format!("{what}: no route, with or without the fault"));
     }
     let text = match how {
         Connect::Accepted => format!("{what}: accepted after {}", ms(took)),
@@ -255,9 +256,9 @@ fn answered(what: &str, cut: bool, must: bool, how: Connect, took: Duration) -> 
         Connect::Silent => format!("{what}: no answer within {}", ms(took)),
     };
     match (cut, how == Connect::Silent) {
-        (true, false) => wrong(format!("{text}, expected no answer")),
-        (false, true) if must => wrong(format!("{text}, expected an answer")),
-        _ => right(text),
+        (true, false) => refuted(format!("{text}, expected no answer")),
+        (false, true) if must => refuted(format!("{text}, expected an answer")),
+        _ => confirmed(text),
     }
 }
 
@@ -268,16 +269,16 @@ mod tests {
     #[test]
     fn silence_proves_a_cut_and_any_answer_disproves_it() {
         let took = SILENCE;
-        let as_asked = |cut, must, how| answered("a -> b", cut, must, how, took).as_asked;
+        let is_confirmed = |cut, must, how| answered("a -> b", cut, must, how, took).is_confirmed;
         use Connect::{Accepted, Refused, Silent};
-        assert!(as_asked(true, true, Silent) && as_asked(true, false, Silent));
+        assert!(is_confirmed(true, true, Silent) && is_confirmed(true, false, Silent));
         for how in [Accepted, Refused] {
-            assert!(!as_asked(true, true, how) && as_asked(false, true, how));
+            assert!(!is_confirmed(true, true, how) && is_confirmed(false, true, how));
         }
-        assert!(!as_asked(false, true, Silent), "a node that says nothing is cut off still");
-        assert!(as_asked(false, false, Silent), "an outside host may say nothing of its own");
+        assert!(!is_confirmed(false, true, Silent), "a node that says nothing is cut off still");
+        assert!(is_confirmed(false, false, Silent), "an outside host may say nothing of its own");
         let at_once = answered("a -> b", true, false, Silent, Duration::from_millis(1));
-        assert!(!at_once.as_asked, "where there is no way, no cut is proven");
+        assert!(!at_once.is_confirmed, "where there is no way, no cut is proven");
     }
 
     #[test]

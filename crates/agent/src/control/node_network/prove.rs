@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, join_all};
 
-use super::{NodeNetwork, Place, Proven};
+use super::{NetworkLocation, NodeNetwork, ProvenRevisions};
 use crate::control::client_side::ClientSide;
 use crate::control::judge::{
-    Came, Finding, Volley, burst, burst_back, connects, ms, passes, rate, right, sample, wrong,
+    Came, Finding, Volley, burst, burst_back, confirmed, connects, ms, passes, rate, refuted,
+    sample,
 };
 use crate::control::network::Agent;
+use crate::error::ControlError;
 use crate::network::probe::Prober;
 use crate::network::protocol::{Connect, Done, Order, Probe};
 use firedrill_check::inventory::NodeId;
@@ -40,19 +42,19 @@ static PROBES: AtomicU64 = AtomicU64::new(1);
 
 /// The current state of a node: its network location and its agent.
 #[derive(Debug, Clone, Default)]
-pub struct Standing {
+pub struct NetworkNode {
     /// Network location.
-    pub place: Place,
+    pub place: NetworkLocation,
     /// The node's network agent.
     pub agent: Option<Arc<Agent>>,
 }
 
 /// The nodes of a target, as needed for measurements.
-pub trait Field: Sync {
+pub trait Topology: Sync {
     /// Returns all nodes.
     fn nodes(&self) -> Vec<NodeId>;
     /// Returns the current state of a node; `None` if the name is unknown.
-    fn standing<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<Standing>>;
+    fn network_node<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<NetworkNode>>;
     /// Returns the named ports.
     fn ports(&self) -> &BTreeMap<String, u16>;
     /// Returns the prober that measures the clients' links from their side; `None` if the path from the clients to
@@ -65,7 +67,7 @@ pub trait Field: Sync {
 }
 
 /// Returns the clients' end of the links; `None` if it cannot be measured.
-fn clients_of(field: &dyn Field) -> Option<ClientSide<'_>> {
+fn clients_of(field: &dyn Topology) -> Option<ClientSide<'_>> {
     let agent = field.client_agent().map(ClientSide::Agent);
     agent.or_else(|| field.prober().map(ClientSide::Runner))
 }
@@ -75,21 +77,26 @@ impl NodeNetwork {
     /// next change.
     pub async fn prove(
         &self,
-        field: &dyn Field,
+        field: &dyn Topology,
         id: &NodeId,
-        place: &Place,
-    ) -> (Vec<Finding>, Proven) {
-        let own = Standing { place: place.clone(), agent: self.agent.clone() };
+        place: &NetworkLocation,
+    ) -> (Vec<Finding>, ProvenRevisions) {
+        let own = NetworkNode { place: place.clone(), agent: self.agent.clone() };
         let mut findings = self.prove_links(field, id, &own).await;
         let (of_cuts, cuts) = self.prove_cuts(field, id, &own).await;
         let (of_names, names) = self.prove_names(&own).await;
         findings.extend(of_cuts.into_iter().chain(of_names));
-        (findings, Proven { links: self.replaced_links.revision(), cuts, names })
+        (findings, ProvenRevisions { links: self.replaced_links.revision(), cuts, names })
     }
 
     /// Measures the node's incoming links. The outgoing ones are measured at their other end, because both ends of a
     /// link change together. Client links are measured in both directions, because clients have no agent.
-    async fn prove_links(&self, field: &dyn Field, id: &NodeId, own: &Standing) -> Vec<Finding> {
+    async fn prove_links(
+        &self,
+        field: &dyn Topology,
+        id: &NodeId,
+        own: &NetworkNode,
+    ) -> Vec<Finding> {
         let links = &self.links;
         let link =
             |map: &BTreeMap<Peer, Link>, peer: &Peer| map.get(peer).copied().unwrap_or_default();
@@ -130,24 +137,24 @@ impl NodeNetwork {
 /// Measures the link from one node to another. `link` is the requested fault in this direction, and `back` in the
 /// opposite one. `refused` says whether an earlier fault made the link refuse connections.
 async fn between(
-    field: &dyn Field,
+    field: &dyn Topology,
     from: &NodeId,
-    (to, own): (&NodeId, &Standing),
+    (to, own): (&NodeId, &NetworkNode),
     (link, back): (Link, Link),
     refused: bool,
 ) -> Vec<Finding> {
-    let Some(there) = field.standing(from).await else { return vec![] };
+    let Some(there) = field.network_node(from).await else { return vec![] };
     // A node without a process has no link to measure; another finding reports the missing process.
     let source = there.agent.filter(|_| there.place.running);
     let sink = own.agent.clone().filter(|_| own.place.running);
     let (Some(source), Some(sink)) = (source, sink) else { return vec![] };
     let Some(address) = own.place.address_for(&there.place) else {
-        return vec![right(format!("{from} -> {to}: no common network"))];
+        return vec![confirmed(format!("{from} -> {to}: no common network"))];
     };
     let one_clock = there.place.clock == own.place.clock;
     let ends = Ends { source, sink, address, one_clock };
     // Without a common clock only round-trip times are valid, which include the delays of both directions.
-    let link = match link.answering(back) {
+    let link = match link.for_replies(back) {
         _ if one_clock => link,
         both => Link { latency: both.latency, jitter: both.jitter, ..link },
     };
@@ -184,8 +191,8 @@ async fn between(
 
 /// Measures the links between the node and its clients, in both directions together.
 async fn of_clients(
-    field: &dyn Field,
-    own: &Standing,
+    field: &dyn Topology,
+    own: &NetworkNode,
     to: Link,
     from: Link,
     refused: bool,
@@ -195,12 +202,12 @@ async fn of_clients(
     };
     let clients = clients_of(field);
     let (Some(agent), Some(clients)) = (&own.agent, &clients) else { return vec![] };
-    let (what, link) = (&format!("clients -> {address}"), to.answering(from));
+    let (what, link) = (&format!("clients -> {address}"), to.for_replies(from));
     let link = Link { delivery: to.delivery.max(from.delivery), ..link };
     let port = socket_of(*address, agent.hello.probe_port);
     let mut found = vec![];
     let limited = to.bandwidth.is_some() || from.bandwidth.is_some();
-    if (link.draws_lots() || limited) && link.delivery <= Delivery::Reset {
+    if (link.has_random_faults() || limited) && link.delivery <= Delivery::Reset {
         let measure = || {
             let came = echoes(clients, port, sample(link), link);
             async move { Ok(passes(what, link, &came.await?, patience(link))) }.boxed()
@@ -224,7 +231,7 @@ async fn of_clients(
         found.push(tried(measure).await);
     }
     // On a link with loss, a failed connect does not prove a fault.
-    if !link.draws_lots() && !limited || link.delivery > Delivery::Pass {
+    if !link.has_random_faults() && !limited || link.delivery > Delivery::Pass {
         let at = socket_of(*address, agent.hello.connect_port);
         let wait = SILENCE + link.latency.0 + link.jitter.0;
         let measure = || {
@@ -246,13 +253,13 @@ async fn arrivals(
     to: SocketAddr,
     volley: Volley,
     link: Link,
-) -> Result<Came, String> {
+) -> Result<Came, ControlError> {
     let probe = probe(to, volley, link);
     let number = probe.probe;
     let sent = clients.probe(probe).await?.sent;
-    match agent.ask(Order::Heard { probe: number }).await? {
+    match agent.request(Order::Heard { probe: number }).await? {
         Done::Heard { one_way, over } => Ok(came(sent, &one_way, over)),
-        other => Err(format!("unexpected answer from the agent: {other:?}")),
+        other => Err(ControlError::unexpected(other)),
     }
 }
 
@@ -262,7 +269,7 @@ async fn echoes(
     to: SocketAddr,
     volley: Volley,
     link: Link,
-) -> Result<Came, String> {
+) -> Result<Came, ControlError> {
     let echoes = clients.probe(probe(to, volley, link)).await?;
     Ok(came(echoes.sent, &echoes.round_trips, echoes.over))
 }
@@ -278,41 +285,41 @@ struct Ends {
 
 impl Ends {
     /// Sends datagrams from one agent to the other. Returns the number of arrivals and their travel times.
-    async fn volley(&self, volley: Volley, link: Link) -> Result<Came, String> {
+    async fn volley(&self, volley: Volley, link: Link) -> Result<Came, ControlError> {
         let probe = probe(socket_of(self.address, self.sink.hello.probe_port), volley, link);
         let number = probe.probe;
-        let (sent, trips) = match self.source.ask(Order::Probe(probe)).await? {
+        let (sent, trips) = match self.source.request(Order::Probe(probe)).await? {
             Done::Probed { sent, round_trips, .. } => (sent, round_trips),
-            other => return Err(format!("unexpected answer from the agent: {other:?}")),
+            other => return Err(ControlError::unexpected(other)),
         };
-        match self.sink.ask(Order::Heard { probe: number }).await? {
+        match self.sink.request(Order::Heard { probe: number }).await? {
             Done::Heard { one_way, over } if self.one_clock => Ok(came(sent, &one_way, over)),
             Done::Heard { one_way, over } => {
                 let arrived = one_way.len();
                 Ok(Came { arrived, back: true, ..came(sent, &trips, over) })
             }
-            other => Err(format!("unexpected answer from the agent: {other:?}")),
+            other => Err(ControlError::unexpected(other)),
         }
     }
 
-    async fn connect(&self) -> Result<(Connect, Duration), String> {
+    async fn connect(&self) -> Result<(Connect, Duration), ControlError> {
         let to = socket_of(self.address, self.sink.hello.connect_port);
-        match self.source.ask(Order::Connect { to, wait: CONNECT }).await? {
+        match self.source.request(Order::Connect { to, wait: CONNECT }).await? {
             Done::Connected { how, took } => Ok((how, Duration::from_nanos(took))),
-            other => Err(format!("unexpected answer from the agent: {other:?}")),
+            other => Err(ControlError::unexpected(other)),
         }
     }
 }
 
-pub(super) type Measuring<'a> = BoxFuture<'a, Result<Finding, String>>;
+pub(super) type Measuring<'a> = BoxFuture<'a, Result<Finding, ControlError>>;
 
 /// Repeats a measurement until it matches the request, at most [`TRIES`] times.
 pub(super) async fn tried<'a>(
     measure: impl Fn() -> Measuring<'a> + Send,
-) -> Result<Finding, String> {
+) -> Result<Finding, ControlError> {
     let mut last = measure().await;
     for _ in 1..TRIES {
-        if last.as_ref().is_ok_and(|found| found.as_asked) {
+        if last.as_ref().is_ok_and(|found| found.is_confirmed) {
             break;
         }
         last = measure().await;
@@ -320,8 +327,8 @@ pub(super) async fn tried<'a>(
     last
 }
 
-pub(super) fn not_measured(what: &str, why: &str) -> Finding {
-    wrong(format!("{what}: cannot be measured: {why}"))
+pub(super) fn not_measured(what: &str, why: &ControlError) -> Finding {
+    refuted(format!("{what}: cannot be measured: {why}"))
 }
 
 pub(super) fn socket_of(address: IpAddr, port: u16) -> SocketAddr {
@@ -353,15 +360,17 @@ fn came(sent: u32, times: &[u64], over: u64) -> Came {
 fn of_connect(what: &str, link: Link, refused: bool, how: Connect, took: Duration) -> Finding {
     let silent = how == Connect::Silent;
     match link.delivery {
-        Delivery::Drop if silent => right(format!("{what}: no answer within {}", ms(took))),
-        Delivery::Drop => wrong(format!("{what}: answered after {}, expected no answer", ms(took))),
+        Delivery::Drop if silent => confirmed(format!("{what}: no answer within {}", ms(took))),
+        Delivery::Drop => {
+            refuted(format!("{what}: answered after {}, expected no answer", ms(took)))
+        }
         Delivery::Reset | Delivery::Reject => connects(what, true, how, took),
         Delivery::Pass if silent || refused => connects(what, false, how, took),
         Delivery::Pass if took + link.jitter.0 < link.latency.0 => {
             let asked = ms(link.latency.0);
-            wrong(format!("{what}: answered after {}, expected at least {asked}", ms(took)))
+            refuted(format!("{what}: answered after {}, expected at least {asked}", ms(took)))
         }
-        Delivery::Pass => right(format!("{what}: answered after {}", ms(took))),
+        Delivery::Pass => confirmed(format!("{what}: answered after {}", ms(took))),
     }
 }
 
@@ -389,8 +398,11 @@ mod tests {
             (reset, Accepted, at(1), false),
         ] {
             let found = of_connect("clients -> n1", link, false, how, took);
-            assert_eq!(found.as_asked, expected, "{link:?} {how:?}");
+            assert_eq!(found.is_confirmed, expected, "{link:?} {how:?}");
         }
-        assert!(!of_connect("clients -> n1", fine, true, Refused, at(1)).as_asked, "not healed");
+        assert!(
+            !of_connect("clients -> n1", fine, true, Refused, at(1)).is_confirmed,
+            "not healed"
+        );
     }
 }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{NodeNetwork, Place};
+use super::{NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
-use crate::network::protocol::{HeldLink, Mac, Order, Segment, Way};
+use crate::error::ControlError;
+use crate::network::protocol::{Direction, LinkFault, Mac, Order, Segment};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
 
@@ -67,7 +68,7 @@ pub struct Wiring<'a> {
     /// The faults.
     pub links: Links,
     /// The node's network location.
-    pub place: Place,
+    pub place: NetworkLocation,
     /// The addresses of all nodes.
     pub addresses: &'a NodeAddresses,
     /// The numbers of named ports.
@@ -95,14 +96,14 @@ impl Wiring<'_> {
     }
 
     /// The traffic of a link that the peer's addresses do not identify.
-    fn segment(&self, peer: &Peer, way: Way) -> Segment {
+    fn segment(&self, peer: &Peer, way: Direction) -> Segment {
         if self.addresses.hardware().is_empty() {
             return Segment::default();
         }
         match peer {
             Peer::Node(id) => {
                 let is_first = self.passing().first().is_some_and(|(first, _)| first == peer);
-                let multicast = way == Way::Out && is_first && !self.spares_multicast();
+                let multicast = way == Direction::Out && is_first && !self.spares_multicast();
                 Segment {
                     hardware: self.addresses.hardware_of(id),
                     multicast,
@@ -119,21 +120,25 @@ impl Wiring<'_> {
 
 impl NodeNetwork {
     /// Returns true if there are link faults to apply or to heal.
-    pub fn is_linked(&self, wiring: &Wiring<'_>) -> bool {
+    pub fn has_link_faults(&self, wiring: &Wiring<'_>) -> bool {
         let is_confined = self.links.confined || self.allowed.is_some();
         is_confined || !self.held.is_empty() || !self.told(wiring).is_empty()
     }
 
     /// Returns true if the node has or needs faults that only an agent can apply or heal.
     pub fn needs_agent(&self, wiring: &Wiring<'_>) -> bool {
-        self.is_to_find() || self.names.told != self.dns || self.is_linked(wiring)
+        self.has_unresolved_hosts() || self.names.told != self.dns || self.has_link_faults(wiring)
     }
 
     /// Applies all requested network faults with this agent. Continues after a failure, because a fault that cannot be
     /// injected must not prevent another one from healing. Idempotent.
-    pub async fn wire(&mut self, agent: &Arc<Agent>, wiring: &Wiring<'_>) -> Result<(), String> {
-        let found = match self.is_to_find() {
-            true => self.find_outside(agent, wiring.ports).await,
+    pub async fn wire(
+        &mut self,
+        agent: &Arc<Agent>,
+        wiring: &Wiring<'_>,
+    ) -> Result<(), ControlError> {
+        let found = match self.has_unresolved_hosts() {
+            true => self.resolve_outside_hosts(agent, wiring.ports).await,
             false => Ok(()),
         };
         let links = self.told(wiring);
@@ -147,38 +152,36 @@ impl NodeNetwork {
         &mut self,
         agent: &Agent,
         allowed: Option<BTreeSet<IpAddr>>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ControlError> {
         if self.allowed == allowed {
             return Ok(());
         }
         if agent.hello.gateways.is_none() {
-            let why = "its agent does not report the gateways that must stay reachable: push the \
-                       image of this firedrill again, with `firedrill image`";
-            return Err(why.into());
+            return Err(ControlError::NoGateways);
         }
-        let held = agent.ask(Order::Confine(allowed.clone())).await;
-        held.map_err(|why| format!("cannot change its links to other hosts: {why}"))?;
+        let held = agent.request(Order::Confine(allowed.clone())).await;
+        held.map_err(|why| ControlError::Confine(why.into()))?;
         self.allowed = allowed;
         Ok(())
     }
 
-    async fn resolve(&mut self, agent: &Agent) -> Result<(), String> {
+    async fn resolve(&mut self, agent: &Agent) -> Result<(), ControlError> {
         if self.names.told == self.dns {
             return Ok(());
         }
         let dns = self.dns.clone();
-        let held = agent.ask(Order::Resolve(dns.clone())).await;
-        held.map_err(|why| format!("cannot change its DNS faults: {why}"))?;
+        let held = agent.request(Order::Resolve(dns.clone())).await;
+        held.map_err(|why| ControlError::DnsFaults(why.into()))?;
         self.names.told = dns;
         Ok(())
     }
 
-    async fn hold(&mut self, agent: &Agent, links: Vec<HeldLink>) -> Result<(), String> {
+    async fn hold(&mut self, agent: &Agent, links: Vec<LinkFault>) -> Result<(), ControlError> {
         if self.held == links && !self.stale {
             return Ok(());
         }
-        let held = agent.ask(Order::Hold(links.clone())).await;
-        held.map_err(|why| format!("cannot change the faults of its links: {why}"))?;
+        let held = agent.request(Order::Hold(links.clone())).await;
+        held.map_err(|why| ControlError::LinkFaults(why.into()))?;
         (self.held, self.stale) = (links, false);
         Ok(())
     }
@@ -186,7 +189,7 @@ impl NodeNetwork {
     /// Converts link faults to the form that the node's agent applies. Cuts are applied at both ends of a link; delays
     /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
     /// and their bandwidth is limited at the node.
-    fn told(&self, wiring: &Wiring<'_>) -> Vec<HeldLink> {
+    fn told(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
         let Wiring { links, place, addresses, ports } = wiring;
         let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
         let of = |peer: &Peer| match peer {
@@ -197,7 +200,7 @@ impl NodeNetwork {
         let held = |peer: &Peer, way, link: Link| {
             let (peers, ports) = (of(peer).clone(), BTreeSet::new());
             let has_effect = !peers.is_empty() && link != Link::default();
-            has_effect.then(|| HeldLink {
+            has_effect.then(|| LinkFault {
                 peers,
                 way,
                 ports,
@@ -208,15 +211,15 @@ impl NodeNetwork {
         let Links { from, ports_from, ports_to, .. } = links;
         let sent = sent(links);
         let arriving =
-            from.iter().filter_map(|(peer, link)| held(peer, Way::In, received(peer, *link)));
-        let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Way::Out, link));
+            from.iter().filter_map(|(peer, link)| held(peer, Direction::In, received(peer, *link)));
+        let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Direction::Out, link));
         let of_ports = |(peer, cut): (&Peer, &BTreeSet<Port>), way| {
             let mut link = held(peer, way, Link::CUT)?;
             link.segment.multicast = false; // its receiver drops it
-            Some(HeldLink { ports: numbers(cut, ports), ..link })
+            Some(LinkFault { ports: numbers(cut, ports), ..link })
         };
-        let ports_in = ports_from.iter().filter_map(|cut| of_ports(cut, Way::In));
-        let ports_out = ports_to.iter().filter_map(|cut| of_ports(cut, Way::Out));
+        let ports_in = ports_from.iter().filter_map(|cut| of_ports(cut, Direction::In));
+        let ports_out = ports_to.iter().filter_map(|cut| of_ports(cut, Direction::Out));
         arriving.chain(sent).chain(ports_in).chain(ports_out).collect()
     }
 }
@@ -238,7 +241,7 @@ mod tests {
     const LATE: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
 
     /// The links that node 1 of three holds, and whether they spare its multicast.
-    fn held(to: &[(&str, Link)], macs: [u8; 3]) -> (Vec<HeldLink>, bool) {
+    fn held(to: &[(&str, Link)], macs: [u8; 3]) -> (Vec<LinkFault>, bool) {
         let addresses = NodeAddresses::default();
         let address = |n: u8| BTreeSet::from([IpAddr::from([10, 0, 0, n])]);
         for (n, mac) in (1..).zip(macs) {
@@ -247,7 +250,11 @@ mod tests {
             assert!(addresses.record_hardware(&node, &[[mac; 6]].into()));
         }
         let to = to.iter().map(|(peer, link)| (Peer::from(peer.to_string()), *link)).collect();
-        let place = Place { addresses: address(1), clients: address(9), ..Place::default() };
+        let place = NetworkLocation {
+            addresses: address(1),
+            clients: address(9),
+            ..NetworkLocation::default()
+        };
         let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
         let wiring = Wiring { links, place, addresses: &addresses, ports };
         (NodeNetwork::default().told(&wiring), wiring.spares_multicast())

@@ -27,8 +27,8 @@ use self::qdisc::Settings;
 pub(super) use self::qdisc::loses_first;
 use super::devices::{bring_up, index_of, make_pair, remove};
 use super::interfaces::OWN;
-use super::netfilter::Lane as Way;
-use super::protocol::{HeldLink, Way as Sent};
+use super::netfilter::Lane as LaneDevices;
+use super::protocol::{Direction, LinkFault};
 use super::shaper::{Sway, Trial};
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::Link;
@@ -106,7 +106,7 @@ struct Lane {
 impl Netem {
     /// Creates or updates a lane for each of these links; the other lanes stay unchanged. `mtu` is the largest MTU of
     /// all interfaces.
-    pub(super) fn prepare(&mut self, links: &[HeldLink], mtu: u32) -> io::Result<()> {
+    pub(super) fn prepare(&mut self, links: &[LinkFault], mtu: u32) -> io::Result<()> {
         for held in links {
             let settings = Settings::of(&held.link, mtu);
             match self.lanes.iter_mut().find(|lane| lane.serves(held)) {
@@ -122,11 +122,11 @@ impl Netem {
     }
 
     /// Returns the lanes for the packet filter, including unused ones that still drain.
-    pub(super) fn ways(&self, links: &[HeldLink]) -> Vec<Way> {
-        let way = |lane: &Lane| Way {
-            link: links
-                .iter()
-                .position(|held| held.way == Sent::Out && held.is_shaped() && lane.serves(held)),
+    pub(super) fn ways(&self, links: &[LinkFault]) -> Vec<LaneDevices> {
+        let way = |lane: &Lane| LaneDevices {
+            link: links.iter().position(|held| {
+                held.way == Direction::Out && held.is_shaped() && lane.serves(held)
+            }),
             entry: lane.entry,
             exit: Lane::names(lane.number)[1].clone(),
         };
@@ -135,7 +135,7 @@ impl Netem {
 
     /// Schedules the removal of lanes that serve none of these links. The packet filter must have stopped forwarding
     /// to them.
-    pub(super) fn settle(&mut self, links: &[HeldLink]) {
+    pub(super) fn settle(&mut self, links: &[LinkFault]) {
         let now = Instant::now();
         for lane in self.lanes.iter_mut().filter(|lane| !links.iter().any(|h| lane.serves(h))) {
             lane.until.get_or_insert(now + (lane.settings.longest() + GRACE).min(DRAIN));
@@ -165,7 +165,7 @@ impl Lane {
         ["i", "o"].map(|end| format!("{OWN}{number}{end}"))
     }
 
-    fn make(number: usize, held: &HeldLink, settings: Settings) -> io::Result<Lane> {
+    fn make(number: usize, held: &LinkFault, settings: Settings) -> io::Result<Lane> {
         let [entry, exit] = Lane::names(number);
         make_pair(&entry, &exit)?;
         // Dropping the lane removes the devices, so create it before the remaining steps.
@@ -180,7 +180,7 @@ impl Lane {
         Ok(lane)
     }
 
-    fn serves(&self, held: &HeldLink) -> bool {
+    fn serves(&self, held: &LinkFault) -> bool {
         self.until.is_none() && self.peers == held.peers
     }
 

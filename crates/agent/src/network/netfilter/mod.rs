@@ -26,8 +26,8 @@ use rustix::io::Errno;
 
 use self::batch::{Batch, GET_RULE, Hook, Table};
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
-use super::protocol::{HeldLink, Watched};
-use crate::AgentError;
+use super::protocol::{LinkFault, Watched};
+use crate::{AgentError, KernelOperation};
 pub(super) use redirect::{OWN_QUESTION, Redirection};
 pub(super) use rules::{Device, Lane, Wire};
 
@@ -49,12 +49,7 @@ impl Netfilter {
         let mut batch = Batch::begin(socket.messages());
         Table::ALL.into_iter().for_each(|table| batch.table(table));
         socket.tell(batch.end()).map_err(|why| match is_claimed(&why) {
-            true => AgentError::Kernel {
-                what:
-                    "claim the packet filter (requires NET_ADMIN, and no other firedrill agent in \
-                     this network namespace)",
-                why,
-            },
+            true => KernelOperation::ClaimPacketFilter.error(why),
             false => unable(why),
         })?;
         let egress = egress && has_egress(&mut socket).map_err(unable)?;
@@ -70,7 +65,7 @@ impl Netfilter {
     /// these lanes.
     pub(super) fn hold(
         &mut self,
-        links: &[HeldLink],
+        links: &[LinkFault],
         wires: &[Wire],
         lanes: &[Lane],
     ) -> io::Result<()> {
@@ -136,7 +131,7 @@ pub(super) fn is_claimed(why: &io::Error) -> bool {
 }
 
 fn unable(why: io::Error) -> AgentError {
-    AgentError::Kernel { what: "use nf_tables (requires Linux 5.12 or newer, with netdev)", why }
+    KernelOperation::UseNfTables.error(why)
 }
 
 /// Tests whether devices have a hook for the frames that they send, with an empty chain at the loopback device.

@@ -7,7 +7,7 @@ use super::expression::{End, Expressions, Refusal, Transport, Version};
 use super::selector::{Selector, selectors};
 use crate::network::interfaces::Interface;
 use crate::network::netem::loses_first;
-use crate::network::protocol::{HeldLink, Way};
+use crate::network::protocol::{Direction, LinkFault};
 use firedrill_core::condition::Delivery;
 
 /// Base of the mark that shaped frames carry on their second pass through an interface, so that they are not shaped
@@ -64,13 +64,13 @@ fn note(link: usize) -> String {
 /// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
 pub(super) fn write(
     batch: &mut Batch,
-    links: &[HeldLink],
+    links: &[LinkFault],
     wires: &[Wire],
     lanes: &[Lane],
     egress: bool,
 ) {
-    for way in [Way::In, Way::Out] {
-        let device = way == Way::In || egress;
+    for way in [Direction::In, Direction::Out] {
+        let device = way == Direction::In || egress;
         cuts(batch, links, way, if device { Table::Device } else { Table::Internet });
         refusals(batch, links, way);
     }
@@ -89,18 +89,18 @@ pub(super) fn write(
 }
 
 /// Returns the name of the chain for packets of this direction.
-fn chain(table: Table, way: Way) -> &'static str {
+fn chain(table: Table, way: Direction) -> &'static str {
     match (table, way) {
-        (Table::Device, Way::In) => "arriving",
-        (Table::Device, Way::Out) => "leaving",
-        (Table::Internet, Way::In) => "input",
-        (Table::Internet, Way::Out) => "output",
+        (Table::Device, Direction::In) => "arriving",
+        (Table::Device, Direction::Out) => "leaving",
+        (Table::Internet, Direction::In) => "input",
+        (Table::Internet, Direction::Out) => "output",
     }
 }
 
 /// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
 /// device.
-fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
+fn cuts(batch: &mut Batch, links: &[LinkFault], way: Direction, table: Table) {
     let (name, in_frame) = (chain(Table::Device, way), table == Table::Device);
     batch.empty_chain(table, name, (!in_frame).then_some(Hook::RerouteLast));
     if !in_frame {
@@ -160,8 +160,8 @@ fn cuts(batch: &mut Batch, links: &[HeldLink], way: Way, table: Table) {
 
 /// Drops the announcements of floating addresses that would cross a cut, so that a node cannot take such an address
 /// from a node on the other side.
-fn announcements(batch: &mut Batch, links: &[HeldLink], way: Way) {
-    let is_cut = |held: &&HeldLink| held.link.delivery == Delivery::Drop && held.ports.is_empty();
+fn announcements(batch: &mut Batch, links: &[LinkFault], way: Direction) {
+    let is_cut = |held: &&LinkFault| held.link.delivery == Delivery::Drop && held.ports.is_empty();
     for held in links.iter().filter(|held| held.way == way).filter(is_cut) {
         let mut drop_if = |condition: &dyn Fn(&mut Expressions)| {
             batch.rule(Table::Device, chain(Table::Device, way), "", |e| {
@@ -172,13 +172,13 @@ fn announcements(batch: &mut Batch, links: &[HeldLink], way: Way) {
         let [peers, assigned] = [&held.peers, &held.segment.assigned]
             .map(|all| all.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
         for version in [Version::V4, Version::V6] {
-            for mac in held.segment.hardware.iter().filter(|_| way == Way::In) {
+            for mac in held.segment.hardware.iter().filter(|_| way == Direction::In) {
                 drop_if(&|e| {
                     e.hardware(End::Source, *mac);
                     e.announcement(version, &peers, None);
                 });
             }
-            if way == Way::Out && !assigned.is_empty() {
+            if way == Direction::Out && !assigned.is_empty() {
                 drop_if(&|e| {
                     e.group_frame();
                     e.announcement(version, &assigned, None);
@@ -204,18 +204,20 @@ pub(super) fn lose(e: &mut Expressions, peer: IpAddr) {
 }
 
 /// Rejects packets. Resets and ICMP errors pass: they may come from a rule at the other hook or at the peer.
-fn refusals(batch: &mut Batch, links: &[HeldLink], way: Way) {
+fn refusals(batch: &mut Batch, links: &[LinkFault], way: Direction) {
     let (table, name) = (Table::Internet, chain(Table::Internet, way));
     let hook = match way {
-        Way::In => Hook::Input,
-        Way::Out => Hook::Output,
+        Direction::In => Hook::Input,
+        Direction::Out => Hook::Output,
     };
     batch.empty_chain(table, name, Some(hook));
     // Rules for a hook's own direction come first, so that their counters include the packets they rejected.
     // Outgoing packets have no Ethernet header yet.
     let refused: Vec<_> = selectors(links, way)
         .chain(selectors(links, way.other()))
-        .filter(|s| s.held.link.delivery.is_refusal() && (way == Way::In || s.address().is_some()))
+        .filter(|s| {
+            s.held.link.delivery.is_refusal() && (way == Direction::In || s.address().is_some())
+        })
         .collect();
     if refused.is_empty() {
         return;
@@ -262,17 +264,17 @@ fn leaving(device: &str) -> String {
 }
 
 /// Creates the chains of one interface, which jump to the drop rules.
-fn devices(batch: &mut Batch, links: &[HeldLink], wire: &Wire, egress: bool) {
+fn devices(batch: &mut Batch, links: &[LinkFault], wire: &Wire, egress: bool) {
     let (table, device) = (Table::Device, wire.interface.name.as_str());
     let (from, to) = (arriving(device), leaving(device));
     batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
-    batch.rule(table, &from, "", |e| e.jump(chain(table, Way::In)));
+    batch.rule(table, &from, "", |e| e.jump(chain(table, Direction::In)));
     if !egress {
         return;
     }
     batch.empty_chain(table, &to, Some(Hook::Egress(device)));
-    batch.rule(table, &to, "", |e| e.jump(chain(table, Way::Out)));
-    if links.iter().any(HeldLink::is_shaped) {
+    batch.rule(table, &to, "", |e| e.jump(chain(table, Direction::Out)));
+    if links.iter().any(LinkFault::is_shaped) {
         batch.rule(table, &to, "", |e| {
             e.marked(mark(&wire.interface));
             e.accept();
@@ -281,17 +283,17 @@ fn devices(batch: &mut Batch, links: &[HeldLink], wire: &Wire, egress: bool) {
 }
 
 /// Iterates over the selectors of the shaped links of this direction.
-fn shaped(links: &[HeldLink], way: Way) -> impl Iterator<Item = Selector<'_>> {
-    let passes = |held: &HeldLink| held.link.delivery != Delivery::Drop && held.is_shaped();
+fn shaped(links: &[LinkFault], way: Direction) -> impl Iterator<Item = Selector<'_>> {
+    let passes = |held: &LinkFault| held.link.delivery != Delivery::Drop && held.is_shaped();
     selectors(links, way).filter(move |selector| passes(selector.held))
 }
 
 /// Forwards frames to the agent's own shaper, and back to the interface.
-fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device) {
+fn through_tap(batch: &mut Batch, links: &[LinkFault], wire: &Wire, tap: &Device) {
     let (table, Interface { index, name, .. }) = (Table::Device, &wire.interface);
-    for selector in shaped(links, Way::Out) {
+    for selector in shaped(links, Direction::Out) {
         batch.rule(table, &leaving(name), &note(selector.number), |e| {
-            selector.write(e, Way::Out, true);
+            selector.write(e, Direction::Out, true);
             e.count();
             e.forward(tap.index);
         });
@@ -299,11 +301,11 @@ fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device)
     let back = format!("shaped {name}");
     batch.empty_chain(table, &back, Some(Hook::Ingress(&tap.name)));
     if let Some(hardware) = wire.interface.ethernet {
-        for selector in shaped(links, Way::In) {
+        for selector in shaped(links, Direction::In) {
             batch.rule(table, &arriving(name), &note(selector.number), |e| {
                 // Match only unicast frames: a broadcast would be sent back to the network.
                 e.received_by(hardware);
-                selector.write(e, Way::In, true);
+                selector.write(e, Direction::In, true);
                 e.count();
                 e.forward(tap.index);
             });
@@ -312,7 +314,7 @@ fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device)
         batch.rule(table, &back, "", |e| {
             e.received_by(hardware);
             e.receive();
-            e.jump(chain(table, Way::In));
+            e.jump(chain(table, Direction::In));
         });
         batch.rule(table, &back, "", |e| {
             e.received_by(hardware);
@@ -326,21 +328,21 @@ fn through_tap(batch: &mut Batch, links: &[HeldLink], wire: &Wire, tap: &Device)
 }
 
 /// Forwards frames into netem's lanes.
-fn into_lanes(batch: &mut Batch, links: &[HeldLink], wire: &Wire, lanes: &[Lane]) {
+fn into_lanes(batch: &mut Batch, links: &[LinkFault], wire: &Wire, lanes: &[Lane]) {
     let (table, to) = (Table::Device, leaving(&wire.interface.name));
-    for selector in shaped(links, Way::Out) {
+    for selector in shaped(links, Direction::Out) {
         let Selector { number, held, .. } = selector;
         let Some(lane) = lanes.iter().find(|lane| lane.link == Some(number)) else { continue };
         if loses_first(&held.link) {
             batch.rule(table, &to, &note(number), |e| {
-                selector.write(e, Way::Out, true);
+                selector.write(e, Direction::Out, true);
                 e.share(held.link.loss.fraction());
                 e.count();
                 e.drop();
             });
         }
         batch.rule(table, &to, &note(number), |e| {
-            selector.write(e, Way::Out, true);
+            selector.write(e, Direction::Out, true);
             e.count();
             e.mark(mark(&wire.interface));
             e.forward(lane.entry);

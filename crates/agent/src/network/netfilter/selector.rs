@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use super::expression::{End, Expressions, Version};
-use crate::network::protocol::{HeldLink, Mac, Way};
+use crate::network::protocol::{Direction, LinkFault, Mac};
 
 /// IP traffic without neighbour discovery, in parts that one rule each can match.
 const KINDS: [Kind; 3] = [Kind::V4, Kind::V6, Kind::IcmpV6];
@@ -29,12 +29,12 @@ enum By {
 pub(super) struct Selector<'a> {
     /// The index of the link.
     pub number: usize,
-    pub held: &'a HeldLink,
+    pub held: &'a LinkFault,
     by: By,
 }
 
 /// Iterates over the selectors of the links of this direction.
-pub(super) fn selectors(links: &[HeldLink], way: Way) -> impl Iterator<Item = Selector<'_>> {
+pub(super) fn selectors(links: &[LinkFault], way: Direction) -> impl Iterator<Item = Selector<'_>> {
     let links = links.iter().enumerate().filter(move |(_, held)| held.way == way);
     links.flat_map(|(number, held)| {
         let addresses = held.peers.iter().map(|peer| By::Address(peer.to_canonical()));
@@ -55,10 +55,10 @@ impl Selector<'_> {
     }
 
     /// Matches the packets that travel in this direction. `in_frame`: the rule is in the table of devices.
-    pub fn write(&self, e: &mut Expressions, way: Way, in_frame: bool) {
+    pub fn write(&self, e: &mut Expressions, way: Direction, in_frame: bool) {
         let end = match way {
-            Way::In => End::Source,
-            Way::Out => End::Destination,
+            Direction::In => End::Source,
+            Direction::Out => End::Destination,
         };
         let kind = match self.by {
             By::Address(address) => return e.address(end, address, in_frame),

@@ -29,7 +29,7 @@ use self::tap::Tap;
 pub(super) use self::tap::Trial;
 use super::interfaces::Interface;
 use super::netfilter::Wire;
-use super::protocol::{HeldLink, Shaping};
+use super::protocol::{LinkFault, Shaping};
 
 /// Maximum number of frames read from a device before due frames are sent.
 const AT_ONCE: usize = 32;
@@ -105,7 +105,7 @@ impl Shaper {
     }
 
     /// Replaces the shaped links with exactly these.
-    pub(super) fn set(&self, links: Vec<HeldLink>) {
+    pub(super) fn set(&self, links: Vec<LinkFault>) {
         self.shared.state().queue.set(links, Instant::now());
         self.shared.wake();
     }

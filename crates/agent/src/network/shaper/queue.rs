@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::fate::{Chances, Sway};
 use super::frame::{ends, flip, receiver, sender};
-use crate::network::protocol::{HeldLink, Way};
+use crate::network::protocol::{Direction, LinkFault};
 use firedrill_core::condition::Link;
 
 /// How far a rate-limited link may fall behind, as in the queues of routers.
@@ -51,7 +51,7 @@ pub(super) struct Queue {
     /// Number of frames so far. Breaks ties between frames that are due at the same time.
     came: u64,
     links: Vec<Shaped>,
-    by_address: HashMap<(Way, IpAddr), usize>,
+    by_address: HashMap<(Direction, IpAddr), usize>,
     /// Number of links so far. The numbers of removed links are not reused.
     numbers: u64,
     random: ChaCha8Rng,
@@ -84,7 +84,7 @@ struct Waiting {
 #[derive(Debug)]
 struct Shaped {
     number: u64,
-    held: HeldLink,
+    held: LinkFault,
     chances: Chances,
     sway: Sway,
     /// When the last frame has passed the bandwidth limit.
@@ -96,7 +96,7 @@ struct Shaped {
 impl Queue {
     /// Replaces the shaped links with exactly these. A link with the same addresses keeps its state; the queued
     /// frames of removed links become due.
-    pub(super) fn set(&mut self, links: Vec<HeldLink>, now: Instant) {
+    pub(super) fn set(&mut self, links: Vec<LinkFault>, now: Instant) {
         let mut before = std::mem::take(&mut self.links);
         for held in links {
             let same = before
@@ -134,8 +134,8 @@ impl Queue {
     pub(super) fn take(&mut self, line: Line, frame: &[u8], now: Instant) {
         let arrives = receiver(frame) == Some(line.hardware);
         let link = ends(frame).map(|[from, to]| match arrives {
-            true => (Way::In, from.to_canonical()),
-            false => (Way::Out, to.to_canonical()),
+            true => (Direction::In, from.to_canonical()),
+            false => (Direction::Out, to.to_canonical()),
         });
         let by_address = link.and_then(|link| self.by_address.get(&link).copied());
         let Some(at) = by_address.or_else(|| self.by_hardware(line, frame)) else {
@@ -178,7 +178,7 @@ impl Queue {
         let is_multicast = receiver[0] & 1 == 1 && sender(frame) == Some(line.hardware);
         self.links.iter().position(|Shaped { held, .. }| {
             let segment = &held.segment;
-            held.way == Way::Out
+            held.way == Direction::Out
                 && (segment.hardware.contains(&receiver) || is_multicast && segment.multicast)
         })
     }

@@ -8,7 +8,7 @@
 //! interrupted, so this also works for the first process of a namespace.
 //!
 //! A forked child inherits the modified pages with its own copy of the offset and deadline; exec removes them.
-//! [`Skewer::hold`] must therefore be called repeatedly, at intervals shorter than the lease. Each call finds new
+//! [`ClockSkewer::hold`] must therefore be called repeatedly, at intervals shorter than the lease. Each call finds new
 //! processes, skews them, and extends the deadline of all. Without these calls, processes see the correct time again
 //! when the lease expires.
 //!
@@ -47,7 +47,7 @@ use self::vdso::Vdso;
 use firedrill_core::condition::ClockSkew;
 
 pub use self::release::Released;
-pub use self::witness::{Measured, Witness, testify};
+pub use self::witness::{Measured, Witness, run_witness};
 
 /// Why clocks cannot be skewed on this machine.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +87,7 @@ pub struct Refusal {
     pub why: String,
 }
 
-/// The result of one [`Skewer::hold`].
+/// The result of one [`ClockSkewer::hold`].
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Held {
     /// Number of processes that are skewed now.
@@ -112,7 +112,7 @@ pub struct Reading {
 }
 
 /// Skews the clocks of processes.
-pub struct Skewer {
+pub struct ClockSkewer {
     proc: PathBuf,
     whom: Box<dyn Fn(u32) -> bool + Send + Sync>,
     vdso: Vdso,
@@ -122,14 +122,14 @@ pub struct Skewer {
 /// Attempts per process.
 const TRIES: usize = 3;
 
-impl Skewer {
+impl ClockSkewer {
     /// Creates a skewer for the selected processes under `proc` (a procfs, such as `/proc`). It never skews the
     /// calling process, which needs the correct time. Reads this process's own vDSO, which must be unmodified, and
     /// tests for about 20 ms whether this machine writes words atomically.
     pub fn new(
         proc: impl Into<PathBuf>,
         whom: impl Fn(u32) -> bool + Send + Sync + 'static,
-    ) -> Result<Skewer, ClockError> {
+    ) -> Result<ClockSkewer, ClockError> {
         if !cfg!(target_arch = "x86_64") {
             return Err(ClockError::Architecture(std::env::consts::ARCH));
         }
@@ -141,11 +141,11 @@ impl Skewer {
                 "it does not write memory words atomically, so threads could execute partial code";
             return Err(on_this_kernel(why.into()));
         }
-        Ok(Skewer { proc: proc.into(), whom: Box::new(whom), vdso, stub })
+        Ok(ClockSkewer { proc: proc.into(), whom: Box::new(whom), vdso, stub })
     }
 
     /// Sets the wall clock offset of each process to `skew`, for `lease` from now unless this is called again.
-    /// Idempotent; a zero skew is a [`Skewer::release`]. Blocks for about 0.1 ms per process.
+    /// Idempotent; a zero skew is a [`ClockSkewer::release`]. Blocks for about 0.1 ms per process.
     pub fn hold(&self, skew: ClockSkew, lease: Duration) -> Result<Held, ClockError> {
         if skew.is_none() {
             self.release(release::PATIENCE)?;
@@ -272,7 +272,7 @@ impl Skewer {
     }
 }
 
-impl std::fmt::Debug for Skewer {
+impl std::fmt::Debug for ClockSkewer {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         f.debug_struct("Skewer").field("proc", &self.proc).finish_non_exhaustive()
     }

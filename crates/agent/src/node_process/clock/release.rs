@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use super::process::{self, Memory};
 use super::stub::State;
 use super::vdso::Vdso;
-use super::{ClockError, Skewer, unread};
+use super::{ClockError, ClockSkewer, unread};
 use firedrill_core::condition::ClockSkew;
 
 /// Default time limit of a release.
@@ -48,7 +48,7 @@ struct Leaving {
     inside: Vec<u32>,
 }
 
-impl Skewer {
+impl ClockSkewer {
     /// Restores the correct time in all processes immediately, and then the original vDSO, within `patience`.
     /// Idempotent. Also cleans up after an earlier holder. If another holder starts a new skew meanwhile, that skew
     /// remains.

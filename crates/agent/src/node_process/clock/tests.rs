@@ -193,7 +193,7 @@ fn any_changed_byte_makes_the_image_foreign() {
 #[test]
 fn role() {
     if std::env::var(ROLE).is_ok() {
-        testify(std::io::stdin().lock(), std::io::stdout().lock()).unwrap();
+        run_witness(std::io::stdin().lock(), std::io::stdout().lock()).unwrap();
     }
 }
 
@@ -216,7 +216,7 @@ fn oddity(listing: &str) -> Option<String> {
     let (pid, vdso) = (witness.pid(), own_vdso().unwrap());
     let stub = Stub::of_listing(&vdso, listing).unwrap();
     let skewer =
-        Skewer { proc: "/proc".into(), whom: Box::new(move |other| other == pid), vdso, stub };
+        ClockSkewer { proc: "/proc".into(), whom: Box::new(move |other| other == pid), vdso, stub };
     // The closer the fraction is to one second, the more often the sum exceeds it.
     for text in ["+1h 999ms 999us 999ns", "-1h 1ns"] {
         let skew: ClockSkew = text.parse().unwrap();
@@ -262,7 +262,7 @@ fn unreadable_proc_is_reported() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
-    let skewer = Skewer::new(folder.path().join("none"), |_| true).unwrap();
+    let skewer = ClockSkewer::new(folder.path().join("none"), |_| true).unwrap();
     let error = skewer.hold("1s".parse().unwrap(), Duration::from_secs(1)).unwrap_err().to_string();
     assert!(error.contains("none: ") && error.contains("procfs"), "{error}");
 }

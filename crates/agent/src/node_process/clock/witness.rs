@@ -29,7 +29,7 @@ pub struct Measured {
 }
 
 impl Witness {
-    /// Starts a witness. The command must call [`testify`].
+    /// Starts a witness. The command must call [`run_witness`].
     pub fn start(mut command: Command) -> io::Result<Witness> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let asked = child.stdin.take();
@@ -90,7 +90,7 @@ const MONOTONIC: &str = "monotonic=";
 
 /// Runs a witness. It answers each line of input with its wall and monotonic clock, in seconds and nanoseconds, until
 /// the input ends.
-pub fn testify(questions: impl BufRead, mut answers: impl Write) -> io::Result<()> {
+pub fn run_witness(questions: impl BufRead, mut answers: impl Write) -> io::Result<()> {
     for question in questions.lines() {
         question?;
         let (wall, monotonic) =
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn witness_answers_every_line() {
         let mut answers = vec![];
-        testify(&b"\n\n"[..], &mut answers).unwrap();
+        run_witness(&b"\n\n"[..], &mut answers).unwrap();
         let answers = String::from_utf8(answers).unwrap();
         assert_eq!(answers.lines().count(), 2);
         assert!(

@@ -73,7 +73,7 @@ impl Undo {
         match self {
             Undo::ReapProcesses { run } => format!("firedrill heal {run}"),
             Undo::RemoveFolder(path) => format!("rm -r {}", path.display()),
-            Undo::Command(argv) | Undo::Teardown { argv, .. } => command::shown(argv),
+            Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
             Undo::Platform(change) => change.by_hand(),
         }
     }

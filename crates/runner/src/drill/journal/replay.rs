@@ -180,9 +180,9 @@ fn ran(
     give_up: &dyn Fn() -> bool,
 ) -> Result<Option<String>, String> {
     let ran = command::run_blocking(argv, limit, around, give_up);
-    ran.map(|()| Some(format!("ran {}", command::shown(argv)))).map_err(|e| match e {
-        CommandError::GivenUp { .. } => "interrupted".into(),
-        e => e.why(),
+    ran.map(|()| Some(format!("ran {}", command::quote(argv)))).map_err(|e| match e {
+        CommandError::Cancelled { .. } => "interrupted".into(),
+        e => e.reason(),
     })
 }
 
