@@ -199,7 +199,7 @@ pub(super) fn wrong_tls(client: &ClientSpec) -> Option<String> {
         },
         _ => return None,
     };
-    options.and_then(scenario::TlsOptions::wrong).or_else(|| tls?.config().err())
+    options.and_then(scenario::TlsOptions::wrong).or_else(|| Some(tls?.config().err()?.to_string()))
 }
 
 fn tls_of(options: scenario::TlsOptions) -> Tls {

@@ -24,5 +24,5 @@ fn delivery(endpoint: &Endpoint) -> Result<Delivery, String> {
     let access =
         Access { headers: headers.collect(), tls: tls.map(Into::into), ..Access::default() };
     let url = Secret::literal(url);
-    Delivery::new(name, access.builder(&url)?, url, receiver)
+    Delivery::new(name, &access, url, receiver).map_err(|e| e.to_string())
 }

@@ -137,7 +137,12 @@ async fn sslmode_has_the_meaning_of_libpq() {
     pair.set("ssl_cert_file = 'old.pem'");
     refused(&pair, login("drill", SslMode::VerifyCa, &ca), &["X.509 version 1"]).await;
     let old = Tls { identity: file("old.pem").zip(file("server.key")), ..full.clone() };
-    assert!(old.config().unwrap_err().contains("old.pem: the certificate has X.509 version 1"));
+    assert!(
+        old.config()
+            .unwrap_err()
+            .to_string()
+            .contains("old.pem: the certificate has X.509 version 1")
+    );
 
     pair.set("ssl_cert_file = 'expired.pem'");
     refused(&pair, login("drill", SslMode::VerifyCa, &ca), &["expired", "new certificate"]).await;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use reqwest::{Client, ClientBuilder, Proxy, Response};
 
+use crate::Error;
 use crate::tls::{self, Tls};
 use firedrill_core::secret::Secret;
 
@@ -37,55 +38,55 @@ pub enum Auth {
 
 impl Access {
     /// Creates the client for all requests to the server with this URL.
-    pub fn client(&self, url: &Secret) -> Result<Client, String> {
+    pub fn client(&self, url: &Secret) -> Result<Client, Error> {
         self.client_with(url, |builder| builder)
     }
 
-    /// Like [`Access::client`], with further options.
+    /// Like [`Access::client`], with further options. Probes, notifications and the registry get their client here.
     pub fn client_with(
         &self,
         url: &Secret,
         options: impl FnOnce(ClientBuilder) -> ClientBuilder,
-    ) -> Result<Client, String> {
-        options(self.builder(url)?)
-            .build()
-            .map_err(|e| format!("cannot create the HTTP client: {e}"))
+    ) -> Result<Client, Error> {
+        options(self.builder(url)?).build().map_err(Error::Build)
     }
 
     /// The options of the client: login, TLS and proxy.
-    pub fn builder(&self, url: &Secret) -> Result<ClientBuilder, String> {
-        let revealed = |secret: &Secret, what: &str| {
-            secret.reveal().map(str::to_string).ok_or_else(|| format!("the {what} is unknown"))
+    fn builder(&self, url: &Secret) -> Result<ClientBuilder, Error> {
+        let reveal = |secret: &Secret, option| {
+            secret.reveal().map(str::to_string).ok_or(Error::UnresolvedSecret { option })
         };
         let mut headers = HeaderMap::new();
         for (name, value) in &self.headers {
             let key = HeaderName::from_bytes(name.as_bytes());
-            let key = key.map_err(|_| format!("`{name}` is not the name of a header"))?;
-            headers.insert(key, header(&revealed(value, "value of a header")?, name)?);
+            let key = key.map_err(|_| Error::InvalidHeaderName { name: name.clone() })?;
+            headers.insert(key, sensitive_header(&reveal(value, "value of a header")?, name)?);
         }
         match &self.auth {
             None => {}
             Some(Auth::Token(token)) => {
-                let value = format!("Bearer {}", revealed(token, "token")?.trim());
-                headers.insert(AUTHORIZATION, header(&value, "token")?);
+                let value = format!("Bearer {}", reveal(token, "token")?.trim());
+                headers.insert(AUTHORIZATION, sensitive_header(&value, "token")?);
             }
             Some(Auth::Basic(user, password)) => {
                 use base64::Engine;
-                let pair = format!("{user}:{}", revealed(password, "password")?);
+                let pair = format!("{user}:{}", reveal(password, "password")?);
                 let pair = base64::engine::general_purpose::STANDARD.encode(pair);
-                headers.insert(AUTHORIZATION, header(&format!("Basic {pair}"), "password")?);
+                headers
+                    .insert(AUTHORIZATION, sensitive_header(&format!("Basic {pair}"), "password")?);
             }
         }
         let needs_no_tls = url.reveal().is_some_and(|url| url.starts_with("http:"));
         let config = match self.tls.clone().unwrap_or_default().config() {
             // Images such as the agent's have no authorities.
-            Err(_) if self.tls.is_none() && needs_no_tls => tls::trusting_none()?,
+            Err(_) if self.tls.is_none() && needs_no_tls => tls::plain()?,
             config => config?,
         };
         let proxy = match &self.proxy {
-            Some(proxy) => Proxy::all(revealed(proxy, "proxy")?)
-                .map_err(|_| "`proxy` is not the URL of a proxy")?,
-            None => crate::proxy::of_environment(),
+            Some(proxy) => {
+                Proxy::all(reveal(proxy, "proxy")?).map_err(|_| Error::InvalidProxyOption)?
+            }
+            None => crate::proxy::from_environment(),
         };
         Ok(Client::builder()
             .user_agent(concat!("firedrill/", env!("CARGO_PKG_VERSION")))
@@ -97,21 +98,26 @@ impl Access {
     }
 }
 
-fn header(value: &str, what: &str) -> Result<HeaderValue, String> {
-    let wrong = |_| format!("`{what}` contains a character that a header cannot have");
-    let mut value = HeaderValue::from_str(value).map_err(wrong)?;
+fn sensitive_header(value: &str, name: &str) -> Result<HeaderValue, Error> {
+    let invalid = |_| Error::InvalidHeaderValue { name: name.into() };
+    let mut value = HeaderValue::from_str(value).map_err(invalid)?;
     value.set_sensitive(true);
     Ok(value)
 }
 
-/// Reads the body of an answer. `None`: it is too long.
-pub async fn body(mut answer: Response) -> reqwest::Result<Option<Vec<u8>>> {
-    if answer.content_length().is_some_and(|length| length > BODY_MAX as u64) {
+/// Reads the body of an answer to a probe. `None`: it is too long.
+pub async fn body(response: Response) -> reqwest::Result<Option<Vec<u8>>> {
+    body_up_to(response, BODY_MAX).await
+}
+
+/// Reads the body of an answer. `None`: it has more than `limit` bytes.
+pub async fn body_up_to(mut response: Response, limit: usize) -> reqwest::Result<Option<Vec<u8>>> {
+    if response.content_length().is_some_and(|length| length > limit as u64) {
         return Ok(None);
     }
     let mut body = vec![];
-    while let Some(chunk) = answer.chunk().await? {
-        if body.len() + chunk.len() > BODY_MAX {
+    while let Some(chunk) = response.chunk().await? {
+        if body.len() + chunk.len() > limit {
             return Ok(None);
         }
         body.extend_from_slice(&chunk);

@@ -10,42 +10,44 @@ use hyper::header::HeaderValue;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use percent_encoding::percent_decode_str;
 
+use crate::Error;
+
 /// Reads an environment variable in both letter cases. An empty one counts as unset.
 pub fn environment(name: &str) -> Option<String> {
     let read = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     read(name).or_else(|| read(&name.to_ascii_lowercase()))
 }
 
-/// Returns the proxy for connections to `server`. `own` is the cluster's `proxy-url`, for which `NO_PROXY` has no
+/// Returns the proxy for connections to `server`. `explicit` is the cluster's `proxy-url`, for which `NO_PROXY` has no
 /// effect. `environment` returns the value of a variable by its upper-case name.
 pub fn choose(
-    own: Option<&str>,
+    explicit: Option<&str>,
     server: &Uri,
     environment: impl Fn(&str) -> Option<String>,
-) -> Result<Option<Uri>, String> {
-    if let Some(own) = own {
-        return parse(own).map(Some).ok_or_else(|| "`proxy-url` is not a URL".into());
+) -> Result<Option<Uri>, Error> {
+    if let Some(explicit) = explicit {
+        return parse(explicit).map(Some).ok_or(Error::InvalidClusterProxy);
     }
     let variable = if server.scheme_str() == Some("http") { "HTTP_PROXY" } else { "HTTPS_PROXY" };
     let Some(proxy) = environment(variable) else { return Ok(None) };
     let excluded = environment("NO_PROXY").is_some_and(|list| excludes(&list, server));
-    if excluded || is_here(server) {
+    if excluded || is_loopback(server) {
         return Ok(None);
     }
-    parse(&proxy).map(Some).ok_or_else(|| format!("{variable} is not a URL"))
+    parse(&proxy).map(Some).ok_or(Error::InvalidProxyVariable { variable })
 }
 
 /// The proxies of the environment for probes and receivers, which also read `ALL_PROXY`. Chooses for each server,
 /// because a redirect may lead to another one.
-pub fn of_environment() -> reqwest::Proxy {
+pub(crate) fn from_environment() -> reqwest::Proxy {
     let variable = |name: &str| match name {
         "NO_PROXY" => environment(name),
         _ => environment(name).or_else(|| environment("ALL_PROXY")),
     };
     reqwest::Proxy::custom(move |url| {
-        let proxy = choose(None, &url.as_str().parse().ok()?, variable).unwrap_or_else(|why| {
+        let proxy = choose(None, &url.as_str().parse().ok()?, variable).unwrap_or_else(|error| {
             static WARNED: std::sync::Once = std::sync::Once::new();
-            WARNED.call_once(|| tracing::warn!("{why}; connecting without a proxy"));
+            WARNED.call_once(|| tracing::warn!("{error}; connecting without a proxy"));
             None
         });
         proxy.map(|proxy| proxy.to_string())
@@ -84,7 +86,7 @@ fn host(server: &Uri) -> &str {
 }
 
 /// Whether the server is on this machine. Such a server is never accessed through a proxy of the environment.
-fn is_here(server: &Uri) -> bool {
+fn is_loopback(server: &Uri) -> bool {
     let host = host(server);
     host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
@@ -103,22 +105,22 @@ fn excludes(list: &str, server: &Uri) -> bool {
         if let (Some((network, bits)), Some(address)) = (entry.split_once('/'), address) {
             return network.parse().is_ok_and(|network| contains(network, bits, address));
         }
-        let (entry, own_port) = match entry.rsplit_once(':') {
+        let (entry, entry_port) = match entry.rsplit_once(':') {
             Some((host, port)) if !host.contains(':') || host.ends_with(']') => (host, Some(port)),
             _ => (entry.as_str(), None),
         };
         let entry = entry.trim_matches(['[', ']']);
-        let is_named = match (address, entry.parse::<IpAddr>()) {
+        let host_matches = match (address, entry.parse::<IpAddr>()) {
             (Some(address), other) => other == Ok(address),
             (None, Ok(_)) => false,
             (None, Err(_)) => {
                 let domain = entry.strip_prefix('*').unwrap_or(entry);
                 let bare = domain.strip_prefix('.').unwrap_or(domain);
-                let below = name.strip_suffix(bare).is_some_and(|rest| rest.ends_with('.'));
-                !bare.is_empty() && (below || name == domain)
+                let is_subdomain = name.strip_suffix(bare).is_some_and(|rest| rest.ends_with('.'));
+                !bare.is_empty() && (is_subdomain || name == domain)
             }
         };
-        is_named && own_port.is_none_or(|own| own == port)
+        host_matches && entry_port.is_none_or(|entry_port| entry_port == port)
     })
 }
 
@@ -138,26 +140,30 @@ fn contains(network: IpAddr, bits: &str, address: IpAddr) -> bool {
 mod tests {
     use super::*;
 
-    fn chosen(own: Option<&str>, server: &str, variables: &[(&str, &str)]) -> Option<String> {
+    fn proxy_for(
+        explicit: Option<&str>,
+        server: &str,
+        variables: &[(&str, &str)],
+    ) -> Option<String> {
         let read = |name: &str| {
             variables.iter().find(|(other, _)| *other == name).map(|(_, value)| value.to_string())
         };
-        choose(own, &server.parse().unwrap(), read).unwrap().map(|uri| uri.to_string())
+        choose(explicit, &server.parse().unwrap(), read).unwrap().map(|uri| uri.to_string())
     }
 
     #[test]
     fn proxy_comes_from_the_cluster_or_the_environment() {
         let server = "https://k8s.example.com:6443";
         let set = [("HTTPS_PROXY", "proxy:3128"), ("NO_PROXY", "example.com")];
-        assert_eq!(chosen(None, server, &[]), None);
-        assert_eq!(chosen(None, server, &set[..1]).unwrap(), "http://proxy:3128/");
-        assert_eq!(chosen(None, server, &set), None);
-        assert_eq!(chosen(None, "http://k8s.example.com", &set[..1]), None, "another scheme");
-        let own = Some("socks5://bastion:1080");
-        assert_eq!(chosen(own, server, &set).unwrap(), "socks5://bastion:1080/");
-        for here in ["https://127.0.0.1:6443", "https://localhost:6443", "https://[::1]:6443"] {
-            assert_eq!(chosen(None, here, &set[..1]), None, "{here}");
-            assert!(chosen(own, here, &set).is_some(), "{here}");
+        assert_eq!(proxy_for(None, server, &[]), None);
+        assert_eq!(proxy_for(None, server, &set[..1]).unwrap(), "http://proxy:3128/");
+        assert_eq!(proxy_for(None, server, &set), None);
+        assert_eq!(proxy_for(None, "http://k8s.example.com", &set[..1]), None, "another scheme");
+        let explicit = Some("socks5://bastion:1080");
+        assert_eq!(proxy_for(explicit, server, &set).unwrap(), "socks5://bastion:1080/");
+        for loopback in ["https://127.0.0.1:6443", "https://localhost:6443", "https://[::1]:6443"] {
+            assert_eq!(proxy_for(None, loopback, &set[..1]), None, "{loopback}");
+            assert!(proxy_for(explicit, loopback, &set).is_some(), "{loopback}");
         }
     }
 

@@ -10,8 +10,10 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
 };
+
+use crate::error::{Error, VERSION_1};
 
 /// The TLS options of a client.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -24,21 +26,14 @@ pub struct Tls {
     pub server_name: Option<String>,
 }
 
-/// The configuration of a client that trusts no server, for connections without TLS.
-pub fn trusting_none() -> Result<ClientConfig, String> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
-    Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
-}
-
 impl Tls {
     /// Reads the files. The error names the file and what is wrong with it.
-    pub fn config(&self) -> Result<ClientConfig, String> {
+    pub fn config(&self) -> Result<ClientConfig, Error> {
         self.config_for(Trust::Name)
     }
 
     /// Like [`Tls::config`], for a client that trusts these servers.
-    pub fn config_for(&self, trust: Trust) -> Result<ClientConfig, String> {
+    pub fn config_for(&self, trust: Trust) -> Result<ClientConfig, Error> {
         let provider = Arc::new(ring::default_provider());
         let name = self.name()?;
         let verifier: Arc<dyn ServerCertVerifier> = match trust {
@@ -47,50 +42,55 @@ impl Tls {
                 let roots = Arc::new(self.roots()?);
                 let inner =
                     WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider));
-                let inner = inner.build().map_err(|e| format!("no usable authority: {e}"))?;
+                let inner = inner.build().map_err(Error::NoUsableAuthority)?;
                 let pinned = self.ca.as_deref().map(certificates).transpose()?.unwrap_or_default();
                 Arc::new(Verifier { inner, name, any_name: trust == Trust::Authority, pinned })
             }
         };
         let builder = ClientConfig::builder_with_provider(provider);
-        let builder = builder.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
+        let builder = builder.with_safe_default_protocol_versions()?;
         let builder = builder.dangerous().with_custom_certificate_verifier(verifier);
         match &self.identity {
             None => Ok(builder.with_no_client_auth()),
             Some((cert, key)) => {
                 let chain = certificates(cert)?;
-                let private = private_key(key)?;
-                builder.with_client_auth_cert(chain, private).map_err(|e| match is_version_1(&e) {
-                    true => format!("{}: {VERSION_1}", cert.display()),
-                    false => {
-                        format!("{} does not belong to {}: {e}", key.display(), cert.display())
+
+                builder.with_client_auth_cert(chain, private_key(key)?).map_err(|e| {
+                    match is_version_1(&e) {
+                        true => Error::Version1Certificate { path: cert.clone() },
+                        false => Error::KeyMismatch {
+                            key: key.clone(),
+                            cert: cert.clone(),
+                            source: e.into(),
+                        },
                     }
                 })
             }
         }
     }
 
-    pub fn name(&self) -> Result<Option<ServerName<'static>>, String> {
+    /// Parses `server_name`.
+    pub fn name(&self) -> Result<Option<ServerName<'static>>, Error> {
         let name = self.server_name.clone().map(ServerName::try_from).transpose();
-        name.map_err(|_| "`server_name` is neither a host name nor an IP address".into())
+        name.map_err(|_| Error::InvalidServerName)
     }
 
-    fn roots(&self) -> Result<RootCertStore, String> {
+    fn roots(&self) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
         match &self.ca {
             Some(file) => {
                 for certificate in certificates(file)? {
-                    let refused = |e| format!("{}: not an authority: {e}", file.display());
-                    roots.add(certificate).map_err(refused)?;
+                    roots.add(certificate).map_err(|e| Error::InvalidAuthority {
+                        path: file.clone(),
+                        source: e.into(),
+                    })?;
                 }
             }
             None => {
                 let found = rustls_native_certs::load_native_certs().certs;
                 roots.add_parsable_certificates(found);
                 if roots.is_empty() {
-                    return Err("the system has no list of authorities: install \
-                        `ca-certificates`, or set `tls: {ca: FILE}`"
-                        .into());
+                    return Err(Error::NoSystemAuthorities);
                 }
             }
         }
@@ -110,51 +110,39 @@ pub enum Trust {
 }
 
 /// For connections without TLS: it trusts no authority, and reads no file.
-pub fn plain() -> Result<ClientConfig, String> {
+pub fn plain() -> Result<ClientConfig, Error> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().map_err(|e| e.to_string())?;
+    let builder = builder.with_safe_default_protocol_versions()?;
     Ok(builder.with_root_certificates(RootCertStore::empty()).with_no_client_auth())
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
-    let shown = file.display();
-    let text = read(file)?;
-    let all = CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>();
-    let all = all.map_err(|e| format!("{shown}: cannot be read as a certificate: {e}"))?;
-    match all.is_empty() {
-        true if is_binary(&text) => Err(format!(
-            "{shown}: it is not in PEM format; convert it: `openssl x509 -inform der -in {shown} \
-             -out FILE`"
-        )),
-        true => Err(format!("{shown}: it contains no certificate in PEM format")),
-        false => Ok(all),
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let (text, path) = (read(file)?, file.to_path_buf());
+    match CertificateDer::pem_slice_iter(&text).collect::<Result<Vec<_>, _>>() {
+        Err(source) => Err(Error::InvalidCertificate { path, source }),
+        Ok(chain) if !chain.is_empty() => Ok(chain),
+        Ok(_) if is_der(&text) => Err(Error::DerCertificate { path }),
+        Ok(_) => Err(Error::NoCertificate { path }),
     }
 }
 
-fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, String> {
-    let shown = file.display();
-    let text = read(file)?;
+fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>, Error> {
+    let (text, path) = (read(file)?, file.to_path_buf());
     if memchr::memmem::find(&text, b"ENCRYPTED").is_some() {
-        return Err(format!(
-            "{shown}: the key is encrypted with a password; decrypt it: `openssl pkey -in {shown} \
-             -out FILE`"
-        ));
+        return Err(Error::EncryptedKey { path });
     }
-    PrivateKeyDer::from_pem_slice(&text).map_err(|e| match is_binary(&text) {
-        true => format!(
-            "{shown}: it is not in PEM format; convert it: `openssl pkey -inform der -in {shown} \
-             -out FILE`"
-        ),
-        false => format!("{shown}: no private key: {e}"),
+    PrivateKeyDer::from_pem_slice(&text).map_err(|source| match is_der(&text) {
+        true => Error::DerKey { path },
+        false => Error::NoKey { path, source },
     })
 }
 
-fn read(file: &Path) -> Result<Vec<u8>, String> {
-    std::fs::read(file).map_err(|e| format!("{}: {e}", file.display()))
+fn read(file: &Path) -> Result<Vec<u8>, Error> {
+    std::fs::read(file).map_err(|source| Error::Read { path: file.into(), source })
 }
 
 /// Whether a file may be in DER format, which begins with the tag of a sequence.
-fn is_binary(text: &[u8]) -> bool {
+fn is_der(text: &[u8]) -> bool {
     text.first() == Some(&0x30)
 }
 
@@ -177,15 +165,15 @@ impl ServerCertVerifier for Verifier {
         server_name: &ServerName<'_>,
         ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<ServerCertVerified, rustls::Error> {
         let name = self.name.as_ref().unwrap_or(server_name);
         // rustls compares the name last.
         match self.inner.verify_server_cert(end_entity, intermediates, name, ocsp_response, now) {
-            Err(Error::InvalidCertificate(
+            Err(rustls::Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if self.any_name => Ok(ServerCertVerified::assertion()),
             // A certificate that is its own authority. rustls has verified its dates before this error.
-            Err(Error::InvalidCertificate(CertificateError::Other(_)))
+            Err(rustls::Error::InvalidCertificate(CertificateError::Other(_)))
                 if self.pinned.iter().any(|pinned| pinned == end_entity) =>
             {
                 if !self.any_name {
@@ -202,7 +190,7 @@ impl ServerCertVerifier for Verifier {
         message: &[u8],
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         self.inner.verify_tls12_signature(message, cert, dss)
     }
 
@@ -211,7 +199,7 @@ impl ServerCertVerifier for Verifier {
         message: &[u8],
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         self.inner.verify_tls13_signature(message, cert, dss)
     }
 
@@ -232,7 +220,7 @@ impl ServerCertVerifier for NoVerifier {
         _: &ServerName<'_>,
         _: &[u8],
         _: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<ServerCertVerified, rustls::Error> {
         Ok(ServerCertVerified::assertion())
     }
 
@@ -241,7 +229,7 @@ impl ServerCertVerifier for NoVerifier {
         _: &[u8],
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         Ok(HandshakeSignatureValid::assertion())
     }
 
@@ -250,7 +238,7 @@ impl ServerCertVerifier for NoVerifier {
         _: &[u8],
         _: &CertificateDer<'_>,
         _: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         Ok(HandshakeSignatureValid::assertion())
     }
 
@@ -262,17 +250,17 @@ impl ServerCertVerifier for NoVerifier {
 /// What a message says of a connection that failed because of a certificate.
 pub const REJECTED: &str = "TLS: certificate rejected";
 
-/// Why a request got no answer.
-pub fn explained(error: &reqwest::Error) -> String {
+/// Describes why a request got no answer.
+pub fn describe(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "time-out".into();
     }
-    rejection(error).unwrap_or_else(|| super::innermost(error))
+    rejection(error).unwrap_or_else(|| super::root_cause(error))
 }
 
 /// Explains why the client or the server rejected a certificate. `None`: the error has another cause.
 pub fn rejection(error: &reqwest::Error) -> Option<String> {
-    find(error).and_then(rejected)
+    find(error).and_then(describe_rejection)
 }
 
 /// What a message says of a server that does not answer a TLS handshake, but other requests.
@@ -286,77 +274,76 @@ pub const EXPECTED: &str = "the server expects TLS; set `tls`, such as `{ca: FIL
 /// cause.
 pub fn mismatch(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     match find(error)? {
-        Error::InvalidMessage(_) => Some(NOT_USED.into()),
-        other => rejected(other),
+        rustls::Error::InvalidMessage(_) => Some(NOT_USED.into()),
+        other => describe_rejection(other),
     }
 }
 
 /// Explains why no request to this URL succeeds, if the server answers only with TLS, or only without it.
 pub async fn wrong_scheme(url: Option<&str>) -> Option<&'static str> {
     let url = url?;
-    let (other, why) = match url.strip_prefix("https://") {
+    let (other, hint) = match url.strip_prefix("https://") {
         Some(rest) => (format!("http://{rest}"), NOT_USED),
         None => (url.replacen("http://", "https://", 1), EXPECTED),
     };
-    (!speaks(url).await && speaks(&other).await).then_some(why)
+    (!accepts_scheme(url).await && accepts_scheme(&other).await).then_some(hint)
 }
 
 /// Whether the server answers with the protocol of this URL.
-async fn speaks(url: &str) -> bool {
-    let Ok(any) = Tls::default().config_for(Trust::Anything) else { return false };
+async fn accepts_scheme(url: &str) -> bool {
+    let Ok(trust_all) = Tls::default().config_for(Trust::Anything) else { return false };
     let http = reqwest::Client::builder()
         .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .timeout(std::time::Duration::from_secs(1))
-        .tls_backend_preconfigured(any)
+        .tls_backend_preconfigured(trust_all)
         .build();
     let Ok(http) = http else { return false };
     let is_secure = url.starts_with("https:");
     match http.request(reqwest::Method::OPTIONS, url).send().await {
         // Many servers answer requests without TLS by this status, or redirect them.
-        Ok(answer) => is_secure || !(answer.status() == 400 || answer.status().is_redirection()),
+        Ok(response) => {
+            is_secure || !(response.status() == 400 || response.status().is_redirection())
+        }
         // The server understood the handshake, and refused it.
-        Err(e) => is_secure && matches!(find(&e), Some(Error::AlertReceived(_))),
+        Err(e) => is_secure && matches!(find(&e), Some(rustls::Error::AlertReceived(_))),
     }
 }
 
-/// The remedy for a certificate without extensions, which older versions of `openssl x509 -req` create by default.
-const VERSION_1: &str = "the certificate has X.509 version 1, which is not supported; issue one \
-    of version 3, for example with the extension `subjectAltName`";
-
 /// rustls has no variant for this error, and does not export the type of its source.
-fn is_version_1(error: &Error) -> bool {
+fn is_version_1(error: &rustls::Error) -> bool {
     format!("{error:?}").contains("UnsupportedCertVersion")
 }
 
 /// Explains why the client or the server rejected a certificate.
-fn rejected(error: &Error) -> Option<String> {
-    use CertificateError as Wrong;
+fn describe_rejection(error: &rustls::Error) -> Option<String> {
     let remedy = match error {
-        Error::InvalidCertificate(wrong) => match wrong {
+        rustls::Error::InvalidCertificate(cause) => match cause {
             _ if is_version_1(error) => VERSION_1,
-            Wrong::NotValidForNameContext { presented, .. } if presented.is_empty() => {
+            CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
                 "the common name does not count: the server needs a certificate with the extension \
                  `subjectAltName`"
             }
-            Wrong::Expired | Wrong::ExpiredContext { .. } => "the server needs a new certificate",
-            Wrong::NotValidForName | Wrong::NotValidForNameContext { .. } => {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                "the server needs a new certificate"
+            }
+            CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
                 "`tls: {server_name: NAME}` sets the name to expect"
             }
             _ => "`tls: {ca: FILE}` names the authority to trust",
         },
-        Error::AlertReceived(_) => "`tls: {cert: FILE, key: FILE}` identifies the client",
+        rustls::Error::AlertReceived(_) => "`tls: {cert: FILE, key: FILE}` identifies the client",
         _ => return None,
     };
     Some(format!("{REJECTED}: {error}; {remedy}"))
 }
 
 /// Returns the TLS error that caused this error.
-pub fn find<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Error> {
+pub fn find<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
     type Shared = Arc<dyn std::error::Error + Send + Sync>;
     let mut next = Some(error);
     while let Some(error) = next {
-        if let Some(tls) = error.downcast_ref::<Error>() {
+        if let Some(tls) = error.downcast_ref::<rustls::Error>() {
             return Some(tls);
         }
         // The source of an I/O error is that of the error in it, not that error itself. The same applies to an `Arc`.

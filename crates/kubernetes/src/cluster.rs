@@ -134,7 +134,7 @@ pub(super) async fn connect(which: &Which) -> Result<Cluster, TargetError> {
     if super::kubeconfig::is_in_a_file(which) {
         let own = super::kubeconfig::proxy_url(which);
         config.proxy_url = proxy::choose(own.as_deref(), &config.cluster_url, proxy::environment)
-            .map_err(|why| no_cluster(&why))?;
+            .map_err(|why| no_cluster(&why.to_string()))?;
     }
     if let Some(proxy) = config.proxy_url.as_ref().and_then(|proxy| proxy.host()) {
         server += &format!(" (through the proxy {proxy})");

@@ -71,7 +71,11 @@ struct Answer<T> {
 impl Api {
     /// Creates a client for the server with this URL.
     pub fn new(access: &Access, url: Secret) -> Result<Api, String> {
-        Ok(Api { client: access.client(&url)?, url, timeout: access.timeout })
+        Ok(Api {
+            client: access.client(&url).map_err(|e| e.to_string())?,
+            url,
+            timeout: access.timeout,
+        })
     }
 
     /// Requests `/api/v1/ENDPOINT`, and returns the answer's `data`.
@@ -110,7 +114,7 @@ impl Api {
             Ok(Ok((.., None))) => Err(Failure::Permanent(web::too_long())),
             Ok(Err(error)) => match tls::rejection(&error) {
                 Some(why) => Err(Failure::Permanent(why)),
-                None => Err(Failure::Unavailable(tls::explained(&error))),
+                None => Err(Failure::Unavailable(tls::describe(&error))),
             },
             Err(_) => Err(Failure::Unavailable("time-out".into())),
         }

@@ -55,7 +55,8 @@ impl Page {
             }
         });
         let client = access
-            .client_with(&url, |builder| builder.redirect(redirects).pool_max_idle_per_host(0))?;
+            .client_with(&url, |builder| builder.redirect(redirects).pool_max_idle_per_host(0))
+            .map_err(|e| e.to_string())?;
         Ok(Page { client, url, expected })
     }
 
@@ -92,7 +93,7 @@ impl Probe for Page {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
         Box::pin(async {
             let url = self.url.reveal().ok_or("the URL is unknown")?;
-            let failed = |error| Ok(SampleValue::Fails(tls::explained(&error)));
+            let failed = |error| Ok(SampleValue::Fails(tls::describe(&error)));
             self.request(url).await.unwrap_or_else(failed).map(Reading::from)
         })
     }

@@ -71,7 +71,8 @@ impl Connections {
         })?;
         let connector = connector.https_or_http().enable_http1();
         let client = Client::builder(TokioExecutor::new());
-        let proxy = proxy::choose(None, origin, proxy::environment).map_err(RegistryError::Here)?;
+        let proxy = proxy::choose(None, origin, proxy::environment)
+            .map_err(|e| RegistryError::Here(e.to_string()))?;
         let Some(proxy) = proxy else {
             return Ok(Connections::Direct(client.build(connector.build())));
         };

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use reqwest::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
 use reqwest::redirect::Policy;
-use reqwest::{Client, ClientBuilder, Response, Url};
+use reqwest::{Client, Response, Url};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Method, Notice, Receiver, Request};
 use firedrill_core::runtime;
 use firedrill_core::secret::{Secret, scrub};
+use firedrill_http::client::Access;
 
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,20 +47,20 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// `name`: the receiver's name in the report. `client`: the options to reach it and to log in.
+    /// `name`: the receiver's name in the report. `access`: the options to reach it and to log in.
     pub fn new(
         name: String,
-        client: ClientBuilder,
+        access: &Access,
         url: Secret,
         receiver: Receiver,
-    ) -> Result<Delivery, String> {
+    ) -> Result<Delivery, firedrill_http::Error> {
         // Other redirects replace the request with a GET, which loses the notification.
         let redirects = Policy::custom(|attempt| match attempt.status().as_u16() {
             307 | 308 if attempt.previous().len() <= REDIRECTS_MAX => attempt.follow(),
             _ => attempt.stop(),
         });
-        let client = client.redirect(redirects).timeout(TIMEOUT).build();
-        let client = client.map_err(|e| format!("cannot create the HTTP client: {e}"))?;
+        let client =
+            access.client_with(&url, |builder| builder.redirect(redirects).timeout(TIMEOUT))?;
         Ok(Delivery { name, client, url, receiver })
     }
 }

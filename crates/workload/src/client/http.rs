@@ -25,7 +25,7 @@ use tokio::time::timeout;
 
 use super::failure::{Failure as Unready, retry};
 use super::tls::{self, Tls};
-use super::{Client, ClientError, Driver, innermost};
+use super::{Client, ClientError, Driver, root_cause};
 use balancer::{Balancer, Position, Server};
 use connection::{Connection, Failure};
 use firedrill_check::history::{Call, Outcome, Process, Reply};
@@ -139,7 +139,8 @@ impl Http {
         };
         let name = tls.as_ref().and_then(|tls| tls.server_name.clone());
         let name = name.filter(|name| name.parse::<std::net::IpAddr>().is_err());
-        let tls = tls.map_or_else(tls::plain, |tls| tls.config()).map_err(error)?;
+        let tls =
+            tls.map_or_else(tls::plain, |tls| tls.config()).map_err(|e| error(e.to_string()))?;
         let (book, requests) = (book.clone(), Requests::new(requests));
         let service =
             Service { book, nodes, place, requests, login, probe, is_strict, timeout, tls, name };

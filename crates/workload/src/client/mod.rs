@@ -25,7 +25,7 @@ pub mod store;
 mod tls_stream;
 
 pub use firedrill_core::ssl_mode;
-pub use firedrill_http::{innermost, tls};
+pub use firedrill_http::{root_cause, tls};
 
 use futures::future::BoxFuture;
 

@@ -27,8 +27,8 @@ impl std::fmt::Debug for Encryption {
 impl Encryption {
     /// Reads the files of `tls`.
     pub(super) fn new(tls: &Tls, trust: Trust) -> Result<Encryption, String> {
-        let connector = Arc::new(tls.config_for(trust)?).into();
-        Ok(Encryption { connector, name: tls.name()? })
+        let connector = Arc::new(tls.config_for(trust).map_err(|e| e.to_string())?).into();
+        Ok(Encryption { connector, name: tls.name().map_err(|e| e.to_string())? })
     }
 
     /// Performs the handshake on a new connection to `host`.

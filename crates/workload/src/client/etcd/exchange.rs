@@ -45,7 +45,7 @@ pub(super) async fn send(
 
 /// Classifies a failed exchange. Without a connection, no request was sent.
 fn lost(error: &reqwest::Error) -> Trouble {
-    let why = tls::explained(error);
+    let why = tls::describe(error);
     match error.is_connect() || error.is_builder() {
         true => Trouble::definite(format!("no connection: {why}")),
         false => Trouble::in_doubt(format!("connection lost: {why}")),

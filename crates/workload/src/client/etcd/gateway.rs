@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::exchange::{Trouble, send};
 use super::login::Login;
-use crate::client::innermost;
+use crate::client::root_cause;
 use firedrill_check::inventory::{AddressBook, NodeId};
 
 /// etcd's refusals of a token: it has expired, the member was restarted, or users or roles have changed since the
@@ -70,7 +70,7 @@ impl Gateway {
             .connect_timeout(timeout / 2) // fails before the operation's timeout
             .tls_backend_preconfigured(members.access.tls.clone())
             .build()
-            .map_err(|e| format!("cannot create the HTTP client: {}", innermost(&e)))?;
+            .map_err(|e| format!("cannot create the HTTP client: {}", root_cause(&e)))?;
         let at = first.checked_rem(members.nodes.len()).unwrap_or(0);
         Ok(Gateway { http, members, at })
     }

@@ -98,7 +98,7 @@ impl Etcd {
         if nodes.is_empty() {
             return Err(error("no node to connect to".into()));
         }
-        let tls = tls::plain().map_err(error)?;
+        let tls = tls::plain().map_err(|e| error(e.to_string()))?;
         let access = Access { scheme: "http", tls, login: None };
         let members = Arc::new(Members { nodes, book: book.clone(), access });
         let (objects, known) = (Objects::new(run), Default::default());
@@ -123,7 +123,11 @@ impl Etcd {
     ) -> Result<Etcd, ClientError> {
         let login = login.map(Login::new);
         let access = match tls {
-            Some(tls) => Access { scheme: "https", tls: tls.config().map_err(error)?, login },
+            Some(tls) => Access {
+                scheme: "https",
+                tls: tls.config().map_err(|e| error(e.to_string()))?,
+                login,
+            },
             None => Access { login, ..self.members.access.clone() },
         };
         let Members { nodes, book, .. } = &*self.members;

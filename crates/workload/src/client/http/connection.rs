@@ -11,7 +11,7 @@ use reqwest::redirect::Policy;
 use super::alias::Alias;
 use super::request::{Numbers, Request};
 use super::session::Session;
-use super::{Service, error, innermost, tls};
+use super::{Service, error, root_cause, tls};
 use crate::client::ClientError;
 use crate::client::addresses::leaves_nodes;
 use firedrill_check::inventory::AddressBook;
@@ -165,12 +165,12 @@ impl Connection {
         self.may_change = !is_login && !request.is_safe();
         let answer = sent.send().await.map_err(|e| {
             let is_lost = !(e.is_connect() || e.is_builder() || e.is_redirect());
-            Failure { is_lost, ..Failure::unsent(tls::explained(&e)) }
+            Failure { is_lost, ..Failure::unsent(tls::describe(&e)) }
         })?;
         let (status, last) = (answer.status().as_u16(), answer.url().clone());
         self.is_closed = closes(answer.version(), answer.headers());
         // A request is complete when the whole body has arrived.
-        let content = answer.bytes().await.map_err(|e| Failure::lost(innermost(&e)))?;
+        let content = answer.bytes().await.map_err(|e| Failure::lost(root_cause(&e)))?;
         let is_moved = !is_login && last.path() != url.path();
         if is_moved && self.service.is_login_page(&last, server, numbers) {
             return Err(Failure::answered(UNAUTHORIZED, "redirect to the login".into()));
@@ -214,7 +214,7 @@ fn client(
         Some(alias) => http.dns_resolver(alias),
         None => http,
     };
-    http.build().map_err(|e| format!("cannot create the HTTP client: {}", innermost(&e)))
+    http.build().map_err(|e| format!("cannot create the HTTP client: {}", root_cause(&e)))
 }
 
 /// Puts a text in quotes, unless it already is.

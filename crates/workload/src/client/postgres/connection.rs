@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 use tokio_postgres::error::{DbError, Severity, SqlState};
 use tokio_postgres::{Client, Error};
 
-use super::super::{innermost, tls};
+use super::super::{root_cause, tls};
 use firedrill_core::runtime;
 
 /// A session with one server.
@@ -84,7 +84,7 @@ pub(super) fn said(error: &Error) -> String {
     if let Some(db) = error.as_db_error() {
         return told(db);
     }
-    tls::mismatch(error).unwrap_or_else(|| innermost(error))
+    tls::mismatch(error).unwrap_or_else(|| root_cause(error))
 }
 
 fn told(error: &DbError) -> String {
