@@ -1,54 +1,13 @@
 //! `firedrill.yaml`: probes and receivers for many scenarios.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
-
 use firedrill_testkit::Home;
-
-/// The first line of each request, and its credentials.
-type Requests = Arc<Mutex<Vec<String>>>;
-
-/// Starts a server that accepts every notification. Returns its URL.
-fn receiver() -> (String, Requests) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    let requests = Requests::default();
-    let seen = requests.clone();
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            seen.lock().unwrap().extend(answer(stream));
-        }
-    });
-    (url, requests)
-}
-
-fn answer(mut stream: TcpStream) -> Option<String> {
-    let mut lines = BufReader::new(stream.try_clone().ok()?);
-    let (mut head, mut length) = (String::new(), 0);
-    loop {
-        let mut line = String::new();
-        lines.read_line(&mut line).ok()?;
-        let lower = line.to_lowercase();
-        if let Some(count) = lower.strip_prefix("content-length:") {
-            length = count.trim().parse().ok()?;
-        }
-        if head.is_empty() || lower.starts_with("authorization:") {
-            head += line.trim_end();
-        }
-        if line.trim().is_empty() {
-            break;
-        }
-    }
-    lines.read_exact(&mut vec![0; length]).ok()?;
-    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n").ok()?;
-    Some(head)
-}
+use firedrill_testkit::mock::{MockServer, Response};
 
 #[test]
 fn record_keeps_its_configuration() {
     let home = Home::new();
-    let (url, requests) = receiver();
+    let receiver = MockServer::always(Response::status(200));
+    let url = receiver.url();
     home.write("drills/hook", &format!("{url}/shared\n"));
     home.write("drills/page.sh", "cat figure\n");
     home.write("drills/figure", "7\n");
@@ -77,12 +36,10 @@ duration: 3s
     // The folder contains a single scenario.
     let ran = home.conclusive(|| home.command("run drills --config drills/firedrill.yaml"));
     ran.expect(0, &["PASS  configured", "run drills/s.yaml --config drills/firedrill.yaml --seed"]);
-    let told = requests.lock().unwrap().clone();
-    assert!(told.iter().any(|request| request.starts_with("POST /own ")), "{told:?}");
-    let is_shared = |request: &String| {
-        request.starts_with("POST /shared ") && request.ends_with("Bearer Open5esame")
-    };
-    assert!(told.iter().any(is_shared), "{told:?}");
+    let posts = |path| receiver.requests_to(path).into_iter().filter(|r| r.method == "POST");
+    assert!(posts("/own").count() > 0, "{receiver:?}");
+    let mut shared = posts("/shared");
+    assert!(shared.any(|r| r.header("authorization") == Some("Bearer Open5esame")), "{receiver:?}");
     std::fs::remove_dir_all(home.path("drills")).unwrap();
     let run = home.the_run();
     for file in std::fs::read_dir(&run).unwrap().flatten().filter(|file| file.path().is_file()) {

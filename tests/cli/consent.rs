@@ -2,9 +2,8 @@
 //! with and without a terminal.
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpListener;
 
+use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::terminal::{answer, in_terminal};
 use firedrill_testkit::{Home, SHORT};
 
@@ -20,30 +19,17 @@ fn local_drill_does_not_ask() {
     home.assert_nothing_left();
 }
 
-/// Starts an API server that denies every request, and returns its port.
-fn server() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            let _ = client.read(&mut [0; 4096]);
-            let no = "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-            let _ = client.write_all(no.as_bytes());
-        }
-    });
-    port
-}
-
 /// A repository with a scenario, and with a kubeconfig file that runs a program. The program creates the file `ran`.
 fn cloned(kubeconfig: &str) -> Home {
     let home = Home::new();
     fs::create_dir_all(home.path("repo/.git")).unwrap();
-    let (ran, port) = (home.path("ran"), server());
+    let api_server = MockServer::always(Response::status(403)).url();
+    let ran = home.path("ran");
     home.write(
         &format!("repo/{kubeconfig}"),
         &format!(
             "current-context: c\ncontexts: [{{name: c, context: {{cluster: c, user: u}}}}]\n\
-             clusters: [{{name: c, cluster: {{server: 'http://127.0.0.1:{port}'}}}}]\n\
+             clusters: [{{name: c, cluster: {{server: '{api_server}'}}}}]\n\
              users: [{{name: u, user: {{exec: {{apiVersion: client.authentication.k8s.io/v1, command: touch, args: ['{}']}}}}}}]\n",
             ran.display()
         ),

@@ -1,13 +1,11 @@
 //! Tests that registries accept and return the agent's image, built from the real binary.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::mpsc;
 
 use firedrill_testkit::Home;
 use firedrill_testkit::images::{Registry, bare, for_arm64};
+use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::{certificates, connect_proxy, ports};
 
 #[test]
@@ -74,66 +72,25 @@ fn push_uses_the_credentials_of_docker_login() {
     push().expect(3, &["docker-credential-lab failed", "expired"]);
 }
 
-/// The requests to a scripted registry: the first line of each with the form's fields, and its Authorization header.
-type Asked = mpsc::Receiver<(String, Option<String>)>;
-
-/// Starts a registry that answers with this function until the test ends. Returns its address and the requests.
-fn scripted(answer: impl Fn(&str, Option<&str>) -> String + Send + 'static) -> (String, Asked) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let host = listener.local_addr().unwrap().to_string();
-    let (tell, asked) = mpsc::channel();
-    std::thread::spawn(move || {
-        for mut stream in listener.incoming().flatten() {
-            let mut reader = BufReader::new(stream.try_clone().unwrap());
-            let (mut lines, mut length) = (vec![], 0);
-            loop {
-                let mut line = String::new();
-                reader.read_line(&mut line).unwrap();
-                match line.trim_end() {
-                    "" => break,
-                    line => lines.push(line.to_string()),
-                }
-            }
-            let value = |name: &str| {
-                let named = |line: &&String| line.to_lowercase().starts_with(name);
-                lines.iter().find(named).and_then(|line| Some(line.split_once(": ")?.1.to_string()))
-            };
-            if let Some(text) = value("content-length:") {
-                length = text.parse().unwrap();
-            }
-            let mut body = vec![];
-            reader.take(length).read_to_end(&mut body).unwrap();
-            let who = value("authorization:");
-            if value("content-type:").is_some_and(|kind| kind.contains("form")) {
-                lines[0] += &format!(" {}", String::from_utf8(body).unwrap());
-            }
-            let said = answer(&lines[0], who.as_deref());
-            let _ = write!(stream, "HTTP/1.1 {said}");
-            let _ = tell.send((lines[0].clone(), who));
-        }
-    });
-    (host, asked)
+fn challenge(realm: &str, service: &str) -> Response {
+    let bearer = format!("Bearer realm=\"{realm}\",service=\"{service}\"");
+    Response::status(401).header("www-authenticate", bearer)
 }
 
 #[test]
 fn token_is_requested_with_the_password_and_sent_only_to_the_registry() {
-    const END: &str = "Connection: close\r\nContent-Length: 0\r\n\r\n";
-    let (store, stored) = scripted(|_, _| format!("201 Created\r\n{END}"));
-    let (tokens, wanted) = scripted(|_, _| {
-        let body = r#"{"token": "permitted"}"#;
-        format!("200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
-    });
-    let realm = format!("http://{tokens}/token");
-    let (registry, asked) = scripted(move |request, who| match (who, request.split(' ').next()) {
-        (Some("Bearer permitted"), Some("HEAD")) => format!("404 Not Found\r\n{END}"),
-        (Some("Bearer permitted"), Some("POST")) => {
-            format!("202 Accepted\r\nLocation: http://{store}/up?state=x\r\n{END}")
+    let storage = MockServer::always(Response::status(201));
+    let tokens = MockServer::always(Response::json(r#"{"token": "permitted"}"#));
+    let (realm, upload) = (tokens.url() + "/token", storage.url() + "/up?state=x");
+    let server = MockServer::start(move |request| {
+        match (request.header("authorization"), request.method.as_str()) {
+            (Some("Bearer permitted"), "HEAD") => Response::status(404),
+            (Some("Bearer permitted"), "POST") => Response::status(202).header("location", &upload),
+            (Some("Bearer permitted"), "PUT") => Response::status(201),
+            _ => challenge(&realm, "a registry"),
         }
-        (Some("Bearer permitted"), Some("PUT")) => format!("201 Created\r\n{END}"),
-        _ => format!(
-            "401 Unauthorized\r\nWWW-Authenticate: Bearer realm=\"{realm}\",service=\"a registry\"\r\n{END}"
-        ),
     });
+    let registry = server.address();
     let home = Home::new();
     home.write(
         "docker/config.json",
@@ -145,34 +102,28 @@ fn token_is_requested_with_the_password_and_sent_only_to_the_registry() {
     command.env("DOCKER_CONFIG", home.path("docker"));
     home.start_command(command).end().expect(0, &["2 blobs sent"]);
 
-    let tokens: Vec<_> = wanted.try_iter().collect();
-    let token = "GET /token?scope=repository:a/b:pull,push&service=a%20registry HTTP/1.1";
-    assert_eq!(tokens, [(token.to_string(), Some("Basic YTpi".to_string()))], "once");
-    let stored: Vec<_> = stored.try_iter().collect();
-    assert_eq!(stored.len(), 2, "{stored:?}");
-    for (request, who) in &stored {
-        assert!(request.starts_with("PUT /up?state=x&digest=sha256:"), "{request}");
-        assert_eq!(who, &None, "the token is none of the store's business");
+    let [token] = &tokens.requests()[..] else { panic!("not one request: {tokens:?}") };
+    assert_eq!(token.line(), "GET /token?scope=repository:a/b:pull,push&service=a%20registry");
+    assert_eq!(token.header("authorization"), Some("Basic YTpi"));
+    assert_eq!(storage.requests().len(), 2);
+    for upload in storage.requests() {
+        assert!(upload.line().starts_with("PUT /up?state=x&digest=sha256:"), "{}", upload.line());
+        assert_eq!(upload.header("authorization"), None, "the token is only for the registry");
     }
-    let asked: Vec<_> = asked.try_iter().collect();
-    assert!(asked.iter().all(|(_, who)| who.as_deref() != Some("Basic YTpi")), "{asked:?}");
-    assert!(asked.last().unwrap().0.starts_with("PUT /v2/a/b/manifests/1 "), "{asked:?}");
+    let requests = server.requests();
+    assert!(requests.iter().all(|r| r.header("authorization") != Some("Basic YTpi")));
+    assert_eq!(requests.last().unwrap().line(), "PUT /v2/a/b/manifests/1");
 }
 
 #[test]
 fn identity_token_is_exchanged_for_an_access_token() {
-    const END: &str = "Connection: close\r\nContent-Length: 0\r\n\r\n";
-    let (tokens, wanted) = scripted(|_, _| {
-        let body = r#"{"access_token": "permitted"}"#;
-        format!("200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len())
+    let tokens = MockServer::always(Response::json(r#"{"access_token": "permitted"}"#));
+    let realm = tokens.url() + "/oauth2/token";
+    let server = MockServer::start(move |request| match request.header("authorization") {
+        Some("Bearer permitted") => Response::status(201),
+        _ => challenge(&realm, "acr"),
     });
-    let realm = format!("http://{tokens}/oauth2/token");
-    let (registry, _asked) = scripted(move |_, who| match who {
-        Some("Bearer permitted") => format!("201 Created\r\n{END}"),
-        _ => format!(
-            "401 Unauthorized\r\nWWW-Authenticate: Bearer realm=\"{realm}\",service=\"acr\"\r\n{END}"
-        ),
-    });
+    let registry = server.address();
     let home = Home::new();
     // `az acr login` writes a user name without a password.
     let login = r#"{"auth": "MDAwMDAwMDA6", "identitytoken": "a+b"}"#;
@@ -184,8 +135,10 @@ fn identity_token_is_exchanged_for_an_access_token() {
     home.start_command(command).end().expect(0, &["2 already present"]);
     let form = "grant_type=refresh_token&client_id=firedrill&refresh_token=a%2Bb&\
                 scope=repository:a:pull,push&service=acr";
-    let asked = format!("POST /oauth2/token HTTP/1.1 {form}");
-    assert_eq!(wanted.try_iter().collect::<Vec<_>>(), [(asked, None)], "once");
+    let [token] = &tokens.requests()[..] else { panic!("not one request: {tokens:?}") };
+    assert_eq!(token.line(), "POST /oauth2/token");
+    assert_eq!(token.header("content-type"), Some("application/x-www-form-urlencoded"));
+    assert_eq!((token.body.as_str(), token.header("authorization")), (form, None));
 }
 
 /// The registry has a name that only the proxy knows.

@@ -1,9 +1,9 @@
 //! Tests which responses the http client accepts, and runs a drill of real web servers with it.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::num::NonZeroU64;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -12,31 +12,28 @@ use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, Nod
 use firedrill::workload::client::http::{Http, Options, Request, Where};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::Home;
+use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::ports;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Starts a server that calls `answer` for the first request of each connection. Returns its address and the number of
-/// connections.
-fn server(
-    answer: impl Fn(&mut TcpStream, &str) + Send + 'static,
-) -> (SocketAddr, Arc<AtomicUsize>) {
+/// Starts a server for broken HTTP. It reads the first line of a request, sends the text that `respond` returns for
+/// it, and closes the connection.
+fn raw_server(respond: impl Fn(&str) -> &'static str + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (at, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
-    let counted = Arc::clone(&count);
+    let address = listener.local_addr().unwrap();
     std::thread::spawn(move || {
-        for stream in listener.incoming() {
-            let (mut stream, mut first) = (stream.unwrap(), String::new());
-            BufReader::new(stream.try_clone().unwrap()).read_line(&mut first).unwrap();
-            counted.fetch_add(1, Ordering::SeqCst);
-            answer(&mut stream, first.trim());
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            let mut line = String::new();
+            BufReader::new(&stream).read_line(&mut line).unwrap();
+            stream.write_all(respond(line.trim()).as_bytes()).unwrap();
         }
     });
-    (at, count)
+    address
 }
 
-fn saying(text: &'static str) -> SocketAddr {
-    server(move |stream, _| stream.write_all(text.as_bytes()).unwrap()).0
+fn with_status(status: u16) -> SocketAddr {
+    MockServer::always(Response::status(status)).address()
 }
 
 fn options(place: Where, request: Request) -> Options {
@@ -63,11 +60,7 @@ async fn told(client: &mut Box<dyn Client>) -> Outcome {
 
 #[tokio::test]
 async fn a_node_that_is_withdrawn_is_not_asked() {
-    let at = [
-        "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n",
-        "HTTP/1.1 201 Created\r\ncontent-length: 0\r\n\r\n",
-    ];
-    let at = at.map(|answer| saying(answer).to_string());
+    let at = [200, 201].map(|status| with_status(status).to_string());
     let [n1, n2] = ["n1", "n2"].map(NodeId::new);
     let book: AddressBook =
         [(n1.clone(), at[0].clone()), (n2.clone(), at[1].clone())].into_iter().collect();
@@ -84,37 +77,31 @@ async fn a_node_that_is_withdrawn_is_not_asked() {
 
 #[tokio::test]
 async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
-    let answers = [
-        ("HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok", Ok(200)),
-        (
-            "HTTP/1.1 308 Permanent Redirect\r\nlocation: https://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n",
-            Err("n1: Connection refused"),
-        ),
-        ("HTTP/1.1 304 Not Modified\r\n\r\n", Err("n1: status 304")),
-        ("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n", Err("n1: status 404")),
-        ("HTTP/1.1 503 Away\r\ncontent-length: 0\r\n\r\n", Err("n1: status 503")),
+    let redirect = MockServer::always(Response::redirect(308, "https://127.0.0.1:1/"));
+    let servers = [
+        (MockServer::always(Response::ok("ok")).address(), Ok(200)),
+        (redirect.address(), Err("n1: Connection refused")),
+        (with_status(304), Err("n1: status 304")),
+        (with_status(404), Err("n1: status 404")),
+        (with_status(503), Err("n1: status 503")),
         // The connection ends before the response is complete.
-        ("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nok", Err("n1: ")),
-        ("", Err("n1: ")),
+        (raw_server(|_| "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nok"), Err("n1: ")),
+        (raw_server(|_| ""), Err("n1: ")),
     ];
-    for (text, expected) in answers {
-        let mut client = driver(&[saying(text)], nodes("/")).client(0).unwrap();
+    for (address, expected) in servers {
+        let mut client = driver(&[address], nodes("/")).client(0).unwrap();
         match (told(&mut client).await, expected) {
             (Outcome::Ok(reply), Ok(status)) => assert_eq!(reply, Reply::Value(Some(status))),
             (Outcome::Fail(why), Err(expected)) => assert!(why.starts_with(expected), "{why}"),
-            other => panic!("{text:?}: {other:?}"),
+            other => panic!("{other:?}"),
         }
     }
 }
 
 #[tokio::test]
 async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_there() {
-    let (other, asked) = server(|stream, _| {
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
-    });
-    let redirect =
-        format!("HTTP/1.1 302 Found\r\nlocation: http://{other}/\r\nconnection: close\r\n\r\n");
-    let (own, _) = server(move |stream, _| stream.write_all(redirect.as_bytes()).unwrap());
+    let other = MockServer::always(Response::status(200));
+    let own = MockServer::always(Response::redirect(302, other.url() + "/")).address();
     let book = AddressBook::from_iter([("n1".into(), own.to_string())]);
     let publish = |node: &str, at: SocketAddr| {
         let published = [(80, at.to_string())].into();
@@ -125,43 +112,30 @@ async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_th
     let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
     let refused = told(&mut client).await;
     assert!(matches!(&refused, Outcome::Fail(why) if why.contains("sends nothing")), "{refused:?}");
-    assert_eq!(asked.load(Ordering::SeqCst), 0);
-    publish("n2", other);
+    assert!(other.requests().is_empty());
+    publish("n2", other.address());
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
 }
 
 #[tokio::test]
 async fn redirects_are_followed_unless_they_count_as_success() {
-    let to =
-        |at: &str| format!("HTTP/1.1 302 Found\r\nlocation: {at}\r\ncontent-length: 0\r\n\r\n");
-    let (fine, _) = server(|stream, _| {
-        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
-    });
-    let there = to(&format!("http://{fine}/"));
-    let (one, _) = server(move |stream, _| stream.write_all(there.as_bytes()).unwrap());
+    let destination = format!("http://{}/", with_status(200));
+    let one = MockServer::always(Response::redirect(302, destination)).address();
     let mut client = driver(&[one], nodes("/")).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     let request = Request { status: vec![200..=299, 302..=302], ..Request::get("/") };
     let place = Where::Nodes { port: None, is_https: false };
     let mut client = driver(&[one], options(place, request)).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(302))));
-    // A redirect loop.
-    let circle = to("/");
-    let (lost, asked) = server(move |stream, _| {
-        stream
-            .write_all(
-                circle.replace("302 Found\r\n", "302 Found\r\nconnection: close\r\n").as_bytes(),
-            )
-            .unwrap();
-    });
-    let mut client = driver(&[lost], nodes("/")).client(0).unwrap();
+    let redirect_loop = MockServer::always(Response::redirect(302, "/"));
+    let mut client = driver(&[redirect_loop.address()], nodes("/")).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Fail("n1: more than 5 redirects".into()));
-    assert_eq!(asked.load(Ordering::SeqCst), 6);
+    assert_eq!(redirect_loop.requests().len(), 6);
 }
 
 #[tokio::test]
 async fn rejected_login_is_reported_with_the_remedy() {
-    let at = saying("HTTP/1.1 401 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
+    let at = with_status(401);
     let why = driver(&[at], nodes("/")).prepare().await.unwrap_err().to_string();
     let expected = "client `http`: n1: status 401; `headers` or `login` identifies the client";
     assert_eq!(why, expected);
@@ -169,8 +143,11 @@ async fn rejected_login_is_reported_with_the_remedy() {
 
 #[tokio::test]
 async fn missing_response_is_a_failure() {
-    let (at, _) = server(|_, _| std::thread::sleep(Duration::from_secs(5)));
-    let mut client = driver(&[at], nodes("/")).client(0).unwrap();
+    let slow = MockServer::start(|_| {
+        std::thread::sleep(10 * TIMEOUT);
+        Response::status(200)
+    });
+    let mut client = driver(&[slow.address()], nodes("/")).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Fail("n1: time-out".into()));
 }
 
@@ -178,11 +155,11 @@ async fn missing_response_is_a_failure() {
 async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_session() {
     let seen = Arc::new(Mutex::new(vec![]));
     let log = Arc::clone(&seen);
-    let (at, _) = server(move |stream, first| {
-        log.lock().unwrap().push(first.to_string());
-        if first.starts_with("POST /login ") {
-            let answer = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-            stream.write_all(answer.as_bytes()).unwrap();
+    let at = raw_server(move |line| {
+        log.lock().unwrap().push(line.to_string());
+        match line.starts_with("POST /login ") {
+            true => "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+            false => "",
         }
     });
     let post = |path: &str| Request {
@@ -208,12 +185,10 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
 
 #[tokio::test]
 async fn client_stays_with_its_node_until_a_failure() {
-    let fine = |stream: &mut TcpStream, first: &str| {
-        let status = if first == "GET /page/3?a=b HTTP/1.1" { "200" } else { "404" };
-        write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
-            .unwrap();
-    };
-    let ((one, asked), away) = (server(fine), saying(""));
+    let server = MockServer::start(|request| {
+        Response::status(if request.line() == "GET /page/3?a=b" { 200 } else { 404 })
+    });
+    let (one, away) = (server.address(), raw_server(|_| ""));
     let driver = driver(&[away, one], nodes("/page/{key}?a=b"));
     let mut client = driver.client(0).unwrap();
     let first = client.node(&Call::Read { key: 3 }).unwrap();
@@ -222,7 +197,7 @@ async fn client_stays_with_its_node_until_a_failure() {
     for _ in 0..3 {
         assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     }
-    assert_eq!(asked.load(Ordering::SeqCst), 3);
+    assert_eq!(server.requests().len(), 3);
     // The next process starts with the next node. A `url` for the whole service is used as it is.
     let second = driver.client(1).unwrap().node(&Call::Read { key: 3 }).unwrap();
     assert_eq!(second.as_str(), "n2");
@@ -239,12 +214,7 @@ fn backend(name: &str, node: Option<&str>, at: SocketAddr) -> Backend {
 
 #[tokio::test]
 async fn clients_use_all_backends_even_if_one_fails() {
-    let [good, bad, added] = [
-        "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
-        "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
-        "HTTP/1.1 404 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
-    ]
-    .map(saying);
+    let [good, bad, added] = [200, 503, 404].map(with_status);
     let book: AddressBook =
         [("n1", good), ("n2", bad)].map(|(n, at)| (n.into(), at.to_string())).into_iter().collect();
     let (n1, n2) = (backend("a", Some("n1"), good), backend("b", Some("n2"), bad));
@@ -264,44 +234,34 @@ async fn clients_use_all_backends_even_if_one_fails() {
 #[tokio::test]
 async fn every_nth_operation_closes_its_connection() {
     for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
-        // Serves one connection until the client closes it.
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (at, count) = (listener.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
-        let counted = Arc::clone(&count);
-        std::thread::spawn(move || {
-            for stream in listener.incoming().map(Result::unwrap) {
-                counted.fetch_add(1, Ordering::SeqCst);
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-                for _ in lines.filter(String::is_empty) {
-                    (&stream).write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").unwrap();
-                }
-            }
-        });
+        let server = MockServer::always(Response::status(200));
+        let at = server.address();
         let url = options(Where::Url(format!("http://{at}/").into()), Request::get(""));
         let url = Options { timeout: Duration::from_secs(30), ..url };
         let mut client = driver(&[at], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
         for _ in 0..6 {
             assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
         }
-        assert_eq!(count.load(Ordering::SeqCst), expected, "every {every}");
+        let connections: BTreeSet<_> = server.requests().iter().map(|r| r.peer).collect();
+        assert_eq!(connections.len(), expected, "every {every}");
     }
 }
 
 #[tokio::test]
 async fn health_check_sends_no_get_to_the_path_of_a_post() {
-    let (sender, mut seen) = tokio::sync::mpsc::unbounded_channel();
-    let (at, _) = server(move |stream, first| {
-        let _ = sender.send(first.to_string());
-        let answer = "HTTP/1.1 501 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        stream.write_all(answer.as_bytes()).unwrap();
-    });
+    let server = MockServer::always(Response::status(501));
+    let at = server.address();
     let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
     let driver = driver(&[at, at], options(Where::Nodes { port: None, is_https: false }, post));
     driver.prepare().await.unwrap();
     assert!(matches!(told(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
-    for method in ["OPTIONS", "POST", "OPTIONS"] {
-        assert_eq!(seen.recv().await.unwrap(), format!("{method} /orders HTTP/1.1"));
+    let expected = ["OPTIONS", "POST", "OPTIONS"].map(|method| format!("{method} /orders"));
+    // The last health check runs in the background.
+    while server.requests().len() < expected.len() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    let lines: Vec<String> = server.requests().iter().map(|request| request.line()).collect();
+    assert_eq!(lines[..3], expected);
 }
 
 #[test]

@@ -3,10 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::TcpListener;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
+use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::{Home, Ran};
 
 /// A service with sessions, each of which ends after 20 requests. It writes a line for each request: the method, the
@@ -172,20 +170,12 @@ fn report_counts_unexpected_answers_by_request() {
 
 #[test]
 fn clients_do_not_use_the_proxies_of_the_environment() {
-    let proxy = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (at, asked) = (proxy.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
-    let count = Arc::clone(&asked);
-    std::thread::spawn(move || {
-        for connection in proxy.incoming() {
-            count.fetch_add(1, Ordering::SeqCst);
-            drop(connection);
-        }
-    });
+    let proxy = MockServer::always(Response::status(502));
     let home = home(SCENARIO);
-    let at = format!("http://{at}");
-    let proxies = ["http_proxy", "HTTP_PROXY", "ALL_PROXY"].map(|name| (name, at.as_str()));
+    let url = proxy.url();
+    let proxies = ["http_proxy", "HTTP_PROXY", "ALL_PROXY"].map(|name| (name, url.as_str()));
     run(&home, "run s.yaml", &proxies).expect(0, &["PASS"]);
-    assert_eq!(asked.load(Ordering::SeqCst), 0);
+    assert!(proxy.requests().is_empty(), "{proxy:?}");
 }
 
 #[test]

@@ -1,62 +1,12 @@
 //! Clusters with restrictions: an API server behind a proxy, a namespace that admits only restricted pods, and a
 //! ResourceQuota.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
-use std::thread::spawn;
-
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use firedrill_testkit::Home;
 use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Members, cluster};
+use firedrill_testkit::{Home, connect_proxy};
 use serde_json::json;
-
-/// An HTTP proxy that only forwards connections to one server.
-struct Proxy {
-    address: String,
-    /// The first line of each request.
-    asked: Arc<Mutex<Vec<String>>>,
-}
-
-impl Proxy {
-    fn to(server: &str) -> Proxy {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let asked = Arc::new(Mutex::new(vec![]));
-        let (seen, server) = (asked.clone(), server.to_string());
-        spawn(move || {
-            for client in listener.incoming().flatten() {
-                let mut lines = BufReader::new(client.try_clone().unwrap()).lines();
-                // The client sends nothing more before the answer, so the reader's buffer is empty after the head.
-                let first = lines.next().unwrap().unwrap();
-                lines.find(|line| line.as_ref().is_ok_and(String::is_empty));
-                let is_known = first == format!("CONNECT {server} HTTP/1.1");
-                seen.lock().unwrap().push(first);
-                if is_known {
-                    forward(client, TcpStream::connect(&server).unwrap());
-                }
-            }
-        });
-        Proxy { address, asked }
-    }
-
-    fn asked(&self) -> Vec<String> {
-        std::mem::take(&mut self.asked.lock().unwrap())
-    }
-}
-
-fn forward(mut client: TcpStream, server: TcpStream) {
-    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
-    let ends = [(&client, &server), (&server, &client)];
-    for (from, to) in ends.map(|(from, to)| (from.try_clone().unwrap(), to.try_clone().unwrap())) {
-        spawn(move || {
-            let _ = std::io::copy(&mut &from, &mut &to);
-            let _ = to.shutdown(Shutdown::Write);
-        });
-    }
-}
 
 #[test]
 fn api_server_is_reached_through_the_configured_proxy() {
@@ -67,8 +17,8 @@ fn api_server_is_reached_through_the_configured_proxy() {
     let url = config["clusters"][0]["cluster"]["server"].as_str().unwrap().to_string();
     let server = url.strip_prefix("https://").unwrap();
     let (host, _) = server.rsplit_once(':').unwrap();
-    let proxy = Proxy::to(server);
-    let at = format!("http://{}", proxy.address);
+    let (proxy, requests) = connect_proxy::start_for(server);
+    let at = format!("http://{proxy}");
     let plan = |variables: &[(&str, &str)]| {
         let mut command = members.as_admin("plan s.yaml");
         for name in ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"] {
@@ -76,12 +26,15 @@ fn api_server_is_reached_through_the_configured_proxy() {
         }
         command.envs(variables.iter().copied());
         members.home.start_command(command).end().expect(0, &["stop etcd-1"]);
-        let asked = proxy.asked();
-        assert!(asked.iter().all(|line| line.contains(server)), "{asked:?}");
+        let asked: Vec<String> = requests.try_iter().collect();
+        assert!(
+            asked.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
+            "{asked:?}"
+        );
         !asked.is_empty()
     };
     assert!(plan(&[("HTTPS_PROXY", &at)]));
-    assert!(plan(&[("https_proxy", &proxy.address), ("no_proxy", "example.com,")]));
+    assert!(plan(&[("https_proxy", &proxy.to_string()), ("no_proxy", "example.com,")]));
     assert!(!plan(&[("HTTPS_PROXY", &at), ("NO_PROXY", host)]));
     assert!(!plan(&[("https_proxy", &at), ("no_proxy", &format!("{host}/32"))]));
     // The cluster's own proxy has priority.

@@ -2,11 +2,10 @@
 //! anything else.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
 use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
+use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::{Home, Ran, eventually};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
@@ -145,54 +144,33 @@ fn heal_reports_where_it_found_no_runs() {
     heal(&home, "").expect(0, &["no runs in reports"]);
 }
 
-/// Starts a fake API server with one node that a run has cordoned. Writes the patches that it receives to a file.
-fn api_server(home: &Home) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let server = format!("http://{}", listener.local_addr().unwrap());
+/// Starts a fake API server with one Kubernetes node that a run has cordoned, and writes a kubeconfig for it.
+fn api_server(home: &Home) -> MockServer {
+    let node = r#"{"metadata":{"name":"m1","annotations":{"firedrill.held":"{\"run\":\"gone\",\"closed\":true}"}},"spec":{"unschedulable":true}}"#;
+    let version = r#"{"major":"1","minor":"34","gitVersion":"","gitCommit":"","gitTreeState":"","buildDate":"","goVersion":"","compiler":"","platform":""}"#;
+    let list = |kind: &str, items: &str| {
+        format!(r#"{{"apiVersion":"v1","kind":"{kind}","metadata":{{}},"items":[{items}]}}"#)
+    };
+    let server = MockServer::start(move |request| match &request.path {
+        path if path.starts_with("/version") => Response::json(version),
+        path if path.starts_with("/api/v1/nodes/m1") => Response::json(node),
+        path if path.starts_with("/api/v1/nodes") => Response::json(list("NodeList", node)),
+        _ => Response::json(list("List", "")),
+    });
+    let url = server.url();
     let kubeconfig = format!(
-        "{{clusters: [{{name: c, cluster: {{server: '{server}'}}}}], users: [{{name: u, user: {{}}}}], \
+        "{{clusters: [{{name: c, cluster: {{server: '{url}'}}}}], users: [{{name: u, user: {{}}}}], \
          contexts: [{{name: x, context: {{cluster: c, user: u}}}}], current-context: x}}"
     );
     home.write("kubeconfig", &kubeconfig);
-    let patches = home.path("patches");
-    let machine = r#"{"metadata":{"name":"m1","annotations":{"firedrill.held":"{\"run\":\"gone\",\"closed\":true}"}},"spec":{"unschedulable":true}}"#;
-    std::thread::spawn(move || {
-        for mut connection in listener.incoming().flatten() {
-            let mut lines = BufReader::new(connection.try_clone().unwrap());
-            let (mut first, mut length) = (String::new(), 0);
-            lines.read_line(&mut first).unwrap();
-            let mut line = first.clone();
-            while !line.trim().is_empty() {
-                line.clear();
-                lines.read_line(&mut line).unwrap();
-                if let Some(bytes) = line.to_lowercase().strip_prefix("content-length:") {
-                    length = bytes.trim().parse().unwrap();
-                }
-            }
-            lines.read_exact(&mut vec![0; length]).unwrap();
-            if first.starts_with("PATCH") {
-                fs::write(&patches, &first).unwrap();
-            }
-            let said = match first.split_whitespace().nth(1).unwrap() {
-                path if path.starts_with("/version") => {
-                    r#"{"major":"1","minor":"34","gitVersion":"","gitCommit":"","gitTreeState":"","buildDate":"","goVersion":"","compiler":"","platform":""}"#.into()
-                }
-                path if path.starts_with("/api/v1/nodes/m1") => machine.to_string(),
-                path if path.starts_with("/api/v1/nodes") => {
-                    format!(r#"{{"apiVersion":"v1","kind":"NodeList","metadata":{{}},"items":[{machine}]}}"#)
-                }
-                _ => r#"{"apiVersion":"v1","kind":"List","metadata":{},"items":[]}"#.to_string(),
-            };
-            let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\nconnection: close";
-            write!(connection, "{head}\r\ncontent-length: {}\r\n\r\n{said}", said.len()).unwrap();
-        }
-    });
+    server
 }
 
 #[test]
 fn heal_does_not_uncordon_for_a_drill_that_may_still_run_elsewhere() {
     let home = Home::new();
-    api_server(&home);
+    let server = api_server(&home);
+    let is_patched = || server.requests().iter().any(|request| request.method == "PATCH");
     let target =
         "target: {kubernetes: {selector: app=db, kubeconfig: kubeconfig, ports: {client: 1}}}";
     let scenario = firedrill_testkit::SHORT
@@ -208,8 +186,8 @@ fn heal_does_not_uncordon_for_a_drill_that_may_still_run_elsewhere() {
         ],
     );
     heal("another").expect(0, &["nothing to heal"]);
-    assert!(!home.path("patches").exists());
+    assert!(!is_patched());
     heal("gone").expect(0, &["gone: gave machine m1 back"]);
-    assert!(home.path("patches").exists());
+    assert!(is_patched());
     heal("--force").expect(0, &["gone: gave machine m1 back"]);
 }

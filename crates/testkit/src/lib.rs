@@ -10,6 +10,7 @@ pub mod containers;
 mod home;
 pub mod images;
 pub mod lab;
+pub mod mock;
 pub mod pace;
 pub mod parallel;
 pub mod ports;

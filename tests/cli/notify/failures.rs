@@ -24,9 +24,9 @@ fn with_heal(heal: &str, notify: &Value) -> String {
     format!("{scenario}notify: {notify}\n")
 }
 
-fn texts(receiver: &Receiver, path: &str) -> Vec<String> {
+fn texts(receiver: &MockServer, path: &str) -> Vec<String> {
     let text = |request: &Request| request.json()["text"].as_str().unwrap().to_string();
-    receiver.under(path).iter().map(text).collect()
+    receiver.requests_to(path).iter().map(text).collect()
 }
 
 fn assert_inconclusive(metrics: &str) {
@@ -53,7 +53,7 @@ fn refused_scenario_is_notified_and_changes_the_metrics() {
         (SHORT.to_string(), "--out s.yaml/runs", "cannot write s.yaml/runs"),
         (SHORT.to_string(), "--junit s.yaml/junit.xml", "cannot write s.yaml/junit.xml"),
     ] {
-        let (home, receiver) = (Home::new(), Receiver::start(0));
+        let (home, receiver) = (Home::new(), receiver());
         let url = receiver.url();
         home.write(
             "s.yaml",
@@ -71,27 +71,19 @@ fn refused_scenario_is_notified_and_changes_the_metrics() {
         assert!(message.starts_with("firedrill short: inconclusive: "), "{message}");
         assert!(message.contains(cause), "{message}");
         assert_inconclusive(&home.read("m.prom"));
-        assert_inconclusive(&receiver.under("/metrics/job/firedrill/scenario/short")[0].body);
+        assert_inconclusive(&receiver.requests_to("/metrics/job/firedrill/scenario/short")[0].body);
     }
 }
 
 #[test]
 fn answers_of_receivers_are_respected() {
-    let receiver =
-        Receiver::answering(|request, earlier, mut stream| match request.path.as_str() {
-            "/login-first" => answer(stream, "302 Found\r\nLocation: /sign-in?next=x", ""),
-            "/moved" => answer(stream, "308 Permanent Redirect\r\nLocation: /new", ""),
-            "/busy" if earlier == 0 => {
-                answer(stream, "429 Too Many Requests\r\nRetry-After: 3", "")
-            }
-            "/endless" => {
-                let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
-                while stream.write_all(&[b'x'; 4096]).is_ok() {
-                    std::thread::sleep(Duration::from_millis(1));
-                }
-            }
-            _ => answer(stream, "200 OK", ""),
-        });
+    let receiver = MockServer::start(|request| match request.path.as_str() {
+        "/login-first" => Response::redirect(302, "/sign-in?next=x"),
+        "/moved" => Response::redirect(308, "/new"),
+        "/busy" if request.repetition == 0 => Response::status(429).header("retry-after", "3"),
+        "/endless" => Response::status(400).endless_body(),
+        _ => Response::status(200),
+    });
     let hook =
         |path| json!({"slack": {"url": format!("{}{path}", receiver.url()), "on": ["failed"]}});
     let home = Home::new();
@@ -104,10 +96,14 @@ fn answers_of_receivers_are_respected() {
         format!("slack: status 400: {}", "x".repeat(200)),
     ];
     assert_eq!(report["runs"][0]["undelivered"], json!(undelivered));
-    assert!(receiver.under("/sign-in").is_empty());
-    let [message] = &texts(&receiver, "/new")[..] else { panic!("{:?}", receiver.under("/")) };
+    assert!(receiver.requests_to("/sign-in").is_empty());
+    let [message] = &texts(&receiver, "/new")[..] else {
+        panic!("{:?}", receiver.requests_to("/"))
+    };
     assert!(message.contains("setup") && !message.contains("steady state"), "{message}");
-    let [first, second] = &receiver.under("/busy")[..] else { panic!("{:?}", receiver.under("/")) };
+    let [first, second] = &receiver.requests_to("/busy")[..] else {
+        panic!("{:?}", receiver.requests_to("/"))
+    };
     assert!(second.received_at - first.received_at >= Duration::from_secs(3));
     assert_eq!(first.headers["user-agent"], concat!("firedrill/", env!("CARGO_PKG_VERSION")));
 }
@@ -115,9 +111,9 @@ fn answers_of_receivers_are_respected() {
 #[test]
 fn tokens_of_urls_are_neither_quoted_nor_copied() {
     // The second quotation crosses the length at which firedrill shortens an answer.
-    let receiver = Receiver::answering(|request, _, stream| {
+    let receiver = MockServer::start(|request| {
         let padding = if request.path.contains("token") { ".".repeat(170) } else { String::new() };
-        answer(stream, "404 Not Found", &format!("{padding}Cannot POST {}", request.path));
+        Response::status(404).body(format!("{padding}Cannot POST {}", request.path))
     });
     let (home, url) = (Home::new(), receiver.url());
     let notify = json!([
@@ -131,7 +127,7 @@ fn tokens_of_urls_are_neither_quoted_nor_copied() {
     let mut command = home.command("run s.yaml -vv --json report.json --junit junit.xml");
     command.env("SLACK", format!("{url}/services/T01/B02/Kumquat"));
     let ran = home.start_command(command).end().expect(3, &["Cannot POST /<redacted>"]);
-    assert_eq!(receiver.under("/").iter().filter(|r| r.path.contains("Kumquat")).count(), 6);
+    assert_eq!(receiver.requests_to("/").iter().filter(|r| r.path.contains("Kumquat")).count(), 6);
     let files = std::fs::read_dir(home.the_run()).unwrap().map(|entry| entry.unwrap().path());
     let files = files.filter_map(|path| std::fs::read_to_string(path).ok());
     for text in files.chain([ran.out, ran.err, home.read("report.json"), home.read("junit.xml")]) {
@@ -142,15 +138,15 @@ fn tokens_of_urls_are_neither_quoted_nor_copied() {
 
 #[test]
 fn proxy_of_the_environment_is_chosen_as_for_the_cluster() {
-    let (home, receiver, proxy) = (Home::new(), Receiver::start(0), Receiver::start(0));
+    let (home, receiver, proxy) = (Home::new(), receiver(), receiver());
     let hook = |url: &str| json!({"webhook": {"url": url, "on": ["finished"]}});
     let notify = json!([hook(&receiver.url()), hook("http://hooks.invalid/a")]);
     home.write("s.yaml", &with_failing_setup(&notify));
     let mut command = home.command("run s.yaml");
     command.env("HTTP_PROXY", proxy.url()).env("NO_PROXY", "hooks.invalid:81");
     home.start_command(command).end().expect(3, &[]);
-    assert_eq!(receiver.under("/").len(), 1);
-    let proxied: Vec<String> = proxy.under("").into_iter().map(|request| request.path).collect();
+    assert_eq!(receiver.requests_to("/").len(), 1);
+    let proxied: Vec<String> = proxy.requests().into_iter().map(|request| request.path).collect();
     assert_eq!(proxied, ["http://hooks.invalid/a"]);
 }
 
@@ -160,7 +156,7 @@ fn watchdog_reports_its_heal_after_sigkill() {
         ("rm flag", &["aborted", "healed", "finished"][..], "the watchdog has restored the target"),
         ("exit 9", &["aborted", "finished"][..], "NOT RESTORED: sh -c"),
     ] {
-        let (home, receiver) = (Home::new(), Receiver::start(0));
+        let (home, receiver) = (Home::new(), receiver());
         let on = ["injected", "healed", "aborted", "failed"];
         let notify = json!([{"webhook": {"url": {"file": "hook"}, "on": on}}]);
         home.write("hook", &format!("{}/?token=Kumquat-2", receiver.url()));
@@ -168,7 +164,8 @@ fn watchdog_reports_its_heal_after_sigkill() {
         let start = || home.start("run s.yaml --metrics m.prom");
         let mut drill = drill_until(&home, "fault 1: injected", start);
         let since_injection = || -> Vec<Value> {
-            let all = receiver.under("/?token=Kumquat-2").into_iter().map(|request| request.json());
+            let all =
+                receiver.requests_to("/?token=Kumquat-2").into_iter().map(|request| request.json());
             all.skip_while(|notice| notice["event"] != "injected").collect()
         };
         eventually("the injection is notified", || {
@@ -194,7 +191,7 @@ fn watchdog_reports_its_heal_after_sigkill() {
 
 #[test]
 fn unrestored_target_is_notified_and_then_its_heal() {
-    let (home, receiver) = (Home::new(), Receiver::start(0));
+    let (home, receiver) = (Home::new(), receiver());
     let notify = json!([{"slack": {"url": receiver.url(), "on": ["failed"]}}]);
     // Hangs in the runner, until the second Ctrl-C leaves it to the watchdog.
     let heal = "while test -e stuck; do sleep 0.1; done; rm flag";

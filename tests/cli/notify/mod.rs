@@ -3,14 +3,11 @@
 
 mod failures;
 
-use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
+use firedrill_testkit::mock::{MockServer, Request, Response};
 use firedrill_testkit::ports;
 use firedrill_testkit::{Home, PATIENCE, Ran, SHORT, with_faults, within};
 use serde_json::{Value, json};
@@ -18,97 +15,9 @@ use serde_json::{Value, json};
 /// Has all characters that HTML, Slack, JSON or shells escape.
 const TEXT: &str = "<b>1 & 2</b> \"x\" 'y' \\ \n\u{1f525}";
 
-#[derive(Debug, Clone)]
-struct Request {
-    method: String,
-    path: String,
-    headers: BTreeMap<String, String>,
-    body: String,
-    received_at: Instant,
-}
-
-impl Request {
-    fn json(&self) -> Value {
-        assert_eq!(self.headers["content-type"], "application/json");
-        serde_json::from_str(&self.body).unwrap()
-    }
-}
-
-/// A server that keeps all requests.
-struct Receiver {
-    port: u16,
-    seen: Arc<Mutex<Vec<Request>>>,
-}
-
-impl Receiver {
-    /// Refuses the first `refusals` requests with status 500.
-    fn start(refusals: usize) -> Receiver {
-        Receiver::answering(move |_, earlier, stream| {
-            answer(stream, if earlier < refusals { "500 Busy" } else { "200 OK" }, "");
-        })
-    }
-
-    /// `respond` also gets the number of earlier requests with the same path.
-    fn answering(respond: impl Fn(&Request, usize, &TcpStream) + Send + 'static) -> Receiver {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        let seen = Arc::<Mutex<Vec<Request>>>::default();
-        let all = seen.clone();
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                let request = read(&stream);
-                let mut all = all.lock().unwrap();
-                let earlier = all.iter().filter(|other| other.path == request.path).count();
-                all.push(request.clone());
-                drop(all);
-                respond(&request, earlier, &stream);
-            }
-        });
-        Receiver { port, seen }
-    }
-
-    fn url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.port)
-    }
-
-    /// The requests whose path begins with this text.
-    fn under(&self, path: &str) -> Vec<Request> {
-        let seen = self.seen.lock().unwrap();
-        seen.iter().filter(|request| request.path.starts_with(path)).cloned().collect()
-    }
-}
-
-/// `head`: the status, and further headers.
-fn answer(mut stream: &TcpStream, head: &str, body: &str) {
-    let length = body.len();
-    let text =
-        format!("HTTP/1.1 {head}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}");
-    let _ = stream.write_all(text.as_bytes());
-}
-
-fn read(stream: &TcpStream) -> Request {
-    let mut lines = BufReader::new(stream);
-    let mut line = || {
-        let mut line = String::new();
-        lines.read_line(&mut line).unwrap();
-        line.trim_end().to_string()
-    };
-    let first = line();
-    let mut words = first.split(' ').map(String::from);
-    let (method, path) = (words.next().unwrap(), words.next().unwrap());
-    let mut headers = BTreeMap::new();
-    while let Some((name, value)) = line().split_once(": ") {
-        headers.insert(name.to_lowercase(), value.to_string());
-    }
-    let mut body = vec![0; headers.get("content-length").map_or(0, |n| n.parse().unwrap())];
-    lines.read_exact(&mut body).unwrap();
-    Request {
-        method,
-        path,
-        headers,
-        body: String::from_utf8(body).unwrap(),
-        received_at: Instant::now(),
-    }
+/// Starts a server that accepts every notification.
+fn receiver() -> MockServer {
+    MockServer::always(Response::status(200))
 }
 
 /// Runs a short drill with these receivers. Its fault is a command that has `TEXT` as an argument.
@@ -146,7 +55,7 @@ fn assert_fields(object: &Value, names: &[&str]) {
 
 #[test]
 fn receivers_get_their_documented_requests() {
-    let (home, receiver) = (Home::new(), Receiver::start(0));
+    let (home, receiver) = (Home::new(), receiver());
     let all = ["started", "injected", "healed", "finished"];
     let at = |path: &str| format!("{}{path}", receiver.url());
     let headers = json!({"X-Team": "im"});
@@ -161,7 +70,7 @@ fn receivers_get_their_documented_requests() {
     let ran = drill(&home, &notify).expect(0, &["PASS"]);
     assert!(!ran.out.contains("not notified"), "{}", ran.out);
 
-    let hooks = receiver.under("/hook?id=1");
+    let hooks = receiver.requests_to("/hook?id=1");
     let events: Vec<Value> = hooks.iter().map(|hook| hook.json()["event"].clone()).collect();
     assert_eq!(events, all);
     assert!(hooks.iter().all(|hook| hook.method == "POST" && hook.headers["x-team"] == "im"));
@@ -170,7 +79,7 @@ fn receivers_get_their_documented_requests() {
     assert!(hook["fault"]["what"].as_str().unwrap().contains(TEXT), "{hook}");
 
     // https://api.slack.com/docs/message-formatting
-    let slack = receiver.under("/slack");
+    let slack = receiver.requests_to("/slack");
     assert_eq!(slack.len(), 4);
     let message = slack[1].json();
     assert_fields(&message, &["text"]);
@@ -179,7 +88,7 @@ fn receivers_get_their_documented_requests() {
     assert!(unescaped(text).contains(TEXT), "{text}");
 
     // https://grafana.com/docs/grafana/latest/developers/http_api/annotations/
-    let annotations = receiver.under("/grafana");
+    let annotations = receiver.requests_to("/grafana");
     let [annotation] = &annotations[..] else { panic!("{annotations:?}") };
     let (method, path) = (annotation.method.as_str(), annotation.path.as_str());
     assert_eq!((method, path), ("POST", "/grafana/api/annotations"));
@@ -198,7 +107,7 @@ fn receivers_get_their_documented_requests() {
     assert!(unescaped(annotation["text"].as_str().unwrap()).contains(TEXT), "{annotation}");
 
     // https://www.elastic.co/docs/reference/ecs/ecs-event
-    let documents = receiver.under("/es");
+    let documents = receiver.requests_to("/es");
     assert!(documents.len() >= 4);
     for document in &documents {
         assert_eq!((document.method.as_str(), document.path.as_str()), ("POST", "/es/drills/_doc"));
@@ -215,7 +124,7 @@ fn receivers_get_their_documented_requests() {
     assert!(last["event"]["duration"].as_u64().unwrap() > 3_000_000_000, "{last}");
 
     // https://github.com/prometheus/pushgateway#api
-    let pushes = receiver.under("/push");
+    let pushes = receiver.requests_to("/push");
     let [push, last_pass] = &pushes[..] else { panic!("{pushes:?}") };
     assert_eq!(push.path, "/push/metrics/job/firedrill/scenario/short");
     assert_eq!(last_pass.path, "/push/metrics/job/firedrill/scenario/short/target/local");
@@ -232,11 +141,13 @@ fn receivers_get_their_documented_requests() {
 
 #[test]
 fn refused_notification_is_sent_again() {
-    let (home, receiver) = (Home::new(), Receiver::start(2));
+    let fail_twice =
+        |request: &Request| Response::status(if request.repetition < 2 { 500 } else { 200 });
+    let (home, receiver) = (Home::new(), MockServer::start(fail_twice));
     let notify = [json!({"webhook": {"url": receiver.url(), "on": ["started"]}})];
     let ran = drill(&home, &notify).expect(0, &["PASS"]);
     assert!(!ran.out.contains("not notified"), "{}", ran.out);
-    let bodies: Vec<Value> = receiver.under("/").iter().map(Request::json).collect();
+    let bodies: Vec<Value> = receiver.requests_to("/").iter().map(Request::json).collect();
     assert_eq!(bodies.len(), 3);
     assert!(bodies.iter().all(|body| body["event"] == "started" && *body == bodies[0]));
 }
