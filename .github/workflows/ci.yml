@@ -34,6 +34,8 @@ jobs:
       - run: cargo fmt --all --check
       - run: cargo clippy --locked --all-targets -- --deny warnings
       - run: cargo test --locked --lib --test tidy
+        env:
+          PROPTEST_RNG_SEED: 1
       - run: make drill
 
   # The full pipeline with its own Docker engine and Kubernetes cluster. The cluster needs cgroup v1 and Debian

@@ -97,42 +97,6 @@ fn etcd_keeps_acknowledged_writes() {
     ran.expect(0, &["PASS"]);
 }
 
-/// RabbitMQ delivers a message again if it gets no acknowledgement.
-#[test]
-fn rabbitmq_delivers_at_least_once() {
-    if !Path::new("/usr/lib/rabbitmq/bin/rabbitmq-server").exists() {
-        println!("skipped: RabbitMQ is not installed (Debian: rabbitmq-server, python3-pika)");
-        return;
-    }
-    let home = Home::new();
-    let [server, client] =
-        ["rabbitmq.sh", "rabbitmq.py"].map(|name| file(name).display().to_string());
-    let scenario = format!(
-        "name: truth
-target:
-  local:
-    nodes: {{n1: a}}
-    command: [sh, -c, 'echo \"$2:$3\" >address.new; mv address.new address; exec \"$@\"', sh,
-      {server}, '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}']
-    ports: [client]
-    ready: {{timeout: 5m}}
-workload:
-  client: {{exec: {{command: [/usr/bin/python3, {client}]}}}}
-  model: queue
-  rate: 50/s
-  workers: 8
-  keys: 1
-  timeout: 2s
-faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: n1}}}}}}]
-checks: [{{recovery: {{within: 5m}}}}, {{queue: {{delivery: at-least-once}}}}]
-recover: 12s
-"
-    );
-    home.write("s.yaml", &scenario);
-    let ran = witnessed(&home, "amqp");
-    ran.expect(0, &["PASS"]);
-}
-
 /// Runs the drill `s.yaml` and returns the outage in ms that the server has logged. The server answers or refuses each
 /// request at once. If requests time out nevertheless, the machine is too busy, and the drill is repeated.
 fn logged_outage(home: &Home) -> (Ran, f64) {
@@ -312,4 +276,44 @@ fn load_continues_until_service_recovers_or_the_limit_has_passed() {
     ran.expect(1, &["FAIL", "allowed 6s"]);
     let ran = late_recovery("duration: 7s\nchecks: [{recovery: {within: 5m}}]", false);
     ran.expect(3, &["INCONCLUSIVE"]);
+}
+
+mod long {
+    use super::*;
+
+    /// RabbitMQ delivers a message again if it gets no acknowledgement.
+    #[test]
+    fn rabbitmq_delivers_at_least_once() {
+        if !Path::new("/usr/lib/rabbitmq/bin/rabbitmq-server").exists() {
+            println!("skipped: RabbitMQ is not installed (Debian: rabbitmq-server, python3-pika)");
+            return;
+        }
+        let home = Home::new();
+        let [server, client] =
+            ["rabbitmq.sh", "rabbitmq.py"].map(|name| file(name).display().to_string());
+        let scenario = format!(
+            "name: truth
+target:
+  local:
+    nodes: {{n1: a}}
+    command: [sh, -c, 'echo \"$2:$3\" >address.new; mv address.new address; exec \"$@\"', sh,
+      {server}, '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}']
+    ports: [client]
+    ready: {{timeout: 5m}}
+workload:
+  client: {{exec: {{command: [/usr/bin/python3, {client}]}}}}
+  model: queue
+  rate: 50/s
+  workers: 8
+  keys: 1
+  timeout: 2s
+faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: n1}}}}}}]
+checks: [{{recovery: {{within: 5m}}}}, {{queue: {{delivery: at-least-once}}}}]
+recover: 12s
+"
+        );
+        home.write("s.yaml", &scenario);
+        let ran = witnessed(&home, "amqp");
+        ran.expect(0, &["PASS"]);
+    }
 }

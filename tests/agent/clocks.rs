@@ -6,9 +6,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use std::sync::OnceLock;
 
 use firedrill::agent::node_process::clock::ClockSkewer;
+use firedrill_testkit::lock::Lock;
 use rustix::time::{ClockId, clock_gettime};
 
 /// An environment variable, which child processes inherit.
@@ -31,12 +31,14 @@ pub fn can() -> bool {
 
 /// Compiles clocks.c with these linker arguments. Returns `None` without a C compiler; in CI, it fails.
 pub fn clocks(arguments: &'static [&'static str]) -> Option<PathBuf> {
-    static FOLDER: OnceLock<tempfile::TempDir> = OnceLock::new();
-    let folder = FOLDER.get_or_init(|| tempfile::tempdir().unwrap());
-    // Tests may compile it in parallel, so each thread writes its own file.
-    let name = format!("clocks{}{:?}", arguments.join(""), std::thread::current().id());
-    let program = folder.path().join(name.replace(['(', ')', '-'], ""));
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/clocks.c");
+    let source = firedrill_testkit::repository().join("tests/fixtures/clocks.c");
+    let program =
+        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("clocks{}", arguments.join("")));
+    let _lock = Lock::exclusive(&program.with_extension("lock"));
+    let modified = |path: &Path| path.metadata().and_then(|file| file.modified()).ok();
+    if modified(&program) > modified(&source) {
+        return Some(program);
+    }
     let mut cc = Command::new("cc");
     cc.args(["-O2", "-pthread", "-w"]).args(arguments).arg("-o").arg(&program).arg(source);
     match cc.output() {

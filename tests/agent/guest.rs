@@ -46,29 +46,6 @@ echo \"GUEST_END$?\"
 poweroff -f
 ";
 
-#[test]
-fn shaping_and_cgroup_tests_pass_on_a_netem_kernel() {
-    match parts("target/guest-kernel") {
-        Ok(parts) => {
-            let tests = "shaping:: devices:: shaping_accuracy:: lifecycle::what_cannot cgroups::";
-            let passed = passed_in_guest(parts, tests);
-            assert!(passed >= 25, "too few ran: {passed}");
-        }
-        Err(why) => {
-            println!("skipped: {why}");
-            assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has QEMU and a kernel");
-        }
-    }
-}
-
-#[test]
-fn old_kernel_is_recognized() {
-    match parts("target/guest-kernel-bullseye") {
-        Ok(parts) => assert_eq!(passed_in_guest(parts, "old_kernels::kernel_without --ignored"), 1),
-        Err(why) => println!("skipped: {why}"),
-    }
-}
-
 /// Runs these tests in a guest. Returns how many passed; none may fail.
 fn passed_in_guest((kernel, busybox): (PathBuf, PathBuf), tests: &str) -> usize {
     let folder = tempfile::tempdir().unwrap();
@@ -221,5 +198,35 @@ impl Archive {
     fn end(mut self) -> Vec<u8> {
         self.entry("TRAILER!!!".into(), 0, &[]);
         self.bytes
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn shaping_and_cgroup_tests_pass_on_a_netem_kernel() {
+        match parts("target/guest-kernel") {
+            Ok(parts) => {
+                let tests =
+                    "shaping:: devices:: shaping_accuracy:: lifecycle::what_cannot cgroups::";
+                let passed = passed_in_guest(parts, tests);
+                assert!(passed >= 25, "too few ran: {passed}");
+            }
+            Err(why) => {
+                println!("skipped: {why}");
+                assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has QEMU and a kernel");
+            }
+        }
+    }
+
+    #[test]
+    fn old_kernel_is_recognized() {
+        match parts("target/guest-kernel-bullseye") {
+            Ok(parts) => {
+                assert_eq!(passed_in_guest(parts, "old_kernels::kernel_without --ignored"), 1)
+            }
+            Err(why) => println!("skipped: {why}"),
+        }
     }
 }

@@ -121,11 +121,6 @@ async fn client_follows_redis_cluster() {
     use_cluster("redis-server").await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn client_follows_valkey_cluster() {
-    use_cluster("valkey-server").await;
-}
-
 /// Runs a node of a cluster. The first one creates the cluster when all are up.
 const NODE: &str = r#"#!/bin/sh
 # node.sh DATA INDEX LISTEN_HOST LISTEN_PORT LISTEN_BUS_PORT HOST PORT BUS_PORT PEERS
@@ -168,4 +163,13 @@ recover: 6s
         ),
     );
     home.at_work("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn client_follows_valkey_cluster() {
+        use_cluster("valkey-server").await;
+    }
 }

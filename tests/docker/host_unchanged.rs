@@ -5,13 +5,13 @@
 //! other tests.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use firedrill_testkit::containers::{IMAGE, docker, engine};
+use firedrill_testkit::lock::Lock;
 use firedrill_testkit::{Going, Home, eventually};
-use rustix::fs::{FlockOperation, flock};
 use rustix::process::Signal;
 
 /// Everything that a drill could leave behind or remove, one item per line.
@@ -103,12 +103,9 @@ fn processes() -> String {
     found
 }
 
-/// Locks out the Kubernetes tests while the returned file is open, because they start processes on this machine.
-fn without_the_cluster() -> File {
-    let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
-    let lock = File::create(target.join("kubernetes-labs.lock")).unwrap();
-    flock(&lock, FlockOperation::LockExclusive).unwrap();
-    lock
+/// Locks out the Kubernetes tests while the returned lock exists, because they start processes on this machine.
+fn without_the_cluster() -> Lock {
+    Lock::exclusive(&firedrill_testkit::repository().join("target/kubernetes-labs.lock"))
 }
 
 /// The ways in which a drill can end.

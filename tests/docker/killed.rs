@@ -5,15 +5,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use firedrill_testkit::containers::{Nodes, engine, try_docker};
-use firedrill_testkit::parallel::{instants, paced};
+use firedrill_testkit::parallel::{Coverage, instants};
 use firedrill_testkit::{Going, eventually};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// How many sets of nodes are drilled at once, at most.
-const AT_ONCE: usize = 4;
 /// The duration of each fault, in milliseconds.
 const HOLDS: u64 = 700;
 
@@ -123,91 +121,85 @@ fn running(restarts: bool) -> (Nodes, [String; 3], String) {
     (nodes, before, reached)
 }
 
-#[test]
-fn nodes_recover_from_a_runner_killed_at_any_time() {
+/// Kills the runner while it drills the entry `i` of [`FAULTS`].
+fn kill_runner(i: usize, coverage: Coverage) {
     if !engine() {
         return;
     }
-    let faults: Vec<_> = FAULTS.iter().enumerate().collect();
-    paced(AT_ONCE, &faults, |&(i, &(name, inject, restarts))| {
-        let (nodes, before, reached) = running(restarts);
-        nodes.brief_scenario(&steps(inject, &format!("{HOLDS}ms")));
-        let text = nodes.home.read("s.yaml") + "blast_radius: {nodes: 3, zones: 3}\n";
-        nodes.home.write("s.yaml", &text);
-        let mut met = 0;
-        let instants = instants(&mut ChaCha8Rng::seed_from_u64(i as u64), 100..900, HOLDS);
-        for instant in &instants {
-            let mut drill = drill_until(&nodes, instant.0);
-            met += usize::from(sees(&mut drill, instant.1));
-            drill.signal(Signal::KILL);
-            drill.end();
-            if nodes.home.runs().is_empty() {
-                continue; // killed before the drill began
-            }
-            assert_as_before(&nodes, &before, &reached, &format!("{name}, killed {instant:?}"));
+    let (name, inject, restarts) = FAULTS[i];
+    let (nodes, before, reached) = running(restarts);
+    nodes.brief_scenario(&steps(inject, &format!("{HOLDS}ms")));
+    let text = nodes.home.read("s.yaml") + "blast_radius: {nodes: 3, zones: 3}\n";
+    nodes.home.write("s.yaml", &text);
+    let mut met = 0;
+    let instants = instants(&mut ChaCha8Rng::seed_from_u64(i as u64), 100..900, HOLDS, coverage);
+    for instant in &instants {
+        let mut drill = drill_until(&nodes, instant.0);
+        met += usize::from(sees(&mut drill, instant.1));
+        drill.signal(Signal::KILL);
+        drill.end();
+        if nodes.home.runs().is_empty() {
+            continue; // killed before the drill began
         }
-        assert!(met > instants.len() / 2, "{name}: only {met} kills met a drill that went");
-    });
+        assert_as_before(&nodes, &before, &reached, &format!("{name}, killed {instant:?}"));
+    }
+    assert!(met > instants.len() / 2, "{name}: only {met} kills met a drill that went");
 }
 
-#[test]
-fn nodes_recover_from_an_agent_killed_at_any_time() {
+/// Kills the agent that holds the entry `i` of [`HELD`].
+fn kill_agent(i: usize, coverage: Coverage) {
     if !engine() {
         return;
     }
-    let faults: Vec<_> = HELD.iter().enumerate().collect();
-    paced(AT_ONCE, &faults, |&(i, &(name, inject))| {
-        let (nodes, before, reached) = running(false);
-        nodes.brief_scenario(&steps(inject, "2s"));
-        let mut rng = ChaCha8Rng::seed_from_u64(100 + i as u64);
-        let spans = [
-            ("nodes are ready", 0..500),
-            ("fault 1: injecting", 0..120),
-            ("fault 1: injected", 0..500),
-            ("fault 1: injected", 500..1500),
-            ("fault 1: injected", 1980..2150),
-        ];
-        let agents = |nodes: &Nodes| -> Vec<String> {
-            nodes.helpers().into_iter().filter(|name| name.contains("-n3-")).collect()
-        };
-        let mut met = 0;
-        for (said, span) in spans {
-            let instant = (said, rng.random_range(span));
-            let what = format!("{name}, agent killed {instant:?}");
-            let mut drill = drill_until(&nodes, instant.0);
-            let [old] = &agents(&nodes)[..] else { panic!("{what}: not one agent beside n3") };
-            sees(&mut drill, instant.1);
-            let killed = try_docker(&format!("kill --signal KILL {old}"));
-            met += usize::from(killed.status.success());
-            eventually(&format!("{what}: nothing holds, or another agent does"), || match agents(
-                &nodes,
-            )
-            .iter()
-            .any(|name| name != old)
-            {
+    let (name, inject) = HELD[i];
+    let (nodes, before, reached) = running(false);
+    nodes.brief_scenario(&steps(inject, "2s"));
+    let mut rng = ChaCha8Rng::seed_from_u64(100 + i as u64);
+    let spans = [
+        ("nodes are ready", 0..500),
+        ("fault 1: injecting", 0..120),
+        ("fault 1: injected", 0..500),
+        ("fault 1: injected", 500..1500),
+        ("fault 1: injected", 1980..2150),
+    ];
+    let agents = |nodes: &Nodes| -> Vec<String> {
+        nodes.helpers().into_iter().filter(|name| name.contains("-n3-")).collect()
+    };
+    let mut met = 0;
+    let spans = if coverage == Coverage::Full { &spans[..] } else { &spans[1..3] };
+    for (said, span) in spans.iter().cloned() {
+        let instant = (said, rng.random_range(span));
+        let what = format!("{name}, agent killed {instant:?}");
+        let mut drill = drill_until(&nodes, instant.0);
+        let [old] = &agents(&nodes)[..] else { panic!("{what}: not one agent beside n3") };
+        sees(&mut drill, instant.1);
+        let killed = try_docker(&format!("kill --signal KILL {old}"));
+        met += usize::from(killed.status.success());
+        eventually(&format!("{what}: nothing holds, or another agent does"), || {
+            match agents(&nodes).iter().any(|name| name != old) {
                 true => Ok(()),
                 false => same(&before, &nodes),
-            });
-            let ran = drill.end();
-            // On a busy machine, the system may not reach a steady state. Then no fault was injected.
-            let well =
-                matches!(ran.code, Some(0 | 3)) || ran.err.contains("steady state NOT reached");
-            let well = well && !ran.err.contains("panicked");
-            assert!(well, "{what}: {:?}\n{}\n{}", ran.code, ran.out, ran.err);
-            assert_as_before(&nodes, &before, &reached, &what);
-        }
-        assert!(met >= 3, "{name}: only {met} agents were there to be killed");
-    });
+            }
+        });
+        let ran = drill.end();
+        // On a busy machine, the system may not reach a steady state. Then no fault was injected.
+        let well = matches!(ran.code, Some(0 | 3)) || ran.err.contains("steady state NOT reached");
+        let well = well && !ran.err.contains("panicked");
+        assert!(well, "{what}: {:?}\n{}\n{}", ran.code, ran.out, ran.err);
+        assert_as_before(&nodes, &before, &reached, &what);
+    }
+    assert!(2 * met >= spans.len(), "{name}: only {met} agents were there to be killed");
 }
 
-#[test]
-fn runner_killed_during_project_startup_leaves_no_containers() {
+/// Kills the runner while it starts a Compose project.
+fn kill_runner_during_startup(coverage: Coverage) {
     if !engine() {
         return;
     }
     let mut rng = ChaCha8Rng::seed_from_u64(200);
     let instants: Vec<u64> = (0..6).map(|i| i * 500 + rng.random_range(0..500)).collect();
-    paced(AT_ONCE, &instants, |instant| {
+    let step = if coverage == Coverage::Full { 1 } else { 2 };
+    for instant in instants.iter().rev().step_by(step) {
         let nodes = Nodes::planned("");
         nodes.brief_scenario("  - {at: 600ms, for: 1s, inject: {kill: {nodes: n3}}}\n");
         let mut drill = nodes.home.start("run s.yaml");
@@ -218,5 +210,67 @@ fn runner_killed_during_project_startup_leaves_no_containers() {
         if !nodes.home.runs().is_empty() {
             nodes.assert_no_helpers();
         }
-    });
+    }
+}
+
+macro_rules! kill_tests {
+    ($coverage:expr) => {
+        #[test]
+        fn runner_killed_during_partition_and_latency() {
+            kill_runner(0, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_one_way_partition_loss_and_reject() {
+            kill_runner(1, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_kill_stop_and_pause() {
+            kill_runner(2, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_crash() {
+            kill_runner(3, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_port_cut_dns_disk_and_clock_faults() {
+            kill_runner(4, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_limits_and_stress() {
+            kill_runner(5, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_project_startup() {
+            kill_runner_during_startup($coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_partition() {
+            kill_agent(0, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_latency() {
+            kill_agent(1, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_port_cut_and_dns() {
+            kill_agent(2, $coverage);
+        }
+    };
+}
+
+kill_tests!(Coverage::Sample);
+
+mod long {
+    use super::*;
+
+    kill_tests!(Coverage::Full);
 }

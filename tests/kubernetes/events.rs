@@ -1,17 +1,9 @@
 //! How a drill appears in a real cluster, and how the cluster reacts to it: Events on the affected pods, and the
 //! times at which the cluster noticed the faults.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab::{Members, cluster, items, so};
 use serde_json::Value;
-
-/// A drill that cordons machines must be the only one in the cluster.
-fn alone() -> MutexGuard<'static, ()> {
-    static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Adds a Service that routes clients only to ready members.
 fn prepared(members: &Members, faults: &str) {
@@ -51,7 +43,6 @@ fn after(lines: &[String], begins: &str) -> (bool, f64) {
 #[test]
 fn pods_have_events_and_report_has_reactions() {
     let Some(cluster) = cluster() else { return };
-    let _alone = alone();
     let mut members = cluster.members();
     members.may_all = true;
     prepared(
@@ -97,32 +88,6 @@ fn pods_have_events_and_report_has_reactions() {
     );
 }
 
-/// These faults affect no pod directly, but the Events explain why a machine is cordoned or a pod is missing.
-#[test]
-fn machines_and_controllers_have_events() {
-    let Some(cluster) = cluster() else { return };
-    let _alone = alone();
-    let mut members = cluster.members();
-    members.may_all = true;
-    members.scenario(
-        "  - {at: 1s, for: 1s, inject: {cordon: {nodes: etcd-0}}}\n  - {at: 3s, for: 1s, inject: {scale: {to: 2}}}\n",
-    );
-    let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
-    members.home.write("s.yaml", &text);
-    let machine = members.machine_of("etcd-0");
-    let said = ["fault 1 cordon: healed", "fault 2 scale: healed"];
-    members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
-    let run = members.home.the_run().file_name().unwrap().to_string_lossy().to_string();
-    for (describe, fault) in
-        [(format!("node {machine}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]
-    {
-        let described = members.kubectl(&format!("describe {describe}"));
-        for said in [format!("drill {run}, {fault}: "), format!("drill {run}, {fault} is healed")] {
-            assert!(described.contains(&said), "no `{said}`: {described}");
-        }
-    }
-}
-
 #[test]
 fn liveness_restart_is_not_an_unexpected_death() {
     let Some(cluster) = cluster() else { return };
@@ -138,4 +103,35 @@ fn liveness_restart_is_not_an_unexpected_death() {
     let said = ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
     members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
     assert!(restarts().iter().zip(before).all(|(now, before)| *now > before));
+}
+
+mod exclusive {
+    use super::*;
+
+    /// These faults affect no pod directly, but the Events explain why a machine is cordoned or a pod is missing.
+    #[test]
+    fn machines_and_controllers_have_events() {
+        let Some(cluster) = cluster() else { return };
+        let mut members = cluster.members();
+        members.may_all = true;
+        members.scenario(
+        "  - {at: 1s, for: 1s, inject: {cordon: {nodes: etcd-0}}}\n  - {at: 3s, for: 1s, inject: {scale: {to: 2}}}\n",
+    );
+        let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
+        members.home.write("s.yaml", &text);
+        let machine = members.machine_of("etcd-0");
+        let said = ["fault 1 cordon: healed", "fault 2 scale: healed"];
+        members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
+        let run = members.home.the_run().file_name().unwrap().to_string_lossy().to_string();
+        for (describe, fault) in
+            [(format!("node {machine}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]
+        {
+            let described = members.kubectl(&format!("describe {describe}"));
+            for said in
+                [format!("drill {run}, {fault}: "), format!("drill {run}, {fault} is healed")]
+            {
+                assert!(described.contains(&said), "no `{said}`: {described}");
+            }
+        }
+    }
 }

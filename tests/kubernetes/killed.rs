@@ -2,20 +2,17 @@
 //! times before, during and after each fault. Then every pod, machine and controller must be in its original state.
 //! If an agent was killed, the drill continues, and must report the gap in its faults.
 
-use std::sync::RwLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use firedrill_testkit::lab::{Cluster, Members, cluster, items, running_agents, so};
-use firedrill_testkit::parallel::{instants, paced};
+use firedrill_testkit::parallel::{Coverage, instants};
 use firedrill_testkit::{Going, PATIENCE, within};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use serde_json::Value;
 
-/// How many groups of members are tested at once, at most.
-const AT_ONCE: usize = 4;
 /// The duration of each fault in milliseconds when the runner is killed.
 const HOLDS: u64 = 700;
 /// The duration when an agent is killed. It is long enough for a new agent to start.
@@ -24,8 +21,7 @@ const HOLDS_ON: u64 = 2000;
 const HOLDING: std::ops::Range<u64> = 200..HOLDS_ON - 500;
 
 /// Faults that are injected at the same time, separated by `;`, and whether the pod and the process of etcd-2 survive
-/// them. The first entry cordons machines, so it runs alone. It is first because the others would otherwise finish
-/// one by one while it waits for them.
+/// them.
 const FAULTS: [(&str, bool, bool); 7] = [
     ("drain: {nodes: etcd-2}; taint: {nodes: etcd-0, key: drill}", false, false),
     (
@@ -59,12 +55,6 @@ const HELD: [&str; 5] = [
     "pause: {nodes: etcd-2}",
     FAULTS[6].0,
 ];
-
-/// Locked exclusively by a test that cordons machines, because the pods of other tests could not restart there.
-static MACHINES: RwLock<()> = RwLock::new(());
-
-/// Tests one entry of the lists above.
-type Strike = fn(&'static Cluster, usize);
 
 fn scenario(members: &Members, inject: &str, holds: u64) {
     let step =
@@ -172,27 +162,25 @@ fn as_before(members: &Members, before: &[String], stays: (bool, bool), what: &s
     }
 }
 
-fn killed_at_any_instant(cluster: &'static Cluster, number: usize) {
+/// Kills the runner while it drills the entry `number` of [`FAULTS`].
+fn kill_runner(number: usize, coverage: Coverage) {
+    let Some(cluster) = lab_cluster() else { return };
     let (inject, pod_stays, process_stays) = FAULTS[number];
     let stays = (pod_stays, process_stays);
-    let closes = inject.contains("drain");
-    let (shared, alone) = match closes {
-        true => (None, Some(MACHINES.write().unwrap())),
-        false => (Some(MACHINES.read().unwrap()), None),
-    };
     let members = cluster.members_with_disks();
     scenario(&members, inject, HOLDS);
     let before = look(&members, stays).unwrap();
     let mut met = 0;
     let mut rng = ChaCha8Rng::seed_from_u64(number as u64);
-    let instants = instants(&mut rng, 100..1500, HOLDS);
+    let instants = instants(&mut rng, 100..1500, HOLDS, coverage);
     for (at, instant) in instants.iter().enumerate() {
         let what = format!("{inject}, killed {instant:?}");
         let mut drill = drill_until(&members, instant.0);
         thread::sleep(Duration::from_millis(instant.1));
         met += usize::from(drill.child.try_wait().unwrap().is_none());
-        // In every third round the watchdog is killed, too. Then `heal` has to revert the remaining changes.
-        let no_heir = at % 3 == 2;
+        // In every third round, and in the second of a sample, the watchdog is killed, too. Then `heal` has to
+        // revert the remaining changes.
+        let no_heir = if coverage == Coverage::Full { at % 3 == 2 } else { at == 1 };
         if no_heir {
             for (pid, command) in members.home.processes() {
                 if command.contains("watchdog") {
@@ -220,7 +208,6 @@ fn killed_at_any_instant(cluster: &'static Cluster, number: usize) {
         std::fs::remove_dir_all(members.home.path("reports")).unwrap();
     }
     assert!(met > instants.len() / 2, "{inject}: only {met} kills met a drill that went");
-    drop((shared, alone));
 }
 
 /// Six times in milliseconds after the injection starts: two each during injection, fault and heal.
@@ -233,16 +220,18 @@ fn instants_of_agents(rng: &mut ChaCha8Rng) -> Vec<u64> {
     spans.into_iter().flat_map(draw).collect()
 }
 
-fn agent_killed_at_any_instant(cluster: &'static Cluster, number: usize) {
+/// Kills the agent that holds the entry `number` of [`HELD`].
+fn kill_agent(number: usize, coverage: Coverage) {
+    let Some(cluster) = lab_cluster() else { return };
     let (inject, stays) = (HELD[number], (true, true));
-    let shared = MACHINES.read().unwrap();
     let members = cluster.members_with_disks();
     let machine = members.machine_of("etcd-2");
     scenario(&members, inject, HOLDS_ON);
     let before = look(&members, stays).unwrap();
     let mut met = 0;
     let instants = instants_of_agents(&mut ChaCha8Rng::seed_from_u64(number as u64));
-    for instant in instants {
+    let instants = if coverage == Coverage::Full { &instants[..] } else { &instants[2..3] };
+    for &instant in instants {
         let what = format!("{inject}, its agent killed after {instant} ms");
         let drill = drill_until(&members, "fault 1: injecting");
         let began = Instant::now();
@@ -270,18 +259,89 @@ fn agent_killed_at_any_instant(cluster: &'static Cluster, number: usize) {
         as_before(&members, &before, stays, &what);
         std::fs::remove_dir_all(members.home.path("reports")).unwrap();
     }
-    assert!(met >= 4, "{inject}: only {met} kills met an agent");
-    drop(shared);
+    assert!(3 * met >= 2 * instants.len(), "{inject}: only {met} kills met an agent");
 }
 
-#[test]
-fn cluster_is_restored_after_sigkill_at_any_time() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's machines can be looked into");
-        return;
+fn lab_cluster() -> Option<&'static Cluster> {
+    let lab = cluster().filter(|cluster| cluster.is_lab());
+    if lab.is_none() {
+        println!("skipped: only the lab's nodes can be inspected");
+    }
+    lab
+}
+
+macro_rules! kill_tests {
+    ($coverage:expr) => {
+        mod exclusive {
+            use super::*;
+
+            #[test]
+            fn runner_killed_during_drain_and_taint() {
+                kill_runner(0, $coverage);
+            }
+        }
+
+        #[test]
+        fn runner_killed_during_partition_dns_and_reject() {
+            kill_runner(1, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_port_cut_latency_and_pause() {
+            kill_runner(2, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_crash() {
+            kill_runner(3, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_kill() {
+            kill_runner(4, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_scale() {
+            kill_runner(5, $coverage);
+        }
+
+        #[test]
+        fn runner_killed_during_resource_faults() {
+            kill_runner(6, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_partition_and_dns() {
+            kill_agent(0, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_port_cut_and_latency() {
+            kill_agent(1, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_reject() {
+            kill_agent(2, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_pause() {
+            kill_agent(3, $coverage);
+        }
+
+        #[test]
+        fn agent_killed_during_resource_faults() {
+            kill_agent(4, $coverage);
+        }
     };
-    let of_runners = (0..FAULTS.len()).map(|number| (number, killed_at_any_instant as Strike));
-    let of_agents = (0..HELD.len()).map(|number| (number, agent_killed_at_any_instant as Strike));
-    let all: Vec<(usize, Strike)> = of_runners.chain(of_agents).collect();
-    paced(AT_ONCE, &all, |(number, strike)| strike(cluster, *number));
+}
+
+kill_tests!(Coverage::Sample);
+
+mod long {
+    use super::*;
+
+    kill_tests!(Coverage::Full);
 }

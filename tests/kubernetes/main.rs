@@ -2,11 +2,10 @@
 
 mod clients;
 mod events;
+mod exclusive;
 mod faults;
 mod image;
 mod killed;
-mod node_faults;
-mod outage;
 mod ownership;
 mod permissions;
 mod portability;

@@ -61,34 +61,38 @@ fn objects(members: &Members) -> BTreeSet<String> {
     all
 }
 
-#[test]
-fn drills_of_each_ending_and_heal_leave_every_object_as_it_was() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    let before = objects(&members);
-    assert!(before.contains("pod/etcd-1"), "{before:#?}");
-    for (ending, length) in [("passed", "2s"), ("interrupted", "60s"), ("killed", "60s")] {
-        members.scenario(&format!(
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn drills_of_each_ending_and_heal_leave_every_object_as_it_was() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        let before = objects(&members);
+        assert!(before.contains("pod/etcd-1"), "{before:#?}");
+        for (ending, length) in [("passed", "2s"), ("interrupted", "60s"), ("killed", "60s")] {
+            members.scenario(&format!(
             "  - {{at: 1s, for: {length}, inject: {{partition: {{isolate: etcd-1}}}}}}\n  - {{at: 1s, for: {length}, \
-             inject: {{cordon: {{nodes: etcd-2}}}}}}\n"
+                 inject: {{cordon: {{nodes: etcd-2}}}}}}\n"
         ));
-        let mut drill = members.home.start_command(members.as_admin("run s.yaml"));
-        match ending {
-            "interrupted" => drop(drill.wait_for("fault 2: injected").signal(Signal::INT)),
-            "killed" => drop(drill.wait_for("fault 2: injected").signal(Signal::KILL)),
-            _ => {}
+            let mut drill = members.home.start_command(members.as_admin("run s.yaml"));
+            match ending {
+                "interrupted" => drop(drill.wait_for("fault 2: injected").signal(Signal::INT)),
+                "killed" => drop(drill.wait_for("fault 2: injected").signal(Signal::KILL)),
+                _ => {}
+            }
+            drill.end();
+            eventually("the watchdog has healed", || match members.home.processes() {
+                none if none.is_empty() => Ok(()),
+                some => Err(format!("{some:?}")),
+            });
+            members.home.start_command(members.as_admin("heal")).end().expect(0, &[]);
+            eventually(&format!("{ending}: every object is as it was"), || {
+                let now = objects(&members);
+                let changed: Vec<_> = now.symmetric_difference(&before).collect();
+                so(changed.is_empty(), || format!("{changed:#?}"))
+            });
+            members.assert_no_agents();
         }
-        drill.end();
-        eventually("the watchdog has healed", || match members.home.processes() {
-            none if none.is_empty() => Ok(()),
-            some => Err(format!("{some:?}")),
-        });
-        members.home.start_command(members.as_admin("heal")).end().expect(0, &[]);
-        eventually(&format!("{ending}: every object is as it was"), || {
-            let now = objects(&members);
-            let changed: Vec<_> = now.symmetric_difference(&before).collect();
-            so(changed.is_empty(), || format!("{changed:#?}"))
-        });
-        members.assert_no_agents();
     }
 }

@@ -64,23 +64,6 @@ fn with_one_less(role: &Value) -> Vec<(String, String, Value)> {
     all
 }
 
-#[test]
-fn printed_roles_are_sufficient() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    prepared(&members);
-    apply(&members, "manifests rbac s.yaml");
-    let kubeconfig = members.write_kubeconfig(NAME);
-    let as_drill = |arguments: &str| command(&members, &kubeconfig, arguments);
-    let without = ["delete pods", "done without, for it is not allowed: list events"];
-    eventually("the roles are in force", || {
-        let out = as_drill("plan s.yaml").output().unwrap();
-        so(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
-    });
-    members.home.start_command(as_drill("plan s.yaml")).end().expect(0, &without);
-    members.home.conclusive(|| as_drill("run s.yaml")).expect(0, &["fault 1 partition: healed"]);
-}
-
 /// One fault for each set of permissions.
 const EVERYTHING: &str = "  - {at: 1s, for: 1s, inject: {partition: {isolate: etcd-1}}}
   - {at: 3s, for: 1s, inject: {kill: {nodes: etcd-0}}}
@@ -158,26 +141,6 @@ fn plan_reports_each_missing_permission() {
     ];
     assert_eq!(missed, all);
     assert_eq!(agents(&members), before, "nothing was touched");
-}
-
-/// The permissions that are printed as optional allow `heal` to find and revert a drill's changes without its
-/// journal.
-#[test]
-fn optional_permissions_allow_healing_the_cluster() {
-    let Some(cluster) = cluster() else { return };
-    let mut members = cluster.members();
-    members.may_all = true;
-    members.scenario("  - {at: 1s, for: 1s, inject: {scale: {to: 2}}}\n");
-    let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
-    members.home.write("s.yaml", &text);
-    let kubeconfig = members.account("s.yaml").unwrap();
-    let set = "statefulset etcd";
-    let held = r#"firedrill.held={"run":"gone","replicas":{"before":3,"now":3}}"#;
-    members.kubectl(&format!("annotate {set} {held}"));
-    members.kubectl(&format!("label {set} firedrill.run=gone"));
-    let mut heal = command(&members, &kubeconfig, "heal --cluster-of s.yaml --force");
-    heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
-    members.home.start_command(heal).end().expect(0, &["gone: scaled etcd back"]);
 }
 
 #[test]
@@ -375,4 +338,48 @@ fn printed_cronjob_runs_a_drill() {
         .start_command(members.command(&own))
         .end()
         .expect(0, &["registry.example.com/own:1"]);
+}
+
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn printed_roles_are_sufficient() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        prepared(&members);
+        apply(&members, "manifests rbac s.yaml");
+        let kubeconfig = members.write_kubeconfig(NAME);
+        let as_drill = |arguments: &str| command(&members, &kubeconfig, arguments);
+        let without = ["delete pods", "done without, for it is not allowed: list events"];
+        eventually("the roles are in force", || {
+            let out = as_drill("plan s.yaml").output().unwrap();
+            so(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
+        });
+        members.home.start_command(as_drill("plan s.yaml")).end().expect(0, &without);
+        members
+            .home
+            .conclusive(|| as_drill("run s.yaml"))
+            .expect(0, &["fault 1 partition: healed"]);
+    }
+
+    /// The permissions that are printed as optional allow `heal` to find and revert a drill's changes without its
+    /// journal.
+    #[test]
+    fn optional_permissions_allow_healing_the_cluster() {
+        let Some(cluster) = cluster() else { return };
+        let mut members = cluster.members();
+        members.may_all = true;
+        members.scenario("  - {at: 1s, for: 1s, inject: {scale: {to: 2}}}\n");
+        let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
+        members.home.write("s.yaml", &text);
+        let kubeconfig = members.account("s.yaml").unwrap();
+        let set = "statefulset etcd";
+        let held = r#"firedrill.held={"run":"gone","replicas":{"before":3,"now":3}}"#;
+        members.kubectl(&format!("annotate {set} {held}"));
+        members.kubectl(&format!("label {set} firedrill.run=gone"));
+        let mut heal = command(&members, &kubeconfig, "heal --cluster-of s.yaml --force");
+        heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
+        members.home.start_command(heal).end().expect(0, &["gone: scaled etcd back"]);
+    }
 }

@@ -1,12 +1,10 @@
 //! The same scenario file on three targets: the plans differ only in names, and the same checks pass.
 
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
+use firedrill_testkit::Home;
 use firedrill_testkit::containers;
 use firedrill_testkit::lab::cluster;
-use firedrill_testkit::parallel::paced;
-use firedrill_testkit::{Home, pace};
 use serde_json::Value;
 
 /// The planned faults of a run. Generic names replace the nodes' names, in the order of their zones.
@@ -35,12 +33,8 @@ fn judged(home: &Home) -> Vec<(String, String)> {
     cases.iter().map(|case| (word(case, "name"), word(case, "status"))).collect()
 }
 
-/// A drill that cordons machines must be the only one in the cluster.
-static ALONE: Mutex<()> = Mutex::new(());
-
 /// Runs a scenario on each target. Returns the target's name and the run's folder.
 fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
-    let _alone = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
     if !containers::engine() {
         return None;
     }
@@ -52,7 +46,7 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
     }
     let members = cluster.members();
     let text = scenario
-        // Up to three drills run at once on this machine, so reduce the load and increase the timeout.
+        // Other drills run on this machine at the same time, so reduce the load and increase the timeout.
         .replace("rate: 100/s", "rate: 30/s")
         .replace("timeout: 1s", "timeout: 3s")
         .replace(
@@ -63,7 +57,7 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
         .replace("firedrill/agent:0.1.0", &cluster.image)
         // The scheduler decides in which zone a member runs, so set the same zones for all three targets.
         .replace("statefulset: etcd", &format!("statefulset: etcd\n      zones: {ZONES}"));
-    let drill = |&target: &&'static str| {
+    let drill = |target: &'static str| {
         let home = Home::new();
         home.write("s.yaml", &text);
         let run = format!("run s.yaml --target {target} --seed 7 --json report.json --yes");
@@ -72,9 +66,6 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
             members.account("s.yaml --target kubernetes").unwrap()
         });
         let command = || {
-            // Each attempt waits for its turn, because the previous one may have shown that the machine is too busy.
-            pace::end_turn();
-            pace::await_turn();
             let mut command = home.command(&run);
             command.envs(kubeconfig.as_ref().map(|path| ("KUBECONFIG", path)));
             command
@@ -83,7 +74,7 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
         home.assert_nothing_left();
         (target, home)
     };
-    let all = paced(3, &["local", "docker", "kubernetes"], drill);
+    let all = ["local", "docker", "kubernetes"].map(drill).into();
     members.assert_no_agents();
     Some(all)
 }
@@ -101,20 +92,6 @@ fn assert_the_same(all: &[(&str, Home)]) {
 
 const ZONES: &str = "{etcd-0: dc1, etcd-1: dc2, etcd-2: dc3}";
 const ANYWHERE: &str = include_str!("../../scenarios/etcd-anywhere.yaml");
-
-#[test]
-fn same_plan_and_checks_on_all_targets() {
-    // The recovery time of the system depends on the load of this machine.
-    let (soon, late) = ("recovery: {within: 10s}", "recovery: {within: 1m}");
-    let (most, some) = ("at_least: 50%", "at_least: 5%");
-    assert!(ANYWHERE.contains(soon) && ANYWHERE.contains(most));
-    let text = ANYWHERE.replace(soon, late).replace(most, some);
-    // The `recovery` check waits as long as necessary, and no other check needs the time after the last fault.
-    let text = text.replace("recover: 15s", "recover: 5s");
-    let text = text + "steady_state: {success: 50%, rate: 50%}\n";
-    let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
-    assert_the_same(&all);
-}
 
 /// Faults that every target supports. Each one is injected, measured, healed and measured again.
 const CONTRACT: [&str; 10] = [
@@ -147,4 +124,26 @@ fn all_targets_inject_and_heal_common_faults() {
     );
     let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
     assert_the_same(&all);
+}
+
+mod long {
+    use super::*;
+
+    mod exclusive {
+        use super::*;
+
+        #[test]
+        fn same_plan_and_checks_on_all_targets() {
+            // The recovery time of the system depends on the load of this machine.
+            let (soon, late) = ("recovery: {within: 10s}", "recovery: {within: 1m}");
+            let (most, some) = ("at_least: 50%", "at_least: 5%");
+            assert!(ANYWHERE.contains(soon) && ANYWHERE.contains(most));
+            let text = ANYWHERE.replace(soon, late).replace(most, some);
+            // The `recovery` check waits as long as necessary, and no other check needs the time after the last fault.
+            let text = text.replace("recover: 15s", "recover: 5s");
+            let text = text + "steady_state: {success: 50%, rate: 50%}\n";
+            let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
+            assert_the_same(&all);
+        }
+    }
 }

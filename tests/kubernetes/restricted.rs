@@ -98,50 +98,6 @@ fn restricted() -> Option<Members> {
 }
 
 #[test]
-fn starter_and_faults_without_agent_run_in_a_restricted_namespace() {
-    let Some(members) = restricted() else { return };
-    members.home.run("new s.yaml --target kubernetes").expect(2, &["not overwritten"]);
-    let plan = members.home.start_command(members.command("plan s.yaml"));
-    plan.end().expect(0, &["kill web-"]);
-    let run = || members.command("run s.yaml");
-    members.home.conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
-
-    // An agent's image does not change which faults work there.
-    let image = format!("deployment: web\n    agent_image: '{}'", members.cluster.image);
-    let text = members.home.read("s.yaml").replace("deployment: web", &image);
-    let (head, rest) = text.split_once("faults:\n").unwrap();
-    let (_, checks) = rest.split_once("checks:").unwrap();
-    let checks = checks.replace("blast_radius: {nodes: 1}", "");
-    // The last two replace or remove several pods, which takes long on a busy machine.
-    let drills: [&[&str]; 3] = [
-        &[
-            "stop: {nodes: one}",
-            "evict: {nodes: one}",
-            "cordon: {nodes: one}",
-            "drain: {nodes: one}",
-        ],
-        &["scale: {to: 2}"],
-        &["rollout-restart: {}"],
-    ];
-    for drill in drills {
-        let (mut faults, mut healed) = (String::new(), vec![]);
-        for (number, fault) in (1..).zip(drill) {
-            faults += &format!("  - {{at: {}s, for: 1s, inject: {{{fault}}}}}\n", 12 * number - 10);
-            healed.push(format!("fault {number} {}: healed", fault.split(':').next().unwrap()));
-        }
-        members.home.write("all.yaml", &format!("{head}faults:\n{faults}checks:{checks}"));
-        std::fs::remove_dir_all(members.home.path("reports")).unwrap();
-        let healed: Vec<&str> = healed.iter().map(String::as_str).collect();
-        members.home.conclusive(|| members.command("run all.yaml")).expect(0, &healed);
-    }
-
-    // The refusal of another fault names these.
-    members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
-    let said = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
-    members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &said);
-}
-
-#[test]
 fn drill_in_the_cluster_fits_a_quota() {
     let Some(members) = restricted() else { return };
     members.allow_what_it_needs();
@@ -158,4 +114,53 @@ fn drill_in_the_cluster_fits_a_quota() {
         let job = members.get("jobs/now");
         lab::so(job["status"]["active"] == 1, || job["status"].to_string())
     });
+}
+
+mod exclusive {
+    use super::*;
+
+    #[test]
+    fn starter_and_faults_without_agent_run_in_a_restricted_namespace() {
+        let Some(members) = restricted() else { return };
+        members.home.run("new s.yaml --target kubernetes").expect(2, &["not overwritten"]);
+        let plan = members.home.start_command(members.command("plan s.yaml"));
+        plan.end().expect(0, &["kill web-"]);
+        let run = || members.command("run s.yaml");
+        members.home.conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
+
+        // An agent's image does not change which faults work there.
+        let image = format!("deployment: web\n    agent_image: '{}'", members.cluster.image);
+        let text = members.home.read("s.yaml").replace("deployment: web", &image);
+        let (head, rest) = text.split_once("faults:\n").unwrap();
+        let (_, checks) = rest.split_once("checks:").unwrap();
+        let checks = checks.replace("blast_radius: {nodes: 1}", "");
+        // The last two replace or remove several pods, which takes long on a busy machine.
+        let drills: [&[&str]; 3] = [
+            &[
+                "stop: {nodes: one}",
+                "evict: {nodes: one}",
+                "cordon: {nodes: one}",
+                "drain: {nodes: one}",
+            ],
+            &["scale: {to: 2}"],
+            &["rollout-restart: {}"],
+        ];
+        for drill in drills {
+            let (mut faults, mut healed) = (String::new(), vec![]);
+            for (number, fault) in (1..).zip(drill) {
+                faults +=
+                    &format!("  - {{at: {}s, for: 1s, inject: {{{fault}}}}}\n", 12 * number - 10);
+                healed.push(format!("fault {number} {}: healed", fault.split(':').next().unwrap()));
+            }
+            members.home.write("all.yaml", &format!("{head}faults:\n{faults}checks:{checks}"));
+            std::fs::remove_dir_all(members.home.path("reports")).unwrap();
+            let healed: Vec<&str> = healed.iter().map(String::as_str).collect();
+            members.home.conclusive(|| members.command("run all.yaml")).expect(0, &healed);
+        }
+
+        // The refusal of another fault names these.
+        members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
+        let said = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
+        members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &said);
+    }
 }

@@ -36,16 +36,6 @@ fn brought_up(cluster: &'static Cluster, manifest: &str, of: &str, scenario: &st
     members
 }
 
-#[test]
-fn store_keeps_writes_after_three_leader_losses() {
-    let Some(cluster) = cluster() else { return };
-    let (manifest, scenario) = ("manifests/store.yaml", "store-leader-lost.yaml");
-    let members = brought_up(cluster, manifest, "statefulsets/store", scenario);
-    let said = ["PASS  store-leader-lost"];
-    members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
-    members.home.assert_nothing_left();
-}
-
 /// The clients are served during the whole drill, and all checks of their operations pass.
 #[test]
 fn member_without_data_fails_the_redundancy_check() {
@@ -70,26 +60,45 @@ fn member_without_data_fails_the_redundancy_check() {
     members.home.conclusive(anew).expect(1, &said);
 }
 
-/// The clients use the Service from within the cluster. The drill's account has only the printed role.
-#[test]
-fn stateless_service_is_upgraded_without_outage() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: the lab's machines alone have the image");
-        return;
-    };
-    cluster.bring_busybox();
-    let members = brought_up(cluster, "manifests/web.yaml", "deployments/web", "web-upgraded.yaml");
-    let home = &members.home;
-    members.allow_what_it_needs();
-    let run = "run s.yaml --in-cluster -v";
-    home.conclusive(|| members.command(run)).expect(0, &["PASS  web-upgraded"]);
-    // One of three pods is paused, so 100% availability is not possible.
-    let strict = home.read("s.yaml").replace(LIMITS[0][1], "at_least: 100%");
-    home.write("strict.yaml", &strict);
-    let again = format!("check {} --scenario strict.yaml", home.the_run().display());
-    home.run(&again).expect(1, &["FAIL  web-upgraded", "availability"]);
-    eventually("nothing of it is left in the cluster", || {
-        let left = members.get("jobs");
-        so(items(&left).is_empty(), || left.to_string())
-    });
+mod long {
+    use super::*;
+
+    #[test]
+    fn store_keeps_writes_after_three_leader_losses() {
+        let Some(cluster) = cluster() else { return };
+        let (manifest, scenario) = ("manifests/store.yaml", "store-leader-lost.yaml");
+        let members = brought_up(cluster, manifest, "statefulsets/store", scenario);
+        let said = ["PASS  store-leader-lost"];
+        members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
+        members.home.assert_nothing_left();
+    }
+
+    mod exclusive {
+        use super::*;
+
+        /// The clients use the Service from within the cluster. The drill's account has only the printed role.
+        #[test]
+        fn stateless_service_is_upgraded_without_outage() {
+            let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+                println!("skipped: the lab's machines alone have the image");
+                return;
+            };
+            cluster.bring_busybox();
+            let members =
+                brought_up(cluster, "manifests/web.yaml", "deployments/web", "web-upgraded.yaml");
+            let home = &members.home;
+            members.allow_what_it_needs();
+            let run = "run s.yaml --in-cluster -v";
+            home.conclusive(|| members.command(run)).expect(0, &["PASS  web-upgraded"]);
+            // One of three pods is paused, so 100% availability is not possible.
+            let strict = home.read("s.yaml").replace(LIMITS[0][1], "at_least: 100%");
+            home.write("strict.yaml", &strict);
+            let again = format!("check {} --scenario strict.yaml", home.the_run().display());
+            home.run(&again).expect(1, &["FAIL  web-upgraded", "availability"]);
+            eventually("nothing of it is left in the cluster", || {
+                let left = members.get("jobs");
+                so(items(&left).is_empty(), || left.to_string())
+            });
+        }
+    }
 }

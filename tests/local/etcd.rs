@@ -30,7 +30,11 @@ fn three_members_survive_a_killed_and_an_isolated_leader() {
     assert_holds("etcd-three");
 }
 
-#[test]
-fn five_members_survive_the_loss_of_the_leaders_datacenter() {
-    assert_holds("etcd-five");
+mod long {
+    use super::*;
+
+    #[test]
+    fn five_members_survive_the_loss_of_the_leaders_datacenter() {
+        assert_holds("etcd-five");
+    }
 }

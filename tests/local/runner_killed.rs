@@ -4,14 +4,13 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use firedrill_testkit::parallel::at_once;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-const INSTANTS: usize = 30;
 const AT_ONCE: usize = 3;
 /// Longer than the nodes take to start and the watchdog takes to heal, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(40);
@@ -107,32 +106,33 @@ fn kill_after(delay: Duration, from_nodes: bool) -> (Vec<String>, Vec<String>) {
     }
 }
 
-#[test]
-fn killed_runner_leaves_no_process_port_or_folder() {
+fn assert_kills_leave_nothing(kills: usize) {
     let mut rng = ChaCha8Rng::seed_from_u64(30);
     // Half of the kills happen during the load, so that there is something to clean up even on a slow machine. The
     // others happen at any time, including setup and teardown.
-    let instants: Vec<(Duration, bool)> = (0..INSTANTS)
+    let instants: Vec<(Duration, bool)> = (0..kills)
         .map(|i| (i % 2 == 0, if i % 2 == 0 { 0..4_500 } else { 50..8_500 }))
         .map(|(from_nodes, ms)| (Duration::from_millis(rng.random_range(ms)), from_nodes))
         .collect();
-    let (next, alive) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    thread::scope(|scope| {
-        for _ in 0..AT_ONCE {
-            scope.spawn(|| {
-                while let Some((delay, from_nodes)) =
-                    instants.get(next.fetch_add(1, Ordering::Relaxed))
-                {
-                    let (before, left) = kill_after(*delay, *from_nodes);
-                    assert!(
-                        left.is_empty(),
-                        "killed after {delay:?}, left: {left:#?}; there was before: {before:#?}"
-                    );
-                    alive.fetch_add(usize::from(nodes(&before) > 0), Ordering::Relaxed);
-                }
-            });
-        }
+    let had_nodes = at_once(AT_ONCE, &instants, |(delay, from_nodes)| {
+        let (before, left) = kill_after(*delay, *from_nodes);
+        assert!(left.is_empty(), "killed after {delay:?}, left: {left:#?}; before: {before:#?}");
+        nodes(&before) > 0
     });
-    let alive = alive.into_inner();
-    assert!(alive >= INSTANTS / 2, "only {alive} of {INSTANTS} kills met a drill with nodes");
+    let alive = had_nodes.into_iter().filter(|had_nodes| *had_nodes).count();
+    assert!(alive >= kills / 2, "only {alive} of {kills} kills met a drill with nodes");
+}
+
+#[test]
+fn killed_runner_leaves_no_process_port_or_folder() {
+    assert_kills_leave_nothing(6);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn runner_killed_at_any_time_leaves_nothing() {
+        assert_kills_leave_nothing(30);
+    }
 }

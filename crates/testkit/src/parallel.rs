@@ -8,19 +8,32 @@ use std::thread;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::pace::{await_turn, end_turn};
-
 /// When to kill: this many milliseconds after the runner has printed the text. An empty text stands for its start.
 pub type When = (&'static str, u64);
 
+/// How many of its random times a kill test tries.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Coverage {
+    /// The times at which the most is in progress.
+    Sample,
+    /// All of them, for the long tier.
+    Full,
+}
+
 /// Draws six points in time: while agents join the nodes (`joining`, in ms), and during the injection, the fault
-/// (`holds`, in ms) and the heal.
-pub fn instants(rng: &mut ChaCha8Rng, joining: Range<u64>, holds: u64) -> Vec<When> {
+/// (`holds`, in ms) and the heal. A sample has one during the injection and one during the fault.
+pub fn instants(
+    rng: &mut ChaCha8Rng,
+    joining: Range<u64>,
+    holds: u64,
+    coverage: Coverage,
+) -> Vec<When> {
+    let extra = usize::from(coverage == Coverage::Full);
     let spans = [
-        ("", joining, 1),
-        ("fault 1: injecting", 0..120, 2),
+        ("", joining, extra),
+        ("fault 1: injecting", 0..120, 1 + extra),
         ("fault 1: injected", 0..holds - 50, 1),
-        ("fault 1: injected", holds - 20..holds + 150, 2),
+        ("fault 1: injected", holds - 20..holds + 150, 2 * extra),
     ];
     let draw = |(said, span, count): (&'static str, Range<u64>, usize)| {
         (0..count).map(|_| (said, rng.random_range(span.clone()))).collect::<Vec<_>>()
@@ -52,19 +65,4 @@ pub fn at_once<J: Sync, R: Send>(
     });
     done.sort_by_key(|(at, _)| *at);
     done.into_iter().map(|(_, result)| result).collect()
-}
-
-/// Like [`at_once`], but each job waits for its [turn](super::pace).
-pub fn paced<J: Sync, R: Send>(
-    workers: usize,
-    jobs: &[J],
-    work: impl Fn(&J) -> R + Sync,
-) -> Vec<R> {
-    end_turn();
-    at_once(workers, jobs, |job| {
-        await_turn();
-        let result = work(job);
-        end_turn();
-        result
-    })
 }

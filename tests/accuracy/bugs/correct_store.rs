@@ -4,8 +4,6 @@
 
 use super::drill::{at_once, conclusive};
 
-const SEEDS: u64 = 20;
-
 /// Each model with its checks. `convergence` cannot compare the replicas of a queue.
 const MODELS: [(&str, &str); 7] = [
     ("register", "linearizable, lost-writes, convergence"),
@@ -64,10 +62,9 @@ fn from_environment(name: &str, default: u64) -> u64 {
     }
 }
 
-#[test]
-fn checks_pass_without_a_bug_for_any_seed() {
+fn assert_seeds_pass(count: u64) {
     let first = from_environment("FIREDRILL_FIRST_SEED", 1);
-    let seeds: Vec<u64> = (first..first + from_environment("FIREDRILL_SEEDS", SEEDS)).collect();
+    let seeds: Vec<u64> = (first..first + from_environment("FIREDRILL_SEEDS", count)).collect();
     assert!(!seeds.is_empty(), "no seeds, no proof");
     let wrong = at_once(&seeds, |seed| {
         let drilled = conclusive(&scenario(*seed), *seed, &[]);
@@ -81,4 +78,18 @@ fn checks_pass_without_a_bug_for_any_seed() {
     let wrong: Vec<String> = wrong.into_iter().flatten().collect();
     println!("{} of {} seeds passed", seeds.len() - wrong.len(), seeds.len());
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), seeds.len(), wrong.join("\n"));
+}
+
+#[test]
+fn checks_of_each_model_pass_without_a_bug() {
+    assert_seeds_pass(MODELS.len() as u64);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn checks_pass_without_a_bug_for_any_seed() {
+        assert_seeds_pass(20);
+    }
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use firedrill_testkit::{pace, parallel};
+use firedrill_testkit::parallel;
 use serde_json::Value;
 
 /// How many drills of one test run at once, at most. Each drill starts a runner and three to five nodes.
@@ -42,7 +42,6 @@ pub struct Case {
 
 /// Runs `scenario` once, in its own folders. A failed drill keeps them for debugging.
 fn drill(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
-    pace::await_turn();
     let home = tempfile::Builder::new().prefix("firedrill-bugs-").tempdir().unwrap().keep();
     let temporary = home.join("tmp");
     fs::create_dir(&temporary).unwrap();
@@ -53,7 +52,6 @@ fn drill(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
     command.arg("--json").arg(&json).arg("--out").arg(home.join("reports"));
     set.iter().for_each(|set| _ = command.args(["--set", set]));
     let ended = command.env("TMPDIR", &temporary).stdin(Stdio::null()).output().unwrap();
-    pace::end_turn();
     let report = fs::read_to_string(&json).unwrap_or_default();
     let report: Value = serde_json::from_str(&report).unwrap_or_default();
     let told = [ended.stdout, ended.stderr].map(|s| String::from_utf8_lossy(&s).into_owned());

@@ -6,7 +6,7 @@
 mod correct_store;
 mod drill;
 mod fail_fast;
-#[allow(dead_code)] // this test uses only a part of it
+
 use drill::{Case, Drilled, at_once, conclusive};
 
 /// A single drill may miss a bug by chance, so each bug gets up to this many drills.
@@ -241,11 +241,15 @@ fn each_bug_is_detected_by_the_right_check() {
     }
 }
 
-#[test]
-fn the_same_drills_pass_without_the_bug() {
-    at_once(&ROWS, |row| {
-        let drilled = conclusive(&row.scenario(), 1, &["target.local.bugs=[]"]);
-        assert!(drilled.passed(), "{}: {}", row.name(), drilled.story());
-        drilled.forget();
-    });
+mod long {
+    use super::*;
+
+    #[test]
+    fn the_same_drills_pass_without_the_bug() {
+        at_once(&ROWS, |row| {
+            let drilled = conclusive(&row.scenario(), 1, &["target.local.bugs=[]"]);
+            assert!(drilled.passed(), "{}: {}", row.name(), drilled.story());
+            drilled.forget();
+        });
+    }
 }

@@ -1,4 +1,4 @@
-//! Tests that reported figures are correct. Drills a simulated system whose outage is known exactly, a hundred times,
+//! Tests that reported figures are correct. Drills a simulated system whose outage is known exactly, many times,
 //! with the same code that drills real systems but in virtual time. Each reported figure must match the known value
 //! within its stated resolution.
 
@@ -24,7 +24,6 @@ use rand_chacha::ChaCha8Rng;
 
 use scripted::{Manner, Script, ScriptedDriver, ScriptedTarget, System, inventory};
 
-const DRILLS: u64 = 100;
 const LOAD: Duration = Duration::from_secs(9);
 const OUTAGE: Duration = Duration::from_millis(1234);
 
@@ -169,9 +168,14 @@ fn judge(record: &Record, checks: &[&str]) -> Vec<Case> {
     checks
 }
 
-/// Runs a hundred drills, and passes the results of the checks to `holds`.
-fn hundred(script: impl Fn(&Load) -> Script, checks: &[&str], holds: impl Fn(&Load, &[Case])) {
-    for seed in 0..DRILLS {
+/// Runs a drill for each seed, and passes the results of the checks to `holds`.
+fn drill_each(
+    seeds: &[u64],
+    script: impl Fn(&Load) -> Script,
+    checks: &[&str],
+    holds: impl Fn(&Load, &[Case]),
+) {
+    for &seed in seeds {
         let load = Load::of(seed);
         let (ended, record) = drill(&System::new(script(&load), 0), load);
         assert_eq!(ended, Ended { aborted: None, left_behind: vec![] }, "{load:?}");
@@ -220,19 +224,17 @@ fn assert_availability(load: &Load, case: &Case, out: Duration, pieces: u32) {
     assert!(off <= within && off <= edges, "{load:?}: known {known}, {edges}: {case:#?}");
 }
 
-#[test]
-fn silent_outage_of_1234_ms_is_measured_correctly() {
+fn silent_outage_of_1234_ms_is_measured_correctly(seeds: &[u64]) {
     let script = |_: &Load| Script::once(Manner::Silent, OUTAGE);
-    hundred(script, &[RECOVERY, AVAILABILITY], |load, cases| {
+    drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
         assert_availability(load, &cases[1], OUTAGE, 1);
     });
 }
 
-#[test]
-fn failing_fast_for_1234_ms_is_measured_correctly() {
+fn failing_fast_for_1234_ms_is_measured_correctly(seeds: &[u64]) {
     let script = |_: &Load| Script::once(Manner::FailFast, OUTAGE);
-    hundred(script, &[RECOVERY, AVAILABILITY], |load, cases| {
+    drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
         assert_availability(load, &cases[1], OUTAGE, 1);
     });
@@ -240,20 +242,18 @@ fn failing_fast_for_1234_ms_is_measured_correctly() {
 
 /// The system needs longer to get ready than the time before the fault in the plan. The fault must be postponed, and
 /// the time before it must not count.
-#[test]
-fn fault_waits_for_a_slow_start_which_does_not_count() {
+fn fault_waits_for_a_slow_start_which_does_not_count(seeds: &[u64]) {
     let script = |load: &Load| Script {
         cold: Duration::from_millis(2000 + 40 * load.seed),
         ..Script::once(Manner::FailFast, OUTAGE)
     };
-    hundred(script, &[RECOVERY, AVAILABILITY], |load, cases| {
+    drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
         assert_availability(load, &cases[1], OUTAGE, 1);
     });
 }
 
-#[test]
-fn flapping_system_has_recovered_when_it_stays_up() {
+fn flapping_system_has_recovered_when_it_stays_up(seeds: &[u64]) {
     let ms = Duration::from_millis;
     let script = |_: &Load| Script {
         out: vec![(ms(0), ms(300)), (ms(500), ms(900)), (ms(1000), OUTAGE)],
@@ -261,7 +261,7 @@ fn flapping_system_has_recovered_when_it_stays_up() {
         service: ms(2),
         cold: Duration::ZERO,
     };
-    hundred(script, &[RECOVERY, AVAILABILITY], |load, cases| {
+    drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 400.0, Duration::ZERO);
         assert_availability(load, &cases[1], ms(300 + 400 + 234), 3);
     });
@@ -269,19 +269,17 @@ fn flapping_system_has_recovered_when_it_stays_up() {
 
 /// Slow is not down: all operations succeed. The check `latency` covers their delay. Here it only widens the
 /// resolution by the duration of an answer.
-#[test]
-fn slow_system_is_not_reported_as_down() {
+fn slow_system_is_not_reported_as_down(seeds: &[u64]) {
     let slow = Duration::from_millis(250); // shorter than every random timeout
     let script = |_: &Load| Script::once(Manner::Slow(slow), OUTAGE);
-    hundred(script, &[RECOVERY, AVAILABILITY], |load, cases| {
+    drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 0.0, 0.0, slow);
         assert_eq!(figure(&cases[1], "availability_percent"), 100.0, "{load:?}");
     });
 }
 
-#[test]
-fn three_lost_writes_are_reported_as_three() {
-    for seed in 0..DRILLS {
+fn three_lost_writes_are_reported_as_three(seeds: &[u64]) {
+    for &seed in seeds {
         let load = Load::of(seed);
         let script = Script::once(Manner::FailFast, Duration::from_millis(100));
         let (_, record) = drill(&System::new(script.clone(), 3), load);
@@ -293,4 +291,32 @@ fn three_lost_writes_are_reported_as_three() {
         assert_eq!(figure(none, "lost_writes"), 0.0, "{load:?}: {none:#?}");
         assert_eq!(none.finding.verdict, Verdict::Pass);
     }
+}
+
+/// Makes a test of each function, with every `$step`th of a hundred seeds.
+macro_rules! tests_with_seeds {
+    ($step:expr) => {
+        tests_with_seeds!($step;
+            silent_outage_of_1234_ms_is_measured_correctly
+            failing_fast_for_1234_ms_is_measured_correctly
+            fault_waits_for_a_slow_start_which_does_not_count
+            flapping_system_has_recovered_when_it_stays_up
+            slow_system_is_not_reported_as_down
+            three_lost_writes_are_reported_as_three
+        );
+    };
+    ($step:expr; $($name:ident)*) => {$(
+        #[test]
+        fn $name() {
+            super::$name(&Vec::from_iter((0..100).step_by($step)));
+        }
+    )*};
+}
+
+mod sample {
+    tests_with_seeds!(7);
+}
+
+mod long {
+    tests_with_seeds!(1);
 }

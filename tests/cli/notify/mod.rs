@@ -225,41 +225,46 @@ fn pushgateway_keeps_only_the_time_of_the_last_pass() {
     assert!(!refused.contains("firedrill_availability_ratio{"), "{refused}");
 }
 
-#[test]
-fn opensearch_finds_the_events_by_their_time() {
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/opensearch/run");
-    if !Path::new(env!("CARGO_MANIFEST_DIR")).join("target/opensearch").exists() {
-        println!("skipped: OpenSearch is not installed (tests/lab/opensearch/run fetch)");
-        return;
+mod long {
+    use super::*;
+
+    #[test]
+    fn opensearch_finds_the_events_by_their_time() {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lab/opensearch/run");
+        if !Path::new(env!("CARGO_MANIFEST_DIR")).join("target/opensearch").exists() {
+            println!("skipped: OpenSearch is not installed (tests/lab/opensearch/run fetch)");
+            return;
+        }
+        let (home, port) = (Home::new(), ports::one());
+        let folder = home.path("opensearch").display().to_string();
+        serve(&home, script, &["run".into(), folder, port.to_string()]).unwrap();
+        let url = format!("http://127.0.0.1:{port}");
+        // On a busy machine, the first write takes longer than firedrill waits before it sends an event again.
+        let write = ["--header", "Content-Type: application/json", "--data", r#"{"a": "b"}"#];
+        within(5 * PATIENCE, "OpenSearch stores a document", || {
+            let answer = ask(&format!("{url}/warm-up/_doc"), &write);
+            answer.map(drop).map_err(|why| format!("{why}\n{}", home.read("server.log")))
+        });
+        drill(&home, &[json!({"elasticsearch": {"url": url, "index": "drills"}})])
+            .expect(0, &["PASS"]);
+        let query = json!({
+            "query": {"bool": {"filter": [
+                {"range": {"@timestamp": {"gte": "now-1h", "lte": "now"}}},
+                {"term": {"event.provider.keyword": "firedrill"}},
+            ]}},
+            "sort": ["@timestamp"],
+        });
+        let is_json = ["--header", "Content-Type: application/json", "--data", &query.to_string()];
+        ask(&format!("{url}/drills/_refresh"), &[]).unwrap();
+        let found = ask(&format!("{url}/drills/_search"), &is_json).unwrap();
+        let found: Value = serde_json::from_str(&found).unwrap();
+        let mut hits = found["hits"]["hits"].as_array().unwrap().clone();
+        // An event is sent again if the answer comes too late.
+        hits.dedup_by_key(|hit| hit["_source"].clone());
+        let events: Vec<&str> =
+            hits.iter().map(|hit| hit["_source"]["event"]["action"].as_str().unwrap()).collect();
+        assert_eq!(events, ["drill-started", "drill-injected", "drill-healed", "drill-finished"]);
+        assert_eq!(hits[3]["_source"]["event"]["outcome"], "success");
+        assert_eq!(hits[3]["_source"]["labels"]["note"], TEXT);
     }
-    let (home, port) = (Home::new(), ports::one());
-    let folder = home.path("opensearch").display().to_string();
-    serve(&home, script, &["run".into(), folder, port.to_string()]).unwrap();
-    let url = format!("http://127.0.0.1:{port}");
-    // On a busy machine, the first write takes longer than firedrill waits before it sends an event again.
-    let write = ["--header", "Content-Type: application/json", "--data", r#"{"a": "b"}"#];
-    within(5 * PATIENCE, "OpenSearch stores a document", || {
-        let answer = ask(&format!("{url}/warm-up/_doc"), &write);
-        answer.map(drop).map_err(|why| format!("{why}\n{}", home.read("server.log")))
-    });
-    drill(&home, &[json!({"elasticsearch": {"url": url, "index": "drills"}})]).expect(0, &["PASS"]);
-    let query = json!({
-        "query": {"bool": {"filter": [
-            {"range": {"@timestamp": {"gte": "now-1h", "lte": "now"}}},
-            {"term": {"event.provider.keyword": "firedrill"}},
-        ]}},
-        "sort": ["@timestamp"],
-    });
-    let is_json = ["--header", "Content-Type: application/json", "--data", &query.to_string()];
-    ask(&format!("{url}/drills/_refresh"), &[]).unwrap();
-    let found = ask(&format!("{url}/drills/_search"), &is_json).unwrap();
-    let found: Value = serde_json::from_str(&found).unwrap();
-    let mut hits = found["hits"]["hits"].as_array().unwrap().clone();
-    // An event is sent again if the answer comes too late.
-    hits.dedup_by_key(|hit| hit["_source"].clone());
-    let events: Vec<&str> =
-        hits.iter().map(|hit| hit["_source"]["event"]["action"].as_str().unwrap()).collect();
-    assert_eq!(events, ["drill-started", "drill-injected", "drill-healed", "drill-finished"]);
-    assert_eq!(hits[3]["_source"]["event"]["outcome"], "success");
-    assert_eq!(hits[3]["_source"]["labels"]["note"], TEXT);
 }

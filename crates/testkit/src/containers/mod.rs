@@ -10,7 +10,8 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 use std::sync::OnceLock;
 
-use crate::{Home, eventually, pace};
+use crate::lock::Lock;
+use crate::{Home, eventually};
 
 /// The nodes' image, which contains the firedrill binary.
 pub const IMAGE: &str = "firedrill/store-of-tests";
@@ -27,16 +28,15 @@ fn at_engine(program: impl AsRef<std::ffi::OsStr>) -> Command {
     command
 }
 
-/// Waits for the test's [turn](pace), and returns whether a Docker engine is available.
+/// Whether a Docker engine is available. It then has the [`IMAGE`].
 pub fn engine() -> bool {
-    pace::await_turn();
     static ANSWERS: OnceLock<bool> = OnceLock::new();
     let answers = *ANSWERS.get_or_init(|| {
         let mut version = Command::new("docker");
         version.args(["version", "--format", "{{.Server.Version}}"]);
         let answers = version.output().is_ok_and(|out| out.status.success());
         if answers {
-            make_image();
+            make_image_once();
         }
         answers
     });
@@ -64,6 +64,20 @@ fn lines(format: &str, arguments: &str) -> Vec<String> {
     let said = String::from_utf8_lossy(&out.stderr);
     assert!(out.status.success(), "docker {arguments}: {said}");
     String::from_utf8(out.stdout).unwrap().lines().map(String::from).collect()
+}
+
+/// Loads the image into the machine's engine, unless an earlier test has loaded that of the same binary.
+fn make_image_once() {
+    let marker = crate::repository().join("target/docker-image");
+    let _lock = Lock::exclusive(&marker.with_extension("lock"));
+    let state = || {
+        let id = try_docker(&format!("image inspect --format {{{{.Id}}}} {IMAGE}")).stdout;
+        [crate::build_id().into_bytes(), id].concat()
+    };
+    if std::fs::read(&marker).ok() != Some(state()) {
+        make_image();
+        std::fs::write(marker, state()).unwrap();
+    }
 }
 
 /// The agent uses the same image, so no drill has to load one.

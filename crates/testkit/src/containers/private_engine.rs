@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ENGINE, make_image, try_docker};
-use crate::{Going, Home, eventually, pace};
+use crate::{Going, Home, eventually};
 
 /// The engine's TLS port in its namespace.
 const PORT: u16 = 2376;
@@ -30,7 +30,6 @@ impl Engine {
             println!("skipped: {why}");
             return None;
         }
-        pace::await_turn();
         let folder = tempfile::tempdir().unwrap();
         let holder = Command::new("unshare").args(["--net", "sleep", "infinity"]).spawn().unwrap();
         let options = options.iter().map(|o| o.to_string()).collect();

@@ -26,7 +26,6 @@ impl Remote {
             println!("skipped: {why}");
             return None;
         }
-        crate::pace::await_turn();
         let parent = tempfile::tempdir().unwrap();
         let remote = Remote { folder: parent.path().join("engine"), _parent: parent };
         let owner = std::process::id().to_string();

@@ -3,12 +3,11 @@
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use tempfile::TempDir;
 
 /// How long the API server may be unavailable or silent.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -16,17 +15,20 @@ const PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct Api {
     /// Contains the proxy's socket.
-    folder: TempDir,
-    /// Exits when its standard input is closed.
+    folder: PathBuf,
+    /// Removes the folder and exits when its standard input is closed.
     _proxy: Child,
 }
 
 impl Api {
     pub fn new(kubectl: &Path, kubeconfig: &Path) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let folder = tempfile::tempdir().unwrap().keep();
         let mut proxy = Command::new("sh");
-        proxy.args(["-c", "\"$0\" proxy --unix-socket \"$1\" & read -r _; kill $!"]);
-        proxy.arg(kubectl).arg(folder.path().join("socket")).env("KUBECONFIG", kubeconfig);
+        proxy.args([
+            "-c",
+            "\"$0\" proxy --unix-socket \"$1/socket\" & read -r _; kill $!; rm -r \"$1\"",
+        ]);
+        proxy.arg(kubectl).arg(&folder).env("KUBECONFIG", kubeconfig);
         // The proxy must not keep the test's output open, because the caller may wait for the end of the output.
         proxy.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         Self { _proxy: proxy.spawn().unwrap(), folder }
@@ -70,7 +72,7 @@ impl Api {
 
     /// Returns the status and the body.
     fn ask(&self, method: &str, path: &str, content: &Value) -> std::io::Result<(u16, String)> {
-        let mut stream = UnixStream::connect(self.folder.path().join("socket"))?;
+        let mut stream = UnixStream::connect(self.folder.join("socket"))?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let (kind, body) = match (method, content) {
             (_, Value::Null) => ("application/json", String::new()),

@@ -6,7 +6,6 @@ mod api;
 pub mod nodes;
 mod start;
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::{Mutex, OnceLock};
@@ -17,8 +16,8 @@ use serde_json::{Value, json};
 use crate::{Home, PATIENCE, within};
 use api::Api;
 pub use api::at;
-pub use start::cluster;
 use start::script;
+pub use start::{cluster, folder};
 
 /// The manifest of the etcd members, which the shipped scenarios use as well.
 const ETCD: &str = include_str!("../../../../scenarios/kubernetes/manifests/etcd.yaml");
@@ -41,8 +40,6 @@ pub struct Cluster {
     pub image: String,
     /// The lab's folder, or `None` for another cluster, whose nodes the tests cannot access.
     lab: Option<PathBuf>,
-    /// Held for the lifetime of the process.
-    _locks: Vec<File>,
 }
 
 pub fn items(list: &Value) -> &[Value] {
@@ -56,14 +53,6 @@ pub fn so(is: bool, instead: impl FnOnce() -> String) -> Result<(), String> {
 
 pub fn scripts() -> PathBuf {
     crate::repository().join("tests/lab/kubernetes")
-}
-
-/// The folder with the lab's programs and data.
-pub fn folder() -> PathBuf {
-    match std::env::var("FIREDRILL_LAB") {
-        Ok(lab) => PathBuf::from(lab),
-        Err(_) => crate::repository().join("target/kubernetes-lab"),
-    }
 }
 
 impl Cluster {
@@ -90,7 +79,7 @@ impl Cluster {
 
     /// Restores nodes that a failed test left cordoned or tainted, because it killed the process that would have
     /// restored them.
-    pub fn give_machines_back(&self) {
+    fn restore_nodes(&self) {
         for machine in items(&self.get("nodes?labelSelector=firedrill.run")) {
             let machine = at(machine, "/metadata/name");
             self.kubectl(&format!("uncordon {machine}"));
@@ -191,15 +180,6 @@ impl Cluster {
         members.apply(&manifest);
         members.await_ready(of);
         members
-    }
-
-    /// Loads an image that contains a single static program into every node of the lab.
-    pub fn bring(&self, program: &Path, image: &str) {
-        let folder = tempfile::tempdir().unwrap();
-        let tar = folder.path().join("image.tar");
-        let arguments = [&tar.display().to_string(), &program.display().to_string(), image];
-        script("image", &arguments).unwrap();
-        ["1", "2", "3"].into_iter().for_each(|machine| self.load(machine, &tar));
     }
 }
 

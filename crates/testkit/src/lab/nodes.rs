@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::Once;
 
-use super::{Cluster, folder};
+use super::{Cluster, folder, script};
+use crate::lock::Lock;
 
 /// The process ID of the init process of a node of the lab. The process is in the node's namespaces.
 pub fn first_process(machine: &str) -> String {
@@ -16,11 +16,27 @@ pub fn first_process(machine: &str) -> String {
 impl Cluster {
     /// Loads an image that contains only busybox into every node of the lab. Returns the image's name.
     pub fn bring_busybox(&self) -> &'static str {
-        static LOADED: Once = Once::new();
         let found = ["/usr/bin/busybox", "/bin/busybox"].map(Path::new);
         let found = found.into_iter().find(|path| path.exists());
         let found = found.expect("busybox (Debian: busybox-static)");
-        LOADED.call_once(|| self.bring(found, "lab.local/busybox:1"));
-        "lab.local/busybox:1"
+        let image = "lab.local/busybox:1";
+        self.load_once(image, |tar| {
+            script("image", &[tar.to_str().unwrap(), found.to_str().unwrap(), image]).unwrap();
+        });
+        image
+    }
+
+    /// Loads an image into every node of the lab, unless an earlier test has. `write` creates its archive.
+    pub(super) fn load_once(&self, image: &str, write: impl FnOnce(&Path)) {
+        let marker = folder().join(format!("run/loaded-{}", image.replace('/', "-")));
+        let _lock = Lock::exclusive(&folder().join("images.lock"));
+        if marker.exists() {
+            return;
+        }
+        let scratch = tempfile::tempdir().unwrap();
+        let tar = scratch.path().join("image.tar");
+        write(&tar);
+        ["1", "2", "3"].into_iter().for_each(|node| self.load(node, &tar));
+        fs::write(marker, "").unwrap();
     }
 }

@@ -2,8 +2,6 @@
 //! container. Traffic recovers within the lease, and no operation is lost. The runner continues, reports what it
 //! could not measure, and leaves no changes.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use firedrill::history::file;
 use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
@@ -12,13 +10,8 @@ use firedrill_testkit::{Going, Ran, eventually};
 use rustix::process::Signal;
 use serde_json::json;
 
-fn alone() -> MutexGuard<'static, ()> {
-    static ALONE: Mutex<()> = Mutex::new(());
-    ALONE.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn lab_of_its_own() -> Option<(&'static Cluster, MutexGuard<'static, ()>)> {
-    let lab = cluster().filter(|cluster| cluster.is_lab()).map(|cluster| (cluster, alone()));
+fn lab_cluster() -> Option<&'static Cluster> {
+    let lab = cluster().filter(|cluster| cluster.is_lab());
     if lab.is_none() {
         println!("skipped: only the lab can be broken");
     }
@@ -128,7 +121,7 @@ fn await_given_up(members: &Members) {
 /// and one that cordons another machine and whose runner is killed.
 #[test]
 fn drills_survive_an_api_server_outage() {
-    let Some((cluster, _alone)) = lab_of_its_own() else { return };
+    let Some(cluster) = lab_cluster() else { return };
     let [cut, closed, left] =
         &at_once(3, &[(); 3], |()| cluster.members_that_stay_on_lost_machines())
             .try_into()
@@ -190,7 +183,7 @@ fn drills_survive_an_api_server_outage() {
 
 #[test]
 fn drill_survives_a_kubelet_outage() {
-    let Some((cluster, _alone)) = lab_of_its_own() else { return };
+    let Some(cluster) = lab_cluster() else { return };
     let members = cluster.members_that_stay_on_lost_machines();
     let machine = members.machine_of("etcd-1");
     let drill = cut_off(&members);
@@ -213,7 +206,7 @@ fn drill_survives_a_kubelet_outage() {
 
 #[test]
 fn rebooted_machine_has_no_faults_left() {
-    let Some((cluster, _alone)) = lab_of_its_own() else { return };
+    let Some(cluster) = lab_cluster() else { return };
     let members = cluster.members_that_stay_on_lost_machines();
     let machine = members.machine_of("etcd-1");
     let drill = cut_off(&members);
@@ -229,29 +222,11 @@ fn rebooted_machine_has_no_faults_left() {
     members.home.assert_nothing_left();
 }
 
-/// The monitoring process loses its connection while the drill ends, and still gets the record.
-#[test]
-fn monitoring_resumes_after_an_api_server_outage() {
-    let Some((cluster, _alone)) = lab_of_its_own() else { return };
-    let members = cluster.members_that_stay_on_lost_machines();
-    members.scenario("  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n");
-    members.allow_what_it_needs();
-    let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
-    drill.wait_for("fault 1: healed");
-    replace_api_server(20);
-    drill.end().expect(0, &["asked again until it is known", "PASS  pods"]);
-    assert!(members.home.the_run().join("history.jsonl.zst").exists());
-    eventually("nothing of it is left in the cluster", || {
-        let left = members.get("jobs");
-        so(items(&left).is_empty(), || left.to_string())
-    });
-}
-
 /// If a container's first process dies, all its other processes die, including the watchdog. So a sidecar has to
 /// restore the machine.
 #[test]
 fn sidecar_uncordons_after_a_killed_scheduled_drill() {
-    let Some((cluster, _alone)) = lab_of_its_own() else { return };
+    let Some(cluster) = lab_cluster() else { return };
     let members = cluster.members_that_stay_on_lost_machines();
     members.scenario("  - {at: 1s, for: 10m, inject: {cordon: {nodes: etcd-1}}}\n");
     members.allow_what_it_needs();
@@ -278,4 +253,26 @@ fn sidecar_uncordons_after_a_killed_scheduled_drill() {
         let said = members.kubectl(&cleanup);
         so(said.contains(&format!("gave machine {machine} back")), || said.clone())
     });
+}
+
+mod long {
+    use super::*;
+
+    /// The monitoring process loses its connection while the drill ends, and still gets the record.
+    #[test]
+    fn monitoring_resumes_after_an_api_server_outage() {
+        let Some(cluster) = lab_cluster() else { return };
+        let members = cluster.members_that_stay_on_lost_machines();
+        members.scenario("  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n");
+        members.allow_what_it_needs();
+        let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
+        drill.wait_for("fault 1: healed");
+        replace_api_server(20);
+        drill.end().expect(0, &["asked again until it is known", "PASS  pods"]);
+        assert!(members.home.the_run().join("history.jsonl.zst").exists());
+        eventually("nothing of it is left in the cluster", || {
+            let left = members.get("jobs");
+            so(items(&left).is_empty(), || left.to_string())
+        });
+    }
 }

@@ -1,11 +1,9 @@
 //! Faults on machines and controllers in a real cluster: cordon, taint, drain, zone loss, power-off, eviction,
 //! scaling and rolling restart. Each test also checks that the original state is restored.
 
-use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab;
-use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
+use firedrill_testkit::lab::{Members, at, cluster, items, so};
 use rustix::process::Signal;
 
 /// Selects the nodes by their StatefulSet, because faults on a controller need its name.
@@ -13,20 +11,6 @@ fn prepared(members: &Members, faults: &str) {
     members.scenario(faults);
     let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
     members.home.write("s.yaml", &text);
-}
-
-/// A test that cordons machines needs the whole cluster, so it locks this exclusively.
-static MACHINES: RwLock<()> = RwLock::new(());
-
-fn alone(cluster: &Cluster) -> RwLockWriteGuard<'static, ()> {
-    let alone = MACHINES.write().unwrap_or_else(PoisonError::into_inner);
-    cluster.give_machines_back();
-    alone
-}
-
-/// The other tests share the lock.
-fn machines_stay() -> RwLockReadGuard<'static, ()> {
-    MACHINES.read().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The settings that firedrill changes on machines and on the controller, and the marks that it writes there.
@@ -65,7 +49,6 @@ fn is_closed(members: &Members, machine: &str) -> bool {
 #[test]
 fn cordon_drain_and_taint_are_reverted() {
     let Some(cluster) = cluster() else { return };
-    let _alone = alone(cluster);
     let members = cluster.members();
     let before = settings(&members);
     prepared(
@@ -188,7 +171,6 @@ fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
 #[test]
 fn refused_eviction_is_inconclusive_unless_expected() {
     let Some(cluster) = cluster() else { return };
-    let _shared = machines_stay();
     let members = cluster.members();
     let budget = |least: u32| {
         let text = format!(
@@ -238,7 +220,6 @@ fn refused_eviction_is_inconclusive_unless_expected() {
 #[test]
 fn controller_is_scaled_restored_and_restarted() {
     let Some(cluster) = cluster() else { return };
-    let _shared = machines_stay();
     let members = cluster.members();
     let before = settings(&members);
     prepared(&members, "  - {at: 1s, for: 8s, inject: {scale: {to: 2}}}\n");
@@ -291,7 +272,6 @@ fn user_commands_power_machines_off_and_on() {
         println!("skipped: machines can be switched off in the lab only");
         return;
     };
-    let _alone = alone(cluster);
     let members = cluster.members();
     prepared(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
     // This fault needs a command.
@@ -300,7 +280,11 @@ fn user_commands_power_machines_off_and_on() {
     // The lab's machines are called n1 to n3, and its script takes the number.
     let script = lab::scripts().join("node");
     // The test ends all processes with its TMPDIR, but the machine must continue.
-    let power = format!("unset TMPDIR; exec {} $1 $(echo $2 | tr -d n)", script.display());
+    let power = format!(
+        "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
+        lab::folder().display(),
+        script.display()
+    );
     let argv = |verb: &str| format!("[sh, -c, '{power}', power, {verb}, '{{machine}}']");
     let [kill, start, cut, join] = ["kill", "start", "cut", "join"].map(argv);
     let commands = format!(
