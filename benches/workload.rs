@@ -81,7 +81,7 @@ async fn load(rate: f64, sink: Arc<dyn Sink>) -> Option<engine::Summary> {
     let clock = Clock::start();
     let options = engine::Options {
         model: Model::Register,
-        mix: Mix::of(Model::Register),
+        mix: Mix::for_model(Model::Register),
         keys: 50,
         seed: 1,
         rate: Rate::per_second_of(rate)?,

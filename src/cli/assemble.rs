@@ -170,8 +170,8 @@ pub fn driver(input: &Input, run: &str) -> MakeDriver {
             // Validation has already rejected this client, with its line in the scenario.
             #[allow(unreachable_patterns)]
             absent => {
-                let why = "this firedrill was built without that target".into();
-                return Err(ClientError { client: absent.name(), why });
+                let error = firedrill_workload::Error::NotBuilt;
+                return Err(ClientError { client: absent.name(), error });
             }
         };
         Ok(driver)
@@ -260,7 +260,7 @@ pub fn options(input: &Input, places: &Places) -> Result<drill::Options, CliErro
         teardown: scenario.teardown.iter().map(hook).collect(),
         workload: workload.map(|workload| engine::Options {
             model: workload.model,
-            mix: Mix::of(workload.model),
+            mix: Mix::for_model(workload.model),
             keys: workload.keys.value,
             seed: plan.seed,
             rate: workload.rate,

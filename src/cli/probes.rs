@@ -87,13 +87,17 @@ fn over_http(spec: &ProbeSpec) -> Result<Arc<dyn Probe>, String> {
     if let Some(own) = &spec.prometheus {
         let access = access(&own.auth, &own.headers, &own.tls, &own.proxy, own.timeout);
         let (url, query) = (own.url.value.clone(), own.query.clone());
-        return Ok(Arc::new(prometheus::Query::new(&access, url, query)?));
+        return Ok(Arc::new(
+            prometheus::Query::new(&access, url, query).map_err(|e| e.to_string())?,
+        ));
     }
     let own = spec.http.as_ref().ok_or("it has no source")?;
     let access = access(&own.auth, &own.headers, &own.tls, &own.proxy, own.timeout);
     let (status, contains) = (own.status.0.clone(), own.contains.clone());
     let expected = page::Expected { status, contains, follow_redirects: own.follow_redirects };
-    Ok(Arc::new(page::Page::new(&access, own.url.value.clone(), expected)?))
+    Ok(Arc::new(
+        page::Page::new(&access, own.url.value.clone(), expected).map_err(|e| e.to_string())?,
+    ))
 }
 
 /// The guards that refer to probes.

@@ -327,7 +327,7 @@ async fn frozen_or_killed_member_is_absent_until_it_has_caught_up() {
 async fn standings(driver: &Etcd, expected: [&str; 3]) {
     let mut said = vec![];
     for _ in 0..100 {
-        let standings = driver.standings().await.unwrap();
+        let standings = driver.member_statuses().await.unwrap();
         said = standings.into_iter().map(|(_, standing)| standing.words()).collect::<Vec<_>>();
         if said == expected {
             return;
@@ -371,7 +371,7 @@ async fn all_members_return_the_same_data_after_the_load() {
         let (book, clock) = (Arc::new(Book::default()), Clock::start());
         let options = engine::Options {
             model,
-            mix: Mix::of(model),
+            mix: Mix::for_model(model),
             keys: 5,
             seed: 1,
             rate: "50/s".parse().unwrap(),

@@ -64,7 +64,7 @@ async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
     plain.prepare().await.unwrap();
     assert_eq!((plain.members().await, plain.data()), (None, None));
     let stranger = answering(r#""ok":"done","members":["n9"]"#).prepare().await.unwrap_err();
-    assert!(stranger.why.contains("names `n9` in `members`"), "{stranger}");
+    assert!(stranger.to_string().contains("names `n9` in `members`"), "{stranger}");
 
     let script = r#"read -r hello; read -r prepare
         echo '{"id":1,"ok":"done","members":["db"],"cleanup":true}'
@@ -75,7 +75,7 @@ async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
     let members = Vec::from_iter(driver.members().await.unwrap().into_values());
     assert_eq!(members, [Membership::Replica, Membership::Outsider]);
     assert!(driver.data().is_some());
-    assert_eq!(driver.remove_data().await, Err("read-only".into()));
+    assert_eq!(driver.remove_data().await.unwrap_err().to_string(), "read-only");
 }
 
 #[tokio::test]
@@ -159,15 +159,15 @@ async fn member_states_come_from_the_child_or_are_unknown() {
     };
     let unknown = |why: &str| Standing::Unknown(why.into());
     let old = says(r#"echo '{"id":1,"unsupported":true}'"#);
-    assert_eq!((old.standings().await, old.standings().await), (None, None));
+    assert_eq!((old.member_statuses().await, old.member_statuses().await), (None, None));
     let knows_one = says(r#"echo '{"id":1,"standings":{"n1":{"behind":"3 entries to go"}}}'"#);
     let behind = Standing::Behind("3 entries to go".into());
     let silent = unknown("the client did not report its state");
     let expected = vec![("n1".into(), behind), ("n2".into(), silent)];
-    assert_eq!(knows_one.standings().await, Some(expected));
+    assert_eq!(knows_one.member_statuses().await, Some(expected));
     let ended = unknown("cannot read the members' states: the client exited with code 3");
     let expected = vec![("n1".into(), ended.clone()), ("n2".into(), ended)];
-    assert_eq!(says("exit 3").standings().await, Some(expected));
+    assert_eq!(says("exit 3").member_statuses().await, Some(expected));
 }
 
 #[tokio::test]

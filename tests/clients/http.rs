@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
-use firedrill::workload::client::http::{Http, Options, Request, Where};
+use firedrill::workload::client::http::{Http, Options, Request, Routing};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
@@ -36,8 +36,8 @@ fn with_status(status: u16) -> SocketAddr {
     MockServer::always(Response::status(status)).address()
 }
 
-fn options(place: Where, request: Request) -> Options {
-    Options { place, requests: vec![request], login: None, timeout: TIMEOUT, tls: None }
+fn options(routing: Routing, request: Request) -> Options {
+    Options { routing, requests: vec![request], login: None, timeout: TIMEOUT, tls: None }
 }
 
 fn driver(at: &[SocketAddr], options: Options) -> Http {
@@ -51,7 +51,7 @@ fn driver(at: &[SocketAddr], options: Options) -> Http {
 }
 
 fn nodes(path: &str) -> Options {
-    options(Where::Nodes { port: None, is_https: false }, Request::get(path))
+    options(Routing::Nodes { port: None, is_https: false }, Request::get(path))
 }
 
 async fn told(client: &mut Box<dyn Client>) -> Outcome {
@@ -124,8 +124,8 @@ async fn redirects_are_followed_unless_they_count_as_success() {
     let mut client = driver(&[one], nodes("/")).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     let request = Request { status: vec![200..=299, 302..=302], ..Request::get("/") };
-    let place = Where::Nodes { port: None, is_https: false };
-    let mut client = driver(&[one], options(place, request)).client(0).unwrap();
+    let routing = Routing::Nodes { port: None, is_https: false };
+    let mut client = driver(&[one], options(routing, request)).client(0).unwrap();
     assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(302))));
     let redirect_loop = MockServer::always(Response::redirect(302, "/"));
     let mut client = driver(&[redirect_loop.address()], nodes("/")).client(0).unwrap();
@@ -167,8 +167,8 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
         method: "POST".parse().unwrap(),
         ..Request::get(path)
     };
-    let place = Where::Nodes { port: None, is_https: false };
-    let options = Options { login: Some(post("/login")), ..options(place, post("/a")) };
+    let routing = Routing::Nodes { port: None, is_https: false };
+    let options = Options { login: Some(post("/login")), ..options(routing, post("/a")) };
     let up = driver(&[at], options.clone());
     for _ in 0..2 {
         let outcome = told(&mut up.client(0).unwrap()).await;
@@ -201,7 +201,7 @@ async fn client_stays_with_its_node_until_a_failure() {
     // The next process starts with the next node. A `url` for the whole service is used as it is.
     let second = driver.client(1).unwrap().node(&Call::Read { key: 3 }).unwrap();
     assert_eq!(second.as_str(), "n2");
-    let url = Where::Url(format!("http://{one}/page/{{key}}?a=b").into());
+    let url = Routing::Url(format!("http://{one}/page/{{key}}?a=b").into());
     let url = options(url, Request::get(""));
     let mut client = self::driver(&[away], url).client(0).unwrap();
     assert_eq!(client.node(&Call::Read { key: 3 }), None);
@@ -236,7 +236,7 @@ async fn every_nth_operation_closes_its_connection() {
     for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
         let server = MockServer::always(Response::status(200));
         let at = server.address();
-        let url = options(Where::Url(format!("http://{at}/").into()), Request::get(""));
+        let url = options(Routing::Url(format!("http://{at}/").into()), Request::get(""));
         let url = Options { timeout: Duration::from_secs(30), ..url };
         let mut client = driver(&[at], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
         for _ in 0..6 {
@@ -252,7 +252,7 @@ async fn health_check_sends_no_get_to_the_path_of_a_post() {
     let server = MockServer::always(Response::status(501));
     let at = server.address();
     let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
-    let driver = driver(&[at, at], options(Where::Nodes { port: None, is_https: false }, post));
+    let driver = driver(&[at, at], options(Routing::Nodes { port: None, is_https: false }, post));
     driver.prepare().await.unwrap();
     assert!(matches!(told(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
     let expected = ["OPTIONS", "POST", "OPTIONS"].map(|method| format!("{method} /orders"));
@@ -268,8 +268,8 @@ async fn health_check_sends_no_get_to_the_path_of_a_post() {
 fn unknown_port_is_reported() {
     let inventory = Inventory::new(vec![]);
     let of = |port: Option<&str>, inventory: &Inventory| {
-        let place = Where::Nodes { port: port.map(String::from), is_https: false };
-        let options = options(place, Request::get("/"));
+        let routing = Routing::Nodes { port: port.map(String::from), is_https: false };
+        let options = options(routing, Request::get("/"));
         Http::new(&AddressBook::from(inventory), options).unwrap_err().to_string()
     };
     assert!(of(None, &inventory).contains("no node"));

@@ -199,7 +199,7 @@ async fn client_leaves_a_server_that_became_read_only() {
 async fn standings(driver: &Postgres, expected: [&str; 2]) {
     let mut said = vec![];
     for _ in 0..100 {
-        said = driver.standings().await.unwrap();
+        said = driver.member_statuses().await.unwrap();
         let mut both = said.iter().zip(expected);
         if both.all(|((_, standing), expected)| standing.words().starts_with(expected)) {
             return;

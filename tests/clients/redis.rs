@@ -100,7 +100,7 @@ async fn announced_server_that_is_no_node_receives_nothing() {
     let sentinel = format!("127.0.0.1:{}", users.ports["s1"]);
     book.write(&"s1".into(), [("sentinel".to_string(), sentinel)].into());
     let driver = Redis::new(&book, Options::default(), 10 * SECOND, "test").unwrap();
-    let why = driver.prepare().await.unwrap_err().why;
+    let why = driver.prepare().await.unwrap_err().error.to_string();
     let port = users.ports["r1"];
     assert!(why.contains(&format!("127.0.0.1:{port} is neither an address nor")), "{why}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;

@@ -84,7 +84,7 @@ async fn avoid_stranger(group: &Group) {
     let nodes = group.inventory().nodes().to_vec().into_iter();
     let nodes = Inventory::new(nodes.filter(|node| node.id.as_str() != "r2").collect());
     let driver = Redis::new(&(&nodes).into(), Options::default(), 5 * SECOND, "test").unwrap();
-    let why = driver.prepare().await.unwrap_err().why;
+    let why = driver.prepare().await.unwrap_err().error.to_string();
     assert!(why.contains("so firedrill sends nothing to it"), "{why}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 1, value: 1 }).await;
     assert!(matches!(&write, Outcome::Fail(why) if why.contains("sends nothing")), "{write:?}");

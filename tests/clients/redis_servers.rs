@@ -179,7 +179,7 @@ pub async fn ok(client: &mut Box<dyn Client>, call: Call) -> Reply {
 pub async fn standings(driver: &Redis, expected: &str) {
     let mut said = String::new();
     for _ in 0..100 {
-        let all = driver.standings().await.unwrap();
+        let all = driver.member_statuses().await.unwrap();
         let words = all.iter().map(|(node, standing)| format!("{node} {}", standing.words()));
         said = words.collect::<Vec<_>>().join(", ");
         if said == expected {

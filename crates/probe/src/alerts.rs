@@ -10,14 +10,11 @@ use tokio::sync::{Mutex, OnceCell};
 use super::api::{Api, Failure};
 use super::diagnosis;
 use super::instances::{Instances, Selector};
-use super::server::{Alert, Config};
-use super::{Probe, Reading};
+use super::responses::{Alert, Config};
+use super::{Error, Probe, Reading};
 use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
-
-const NO_RULES: &str = "the server evaluates no alerting rules; name the one that does, such as \
-                        vmalert or Thanos Ruler";
 
 /// What a probe of alerts samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +42,7 @@ pub struct Alerts {
 }
 
 #[derive(Debug, Deserialize)]
-struct Data {
+struct AlertList {
     /// Thanos sends `null` if no alert is active.
     #[serde(deserialize_with = "Option::deserialize")]
     alerts: Option<Vec<Alert>>,
@@ -58,7 +55,7 @@ impl Alerts {
         url: Secret,
         selector: Selector,
         subject: Subject,
-    ) -> Result<Alerts, String> {
+    ) -> Result<Alerts, Error> {
         let api = Api::new(access, url)?;
         let (config, evaluates_rules, instances) = Default::default();
         Ok(Alerts { api, selector, subject, config, evaluates_rules, instances })
@@ -67,7 +64,7 @@ impl Alerts {
     /// Returns the active alerts with the labels that their notifications have, and the server's time.
     async fn active(&self) -> Result<(Vec<Alert>, Timestamp), Failure> {
         let config = self.config.get_or_try_init(|| self.api.config()).await;
-        let (data, now) = self.api.get_with_time::<Data>("alerts", &[]).await?;
+        let (data, now) = self.api.get_with_time::<AlertList>("alerts", &[]).await?;
         let mut alerts = data.alerts.unwrap_or_default();
         match config {
             Ok(Some(config)) => {
@@ -82,7 +79,7 @@ impl Alerts {
                 let has_rules = || async {
                     match self.api.rules("alert").await {
                         Ok(Some(rules)) if rules.is_empty() => {
-                            Err(Failure::Incomplete(NO_RULES.into()))
+                            Err(Failure::Incomplete(Error::NoRules))
                         }
                         _ => Ok(()),
                     }
@@ -131,7 +128,7 @@ impl Alerts {
 }
 
 impl Probe for Alerts {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
             match (self.read().await, self.subject) {
                 (Ok(reading), _) => Ok(reading),
@@ -147,10 +144,8 @@ impl Probe for Alerts {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-    use tokio::net::TcpListener;
-
     use super::*;
+    use firedrill_testkit::mock::{MockServer, Response};
 
     const ALERTS: (&str, &str) = (
         "alerts",
@@ -171,23 +166,15 @@ mod tests {
         labels: &[(&str, &str)],
         subject: Subject,
     ) -> Reading {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Secret::literal(format!("http://{}", listener.local_addr().unwrap()));
-        tokio::spawn(async move {
-            loop {
-                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
-                let request = lines.next_line().await.unwrap().unwrap();
-                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
-                let answer = match endpoints
-                    .iter()
-                    .find(|(path, _)| request.contains(&format!("/v1/{path}")))
-                {
-                    Some((_, data)) => format!("HTTP/1.0 200 OK\r\n\r\n{{\"data\": {data}}}"),
-                    None => "HTTP/1.0 404 Not Found\r\n\r\n".into(),
-                };
-                lines.get_mut().write_all(answer.as_bytes()).await.unwrap();
+        let server = MockServer::start(move |request| {
+            let endpoint =
+                endpoints.iter().find(|(path, _)| request.path.contains(&format!("/v1/{path}")));
+            match endpoint {
+                Some((_, data)) => Response::json(format!(r#"{{"data": {data}}}"#)),
+                None => Response::status(404),
             }
         });
+        let url = Secret::literal(server.url());
         let labels = labels.iter().map(|(name, value)| (name.to_string(), value.to_string()));
         let selector = Selector { name: name.into(), labels: labels.collect() };
         let access = Access { timeout: std::time::Duration::from_secs(60), ..Access::default() };
@@ -199,12 +186,12 @@ mod tests {
         let firing = sample(&[ALERTS], "Down", &[("cluster", "im")], Subject::State).await;
         assert_eq!(firing.values, [SampleValue::Number(1.0)]);
         assert!(firing.age.unwrap().as_secs() > 86_400, "{firing:?}");
-        let silent = Reading::from(SampleValue::Number(0.0));
+        let not_firing = Reading::from(SampleValue::Number(0.0));
         assert_eq!(
             sample(&[ALERTS], "Down", &[("cluster", "other")], Subject::State).await,
-            silent
+            not_firing
         );
-        assert_eq!(sample(&[ALERTS], "Slow", &[], Subject::State).await, silent);
+        assert_eq!(sample(&[ALERTS], "Slow", &[], Subject::State).await, not_firing);
         assert_eq!(
             sample(&[ALERTS], "Down", &[], Subject::Others).await,
             SampleValue::Fails("Watchdog".into()).into()
@@ -221,7 +208,7 @@ mod tests {
         let victoria = &[("alerts", r#"{"alerts": []}"#), ("rules", r#"{"groups": []}"#)];
         assert_eq!(
             sample(victoria, "Down", &[], Subject::Others).await,
-            SampleValue::Unknown(NO_RULES.into()).into()
+            SampleValue::Unknown(Error::NoRules.to_string()).into()
         );
     }
 

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::Reading;
+use super::{Error, Reading};
 use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
@@ -17,7 +17,7 @@ use firedrill_http::tls;
 
 /// How often a request is sent if the server closes the connection without a reason. With TLS 1.3, a server rejects
 /// the client's certificate only after the handshake, and the HTTP library loses about one in 150 of these alerts.
-const TRIES: usize = 4;
+const MAX_ATTEMPTS: usize = 4;
 
 /// Clocks that differ by less than this count as equal, because the header `Date` has only whole seconds.
 const SKEW_MIN: SignedDuration = SignedDuration::from_secs(2);
@@ -31,23 +31,23 @@ pub(super) struct Api {
 }
 
 /// Why a request has no result.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum Failure {
     /// Each further request will fail as well.
-    Permanent(String),
+    Permanent(Error),
     /// The server did not answer, or is not ready.
-    Unavailable(String),
+    Unavailable(Error),
     /// The server answered, but not with a complete result.
-    Incomplete(String),
+    Incomplete(Error),
 }
 
 impl Failure {
     /// Converts the failure to the result of a probe.
-    pub fn into_reading(self) -> Result<Reading, String> {
+    pub fn into_reading(self) -> Result<Reading, Error> {
         match self {
-            Failure::Permanent(why) => Err(why),
-            Failure::Unavailable(why) | Failure::Incomplete(why) => {
-                Ok(SampleValue::Unknown(why).into())
+            Failure::Permanent(error) => Err(error),
+            Failure::Unavailable(error) | Failure::Incomplete(error) => {
+                Ok(SampleValue::Unknown(error.to_string()).into())
             }
         }
     }
@@ -55,7 +55,7 @@ impl Failure {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Answer<T> {
+struct Envelope<T> {
     data: Option<T>,
     /// A word; VictoriaMetrics sends the status instead.
     #[serde(default)]
@@ -70,12 +70,9 @@ struct Answer<T> {
 
 impl Api {
     /// Creates a client for the server with this URL.
-    pub fn new(access: &Access, url: Secret) -> Result<Api, String> {
-        Ok(Api {
-            client: access.client(&url).map_err(|e| e.to_string())?,
-            url,
-            timeout: access.timeout,
-        })
+    pub fn new(access: &Access, url: Secret) -> Result<Api, Error> {
+        let client = access.client(&url)?;
+        Ok(Api { client, url, timeout: access.timeout })
     }
 
     /// Requests `/api/v1/ENDPOINT`, and returns the answer's `data`.
@@ -93,47 +90,46 @@ impl Api {
         endpoint: &str,
         parameters: &[(&str, &str)],
     ) -> Result<(T, Timestamp), Failure> {
-        let base =
-            self.url.reveal().ok_or_else(|| Failure::Permanent("the URL is unknown".into()))?;
-        let invalid = |e| Failure::Permanent(format!("the URL is invalid: {e}"));
-        let mut url = Url::parse(base).map_err(invalid)?;
+        let base = self.url.reveal().ok_or(Failure::Permanent(Error::UnknownUrl))?;
+        let mut url =
+            Url::parse(base).map_err(|e| Failure::Permanent(Error::InvalidUrl(e.to_string())))?;
         let path = format!("{}/api/v1/{endpoint}", url.path().trim_end_matches('/'));
         url.set_path(&path);
         for (name, value) in parameters {
-            if url.query_pairs().all(|(given, _)| given != *name) {
+            if url.query_pairs().all(|(existing, _)| existing != *name) {
                 url.query_pairs_mut().append_pair(name, value);
             }
         }
         let exchange = async {
-            let answer = self.send(url).await?;
-            let (status, now) = (answer.status().as_u16(), server_time(&answer));
-            Ok::<_, reqwest::Error>((status, now, web::body(answer).await?))
+            let response = self.send(url).await?;
+            let (status, now) = (response.status().as_u16(), server_time(&response));
+            Ok::<_, reqwest::Error>((status, now, web::body(response).await?))
         };
         match timeout(self.timeout, exchange).await {
-            Ok(Ok((status, now, Some(body)))) => Ok((read(status, &body)?, now)),
-            Ok(Ok((.., None))) => Err(Failure::Permanent(web::too_long())),
+            Ok(Ok((status, now, Some(body)))) => Ok((parse_response(status, &body)?, now)),
+            Ok(Ok((.., None))) => Err(Failure::Permanent(Error::TooLong)),
             Ok(Err(error)) => match tls::rejection(&error) {
-                Some(why) => Err(Failure::Permanent(why)),
-                None => Err(Failure::Unavailable(tls::describe(&error))),
+                Some(reason) => Err(Failure::Permanent(Error::CertificateRejected(reason))),
+                None => Err(Failure::Unavailable(Error::Request(error))),
             },
-            Err(_) => Err(Failure::Unavailable("time-out".into())),
+            Err(_) => Err(Failure::Unavailable(Error::Timeout)),
         }
     }
 
     async fn send(&self, url: Url) -> reqwest::Result<Response> {
-        for _ in 1..TRIES {
+        for _ in 1..MAX_ATTEMPTS {
             match self.client.get(url.clone()).send().await {
                 Err(e) if !e.is_connect() && !e.is_timeout() && tls::rejection(&e).is_none() => {}
-                answer => return answer,
+                response => return response,
             }
         }
         self.client.get(url).send().await
     }
 }
 
-fn server_time(answer: &Response) -> Timestamp {
+fn server_time(response: &Response) -> Timestamp {
     let now = Timestamp::now();
-    let date = answer.headers().get(DATE).and_then(|date| date.to_str().ok());
+    let date = response.headers().get(DATE).and_then(|date| date.to_str().ok());
     let date = date.and_then(|date| jiff::fmt::rfc2822::parse(date).ok());
     let date = date.map(|date| date.timestamp());
     let date = date.filter(|date| date.duration_since(now).abs() > SKEW_MIN);
@@ -142,34 +138,26 @@ fn server_time(answer: &Response) -> Timestamp {
 }
 
 /// Reads the `data` of an answer.
-pub(super) fn read<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, Failure> {
+pub(super) fn parse_response<T: DeserializeOwned>(status: u16, body: &[u8]) -> Result<T, Failure> {
     match status {
-        401 | 403 => {
-            let why =
-                format!("Prometheus refused the login: status {status}; see `auth`, `headers`");
-            return Err(Failure::Permanent(why));
-        }
-        404 => {
-            return Err(Failure::Permanent(
-                "the URL is not that of a Prometheus API: status 404".into(),
-            ));
-        }
+        401 | 403 => return Err(Failure::Permanent(Error::LoginRefused(status))),
+        404 => return Err(Failure::Permanent(Error::NotFound)),
         _ => {}
     }
     let failure = if status >= 500 { Failure::Unavailable } else { Failure::Incomplete };
-    let Ok(answer) = serde_json::from_slice::<Answer<T>>(body) else {
-        return Err(failure(format!("status {status}, and no answer of the Prometheus API")));
+    let Ok(response) = serde_json::from_slice::<Envelope<T>>(body) else {
+        return Err(failure(Error::InvalidResponse(status)));
     };
-    let error = answer.error.unwrap_or_else(|| format!("status {status}"));
+    let message = response.error.unwrap_or_else(|| format!("status {status}"));
     // Prometheus 2 also lists remarks on the names of metrics as warnings.
-    let warning = answer.warnings.iter().flatten().find(|text| !text.starts_with("PromQL info"));
-    match (answer.data, warning) {
-        (None, _) if answer.error_type == "bad_data" || status == 400 => {
-            Err(Failure::Permanent(format!("Prometheus refused the query: {error}")))
+    let warning = response.warnings.iter().flatten().find(|text| !text.starts_with("PromQL info"));
+    match (response.data, warning) {
+        (None, _) if response.error_type == "bad_data" || status == 400 => {
+            Err(Failure::Permanent(Error::QueryRefused(message)))
         }
-        (None, _) => Err(failure(format!("Prometheus: {error}"))),
-        (_, Some(warning)) => Err(Failure::Incomplete(format!("a partial answer: {warning}"))),
-        _ if answer.is_partial => Err(Failure::Incomplete("a partial answer (isPartial)".into())),
+        (None, _) => Err(failure(Error::Server(message))),
+        (_, Some(warning)) => Err(Failure::Incomplete(Error::Warning(warning.clone()))),
+        _ if response.is_partial => Err(Failure::Incomplete(Error::Partial)),
         (Some(data), None) => Ok(data),
     }
 }
@@ -180,9 +168,11 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+    use firedrill_testkit::mock::{self, MockServer};
 
-    /// Asks a server that closes its first `closed` connections without an answer, and then sends `answer`.
-    async fn failure_after(closed: usize, answer: &'static str) -> Failure {
+    /// Asks a server that closes its first `closed` connections without an answer, and then sends `response`.
+    /// The mock server cannot do that.
+    async fn failure_after(closed: usize, response: &'static str) -> Failure {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = Secret::literal(format!("http://{}", listener.local_addr().unwrap()));
         tokio::spawn(async move {
@@ -191,54 +181,55 @@ mod tests {
             }
             let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
             while !lines.next_line().await.unwrap().unwrap().is_empty() {}
-            lines.get_mut().write_all(answer.as_bytes()).await.unwrap();
-            while lines.get_mut().write_all(&[b' '; 1 << 16]).await.is_ok()
-                && answer.contains("endless")
-            {}
+            lines.get_mut().write_all(response.as_bytes()).await.unwrap();
+            let _ = lines.get_mut().write_all(&[b' '; 1 << 16]).await; // the client may have left
         });
+        failure_at(url).await
+    }
+
+    async fn failure_at(url: Secret) -> Failure {
         let access = Access { timeout: Duration::from_secs(60), ..Access::default() };
         Api::new(&access, url).unwrap().get::<u8>("alerts", &[]).await.unwrap_err()
     }
 
     #[tokio::test]
     async fn closed_connection_does_not_hide_a_refusal() {
-        let answer = "HTTP/1.1 401 Unauthorized\r\ncontent-length: 65536\r\n\r\n";
-        let failure = failure_after(TRIES - 1, answer).await;
-        assert!(
-            matches!(&failure, Failure::Permanent(why) if why.contains("refused the login")),
-            "{failure:?}"
-        );
-        assert!(matches!(failure_after(TRIES, answer).await, Failure::Unavailable(_)));
+        let response = "HTTP/1.1 401 Unauthorized\r\ncontent-length: 65536\r\n\r\n";
+        let failure = failure_after(MAX_ATTEMPTS - 1, response).await;
+        assert!(matches!(&failure, Failure::Permanent(Error::LoginRefused(401))), "{failure:?}");
+        assert!(matches!(failure_after(MAX_ATTEMPTS, response).await, Failure::Unavailable(_)));
     }
 
     #[tokio::test]
     async fn long_answer_is_refused() {
-        for answer in
-            ["HTTP/1.1 200 OK\r\ncontent-length: 600000000\r\n\r\n", "HTTP/1.1 200 endless\r\n\r\n"]
-        {
-            assert_eq!(failure_after(0, answer).await, Failure::Permanent(web::too_long()));
+        let announced =
+            failure_after(0, "HTTP/1.1 200 OK\r\ncontent-length: 600000000\r\n\r\n").await;
+        let server = MockServer::always(mock::Response::status(200).endless_body());
+        for failure in [announced, failure_at(Secret::literal(server.url())).await] {
+            assert!(matches!(failure, Failure::Permanent(Error::TooLong)), "{failure:?}");
         }
     }
 
     #[test]
     fn partial_answer_is_no_result() {
-        let of = |more: &str| read::<u8>(200, format!(r#"{{"data": 1, {more}}}"#).as_bytes());
+        let parse =
+            |more: &str| parse_response::<u8>(200, format!(r#"{{"data": 1, {more}}}"#).as_bytes());
         for partial in [r#""warnings": ["store dc2 is down"]"#, r#""isPartial": true"#] {
-            assert!(matches!(of(partial), Err(Failure::Incomplete(_))), "{partial}");
+            assert!(matches!(parse(partial), Err(Failure::Incomplete(_))), "{partial}");
         }
         for whole in [
             r#""warnings": null"#,
             r#""isPartial": false"#,
             r#""warnings": ["PromQL info: no counter"]"#,
         ] {
-            assert_eq!(of(whole), Ok(1), "{whole}");
+            assert_eq!(parse(whole).ok(), Some(1), "{whole}");
         }
     }
 
     #[test]
     fn invalid_query_and_refused_login_are_permanent() {
         let is_permanent = |status, body: &str| {
-            matches!(read::<u8>(status, body.as_bytes()), Err(Failure::Permanent(_)))
+            matches!(parse_response::<u8>(status, body.as_bytes()), Err(Failure::Permanent(_)))
         };
         assert!(is_permanent(400, r#"{"errorType": "bad_data", "error": "unclosed ("}"#));
         assert!(is_permanent(400, r#"{"errorType": 400, "error": "unclosed ("}"#));

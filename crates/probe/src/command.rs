@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use super::{Probe, Reading};
+use super::{Error, Probe, Reading};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_check::history::SampleValue;
 
@@ -20,17 +20,17 @@ pub struct Program {
 }
 
 impl Probe for Program {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
-            let ran = command::output(self.argv.clone(), self.timeout, self.env.clone()).await;
-            let value = match ran {
-                Ok(output) => figure(&output),
+            let result = command::output(self.argv.clone(), self.timeout, self.env.clone()).await;
+            let value = match result {
+                Ok(output) => parse_output(&output),
                 Err(
                     error @ (CommandError::Start { .. }
                     | CommandError::Cancelled { .. }
                     | CommandError::TooMuchOutput { .. }),
                 ) => {
-                    return Err(error.to_string());
+                    return Err(Error::Command(error));
                 }
                 Err(error @ CommandError::TimedOut { .. }) => SampleValue::Unknown(error.reason()),
                 Err(error) => SampleValue::Fails(error.reason()),
@@ -41,7 +41,7 @@ impl Probe for Program {
 }
 
 /// Reads the last line that is not empty.
-fn figure(output: &str) -> SampleValue {
+fn parse_output(output: &str) -> SampleValue {
     let last = output.lines().rev().map(str::trim).find(|line| !line.is_empty());
     last.and_then(|line| line.parse().ok()).map_or(SampleValue::Holds, SampleValue::number)
 }
@@ -57,6 +57,7 @@ mod tests {
             .sample()
             .await
             .map(|mut reading| reading.values.remove(0))
+            .map_err(|e| e.to_string())
     }
 
     #[tokio::test]
@@ -64,7 +65,9 @@ mod tests {
         assert_eq!(run("echo replicas:; echo 3; echo").await, Ok(SampleValue::Number(3.0)));
         assert_eq!(run("echo ready; echo 4 >&2").await, Ok(SampleValue::Holds));
         let failed = run("echo 3; echo no such host >&2; exit 2").await;
-        assert!(matches!(failed, Ok(SampleValue::Fails(why)) if why.contains("no such host")));
+        assert!(
+            matches!(failed, Ok(SampleValue::Fails(reason)) if reason.contains("no such host"))
+        );
         assert!(matches!(run("echo NaN").await, Ok(SampleValue::Unknown(_))));
     }
 
@@ -81,6 +84,6 @@ mod tests {
         let argv = vec!["/no/such/program".to_string()];
         let env = CommandEnv::default();
         let program = Program { argv, timeout: Duration::from_secs(1), env };
-        assert!(program.sample().await.unwrap_err().contains("could not be started"));
+        assert!(program.sample().await.unwrap_err().to_string().contains("could not be started"));
     }
 }

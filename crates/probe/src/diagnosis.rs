@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::api::Api;
 use super::instances::Selector;
-use super::server::{Alert, Labels};
+use super::responses::{Alert, Labels};
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
 
@@ -23,7 +23,7 @@ struct Alertmanagers {
 /// An alert as Alertmanager lists it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Routed {
+struct RoutedAlert {
     labels: Labels,
     status: Status,
     receivers: Vec<Receiver>,
@@ -48,7 +48,7 @@ pub(super) async fn explain(api: &Api, selector: &Selector, active: &[Alert]) ->
     let selected = named.clone().filter(|alert| selector.matches(&alert.labels));
     let selected = selected.max_by_key(|alert| alert.is_firing());
     if selected.is_some_and(Alert::is_firing) {
-        return routing(api, selector).await;
+        return explain_routing(api, selector).await;
     }
     if let Some(other) = named.clone().next().filter(|_| selected.is_none()) {
         let labels = other.labels.iter().filter(|(label, _)| *label != "alertname");
@@ -68,22 +68,22 @@ pub(super) async fn explain(api: &Api, selector: &Selector, active: &[Alert]) ->
 }
 
 /// Asks the server's first Alertmanager about a firing alert. The login of Prometheus is not sent there.
-async fn routing(api: &Api, selector: &Selector) -> Option<String> {
-    let known: Alertmanagers = api.get("alertmanagers", &[]).await.ok()?;
-    let Some(first) = known.active_alertmanagers.first() else {
+async fn explain_routing(api: &Api, selector: &Selector) -> Option<String> {
+    let alertmanagers: Alertmanagers = api.get("alertmanagers", &[]).await.ok()?;
+    let Some(first) = alertmanagers.active_alertmanagers.first() else {
         return Some("it was firing, but Prometheus knows no Alertmanager".into());
     };
-    let routed = listed(first.get("url")?, selector).await.unwrap_or_default();
+    let routed = fetch_alerts(first.get("url")?, selector).await.unwrap_or_default();
     let routed = routed.iter().find(|alert| selector.matches(&alert.labels));
     Some(match routed {
         None => "it was firing in Prometheus".into(),
-        Some(Routed { status, .. }) if !status.silenced_by.is_empty() => {
+        Some(RoutedAlert { status, .. }) if !status.silenced_by.is_empty() => {
             format!("it was silenced in Alertmanager, by {}", status.silenced_by.join(", "))
         }
-        Some(Routed { status, .. }) if !status.inhibited_by.is_empty() => {
+        Some(RoutedAlert { status, .. }) if !status.inhibited_by.is_empty() => {
             "it was inhibited by another alert in Alertmanager".into()
         }
-        Some(Routed { receivers, .. }) => {
+        Some(RoutedAlert { receivers, .. }) => {
             let names: Vec<_> = receivers.iter().map(|receiver| receiver.name.as_str()).collect();
             let names = names.join(", ");
             format!("Alertmanager routed it to {names}: check that receiver and `group_wait`")
@@ -91,7 +91,7 @@ async fn routing(api: &Api, selector: &Selector) -> Option<String> {
     })
 }
 
-async fn listed(url: &str, selector: &Selector) -> Option<Vec<Routed>> {
+async fn fetch_alerts(url: &str, selector: &Selector) -> Option<Vec<RoutedAlert>> {
     let mut url = reqwest::Url::parse(&url.replace("/api/v1/", "/api/v2/")).ok()?;
     url.query_pairs_mut().append_pair("filter", &format!("alertname={:?}", selector.name));
     let access = Access { timeout: TIMEOUT, ..Access::default() };

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use tokio::time::Instant;
 
 use super::Reading;
-use super::server::Labels;
+use super::responses::Labels;
 use firedrill_check::history::SampleValue;
 
 /// Which alerts a probe looks at.
@@ -72,7 +72,8 @@ impl Instances {
     /// Returns 1 if an instance is firing, with the age of the newest such instance, or else 0.
     pub(super) fn reading(&self) -> Reading {
         let firing = self.0.values().filter(|instance| instance.is_firing);
-        let age = firing.map(|one| one.age_when_seen + one.first_seen.elapsed()).min();
+        let age =
+            firing.map(|instance| instance.age_when_seen + instance.first_seen.elapsed()).min();
         Reading { values: vec![SampleValue::Number(f64::from(u8::from(age.is_some())))], age }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::api::{Api, Failure};
 use super::promql::{self, Selection};
-use super::server::{Data, Rule};
+use super::responses::{QueryResult, Rule};
 use firedrill_check::history::Timing;
 
 /// The scrape interval of a server that does not report one.
@@ -27,8 +27,8 @@ struct Sources {
 }
 
 impl Sources {
-    fn of(query: &str, rules: &[Rule], depth: usize) -> Sources {
-        let selection = Selection::of(query);
+    fn resolve(query: &str, rules: &[Rule], depth: usize) -> Sources {
+        let selection = Selection::parse(query);
         let (mut metrics, mut selectors) = (BTreeSet::new(), BTreeSet::new());
         let (mut ranges, mut evaluation) = (vec![], Duration::ZERO);
         for (metric, selector) in
@@ -37,7 +37,7 @@ impl Sources {
             let rule = rules.iter().find(|rule| rule.name == *metric && depth < DEPTH_MAX);
             ranges.push(match rule {
                 Some(rule) => {
-                    let inner = Sources::of(&rule.query, rules, depth + 1);
+                    let inner = Sources::resolve(&rule.query, rules, depth + 1);
                     metrics.extend(inner.metrics);
                     selectors.extend(inner.selectors);
                     let interval = Duration::try_from_secs_f64(rule.interval).unwrap_or_default();
@@ -82,7 +82,7 @@ impl Sources {
 
 /// Derives the timing from the query alone.
 pub(super) fn estimate(query: &str) -> Timing {
-    Sources::of(query, &[], 0).timing(None)
+    Sources::resolve(query, &[], 0).timing(None)
 }
 
 /// Derives the timing with the server's rules and configuration. The scrape interval is the longest one of the jobs
@@ -91,23 +91,24 @@ pub(super) async fn discover(
     api: &Api,
     query: &str,
 ) -> Result<(Timing, BTreeSet<String>), Failure> {
-    if Selection::of(query).metrics.is_empty() {
+    if Selection::parse(query).metrics.is_empty() {
         return Ok(Default::default());
     }
-    let sources = Sources::of(query, &api.rules("record").await?.unwrap_or_default(), 0);
+    let sources = Sources::resolve(query, &api.rules("record").await?.unwrap_or_default(), 0);
     let jobs = api.config().await?.unwrap_or_default().scrape_configs;
     let mut scraping = vec![];
     if jobs.iter().any(|job| job.scrape_interval != jobs[0].scrape_interval) {
         let names: Vec<&str> = sources.metrics.iter().map(String::as_str).collect();
         let count = format!("count by (job) ({{__name__=~\"{}\"}})", names.join("|"));
-        if let Some(Data::Vector(series)) = api.optional("query", &[("query", &count)]).await? {
-            scraping.extend(series.into_iter().filter_map(|mut one| one.metric.remove("job")));
+        if let Some(QueryResult::Vector(series)) =
+            api.optional("query", &[("query", &count)]).await?
+        {
+            scraping.extend(series.into_iter().filter_map(|mut entry| entry.metric.remove("job")));
         }
     }
     // Relabelling can give a job another name.
-    let has_known_secrets =
-        scraping.iter().all(|name| jobs.iter().any(|job| job.job_name == *name));
-    let is_relevant = |name| scraping.is_empty() || !has_known_secrets || scraping.contains(name);
+    let are_jobs_known = scraping.iter().all(|name| jobs.iter().any(|job| job.job_name == *name));
+    let is_relevant = |name| scraping.is_empty() || !are_jobs_known || scraping.contains(name);
     let relevant = jobs.iter().filter(|job| is_relevant(&job.job_name));
     let timing =
         sources.timing(relevant.filter_map(|job| promql::duration(&job.scrape_interval)).max());
@@ -140,9 +141,10 @@ mod tests {
             ..Rule::default()
         };
         let rules = [rule("errors", "rate(requests[30s])"), rule("cycle", "cycle")];
-        let of =
-            |query| seconds(Sources::of(query, &rules, 0).timing(Some(Duration::from_secs(5))));
-        assert_eq!(of("sum(errors)"), [45, 25, 10]);
-        assert_eq!(of("cycle"), [45, 0, 10]);
+        let timing_of = |query| {
+            seconds(Sources::resolve(query, &rules, 0).timing(Some(Duration::from_secs(5))))
+        };
+        assert_eq!(timing_of("sum(errors)"), [45, 25, 10]);
+        assert_eq!(timing_of("cycle"), [45, 0, 10]);
     }
 }

@@ -2,18 +2,39 @@
 //! pages, ports, and programs of the user.
 //!
 //! A probe never changes the system. Without a result, a sample is [`SampleValue::Unknown`], which is never a pass.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`prometheus`], [`alerts`] | probes of a query and of alerts, over Prometheus' HTTP API |
+//! | [`page`], `tcp`, `command` | probes of a web page, a [`Port`] and a [`Program`] |
+//! | [`receiver`] | the server for Alertmanager's notifications |
+//! | [`instances`], `diagnosis` | which instances of an alert are firing, and why one is missing |
+//! | `api`, `responses` | requests to Prometheus, and the types of its responses |
+//! | `lag`, `promql` | how far a query lags behind the system |
+//! | `error` | all errors, and their messages |
+//!
+//! # Samples as evidence
+//!
+//! A sample shows the past, and says nothing about the time until the next one. So each probe has a [`Timing`], which
+//! `lag` derives from the query and the server. The checks bound each figure from both sides, and have no verdict if
+//! the limit lies in between. The drill continues until they have their samples. Figures of the load exclude that time,
+//! because it would dilute an outage.
+//!
+//! The record's types cannot get new fields, because other programs build them. So facts such as the lag and the age of
+//! an alert are recorded as samples with derived names.
 
 pub mod alerts;
 mod api;
 mod command;
 mod diagnosis;
+mod error;
 pub mod instances;
 mod lag;
 pub mod page;
 pub mod prometheus;
 mod promql;
 pub mod receiver;
-mod server;
+mod responses;
 mod tcp;
 
 use std::fmt::Debug;
@@ -22,6 +43,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 pub use command::Program;
+pub use error::Error;
 pub use tcp::Port;
 
 use firedrill_check::history::{SampleValue, Timing};
@@ -45,10 +67,10 @@ impl From<SampleValue> for Reading {
 pub trait Probe: Debug + Send + Sync {
     /// Takes a sample. It returns after the probe's timeout at the latest. `Err`: the probe can never have a result,
     /// for example because the query is invalid or the login is refused.
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>>;
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>>;
 
     /// Marks the end of the time in which samples show the system without faults.
-    fn faults_begin(&self) {}
+    fn mark_faults_started(&self) {}
 
     /// Returns how the samples follow the system, as far as that is known without asking a server.
     fn estimated_timing(&self) -> Timing {

@@ -7,7 +7,7 @@ use reqwest::header::LOCATION;
 use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, Url};
 
-use super::{Probe, Reading};
+use super::{Error, Probe, Reading};
 use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
@@ -43,38 +43,37 @@ pub struct Page {
 
 impl Page {
     /// Creates a probe of the page with this URL.
-    pub fn new(access: &Access, url: Secret, expected: Expected) -> Result<Page, String> {
+    pub fn new(access: &Access, url: Secret, expected: Expected) -> Result<Page, Error> {
         let rule = expected.clone();
         let redirects = Policy::custom(move |attempt: Attempt| {
             let is_same = attempt.previous().iter().all(|url| is_same_page(url, attempt.url()));
-            let is_answer = rule.allows(attempt.status().as_u16());
+            let is_expected = rule.allows(attempt.status().as_u16());
             let is_allowed = attempt.previous().len() <= REDIRECTS_MAX;
-            match (is_same || rule.follow_redirects) && is_allowed && !is_answer {
+            match (is_same || rule.follow_redirects) && is_allowed && !is_expected {
                 true => attempt.follow(),
                 false => attempt.stop(),
             }
         });
         let client = access
-            .client_with(&url, |builder| builder.redirect(redirects).pool_max_idle_per_host(0))
-            .map_err(|e| e.to_string())?;
+            .client_with(&url, |builder| builder.redirect(redirects).pool_max_idle_per_host(0))?;
         Ok(Page { client, url, expected })
     }
 
-    async fn request(&self, url: &str) -> reqwest::Result<Result<SampleValue, String>> {
-        let answer = self.client.get(url).send().await?;
-        let status = answer.status();
+    async fn request(&self, url: &str) -> reqwest::Result<Result<SampleValue, Error>> {
+        let response = self.client.get(url).send().await?;
+        let status = response.status();
         if !self.expected.allows(status.as_u16()) {
-            let location = answer.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+            let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
             // The query of a login page often has a token.
             let location = location.and_then(|location| location.split('?').next());
             let location = location.filter(|_| status.is_redirection());
             let redirect =
                 location.map(|to| format!(", a redirect to {to} (see `follow_redirects`)"));
-            let why = format!("status {}{}", status.as_u16(), redirect.unwrap_or_default());
-            return Ok(Ok(SampleValue::Fails(why)));
+            let reason = format!("status {}{}", status.as_u16(), redirect.unwrap_or_default());
+            return Ok(Ok(SampleValue::Fails(reason)));
         }
-        Ok(match (&self.expected.contains, web::body(answer).await?) {
-            (Some(_), None) => Err(web::too_long()),
+        Ok(match (&self.expected.contains, web::body(response).await?) {
+            (Some(_), None) => Err(Error::TooLong),
             (Some(text), Some(body)) if !String::from_utf8_lossy(&body).contains(text) => {
                 Ok(SampleValue::Fails(format!("the answer does not contain `{text}`")))
             }
@@ -90,9 +89,9 @@ fn is_same_page(from: &Url, to: &Url) -> bool {
 }
 
 impl Probe for Page {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
-            let url = self.url.reveal().ok_or("the URL is unknown")?;
+            let url = self.url.reveal().ok_or(Error::UnknownUrl)?;
             let failed = |error| Ok(SampleValue::Fails(tls::describe(&error)));
             self.request(url).await.unwrap_or_else(failed).map(Reading::from)
         })
@@ -101,28 +100,17 @@ impl Probe for Page {
 
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-    use tokio::net::TcpListener;
-
     use super::*;
+    use firedrill_testkit::mock::{MockServer, Response};
 
     /// Samples a server that redirects `/app` to a login, and `/docs` to `/docs/`.
     async fn sample(path: &str, status: u16, follow_redirects: bool) -> SampleValue {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = Secret::literal(format!("http://{}{path}", listener.local_addr().unwrap()));
-        tokio::spawn(async move {
-            loop {
-                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
-                let request = lines.next_line().await.unwrap().unwrap();
-                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
-                let answer = match request.split(' ').nth(1).unwrap() {
-                    "/app" => "HTTP/1.0 302 Found\r\nlocation: /login?state=abc\r\n\r\n",
-                    "/docs" => "HTTP/1.0 301 Moved\r\nlocation: /docs/\r\n\r\n",
-                    _ => "HTTP/1.0 200 OK\r\n\r\n",
-                };
-                lines.get_mut().write_all(answer.as_bytes()).await.unwrap();
-            }
+        let server = MockServer::start(|request| match request.path.as_str() {
+            "/app" => Response::redirect(302, "/login?state=abc"),
+            "/docs" => Response::redirect(301, "/docs/"),
+            _ => Response::status(200),
         });
+        let url = Secret::literal(server.url() + path);
         let access = Access { timeout: std::time::Duration::from_secs(60), ..Access::default() };
         let expected = Expected { status: vec![status..=status], contains: None, follow_redirects };
         Page::new(&access, url, expected).unwrap().sample().await.unwrap().values.remove(0)
@@ -130,8 +118,8 @@ mod tests {
 
     #[tokio::test]
     async fn login_page_is_not_the_page() {
-        let why = "status 302, a redirect to /login (see `follow_redirects`)";
-        assert_eq!(sample("/app", 200, false).await, SampleValue::Fails(why.into()));
+        let reason = "status 302, a redirect to /login (see `follow_redirects`)";
+        assert_eq!(sample("/app", 200, false).await, SampleValue::Fails(reason.into()));
         assert_eq!(sample("/app", 302, false).await, SampleValue::Holds);
         assert_eq!(sample("/app", 200, true).await, SampleValue::Holds);
         assert_eq!(sample("/docs", 200, false).await, SampleValue::Holds);

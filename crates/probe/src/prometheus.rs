@@ -1,19 +1,20 @@
 //! Instant queries to Prometheus' HTTP API, which Thanos, Mimir and VictoriaMetrics have as well.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 
 use super::api::{Api, Failure};
-use super::server::Data;
-use super::{Probe, Reading, lag};
+use super::responses::QueryResult;
+use super::{Error, Probe, Reading, lag};
 use firedrill_check::history::{SampleValue, Timing};
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
 
 /// Parameters of each query. By default, VictoriaMetrics answers with data that is 30 s old. Other servers ignore them.
-const FRESH: [(&str, &str); 2] = [("nocache", "1"), ("latency_offset", "1ms")];
+const NO_CACHE_PARAMETERS: [(&str, &str); 2] = [("nocache", "1"), ("latency_offset", "1ms")];
 
 const NO_RATIO: &str = "no data; a counter has no series before it has counted anything, so write \
                         a ratio as `(sum(...) or vector(0)) / sum(...)`";
@@ -24,9 +25,9 @@ pub struct Query {
     api: Api,
     query: String,
     /// A query that has no result once the metrics in this query's ranges are not scraped any more.
-    scraped: OnceLock<String>,
+    scrape_query: OnceLock<String>,
     /// The coverage of the last sample before the first fault.
-    usual: Mutex<Coverage>,
+    baseline: Mutex<Coverage>,
     has_faults: AtomicBool,
 }
 
@@ -40,17 +41,17 @@ struct Coverage {
 
 impl Coverage {
     /// Returns why a result that looks good may hide an outage.
-    fn gap(self, usual: Coverage) -> Option<String> {
+    fn gap(self, baseline: Coverage) -> Option<String> {
         let Coverage { series, is_scraped } = self;
-        if series > 0 && usual.is_scraped == Some(true) && is_scraped == Some(false) {
+        if series > 0 && baseline.is_scraped == Some(true) && is_scraped == Some(false) {
             return Some(
                 "no target of its metrics can be scraped: its range has older data".into(),
             );
         }
-        (1..usual.series).contains(&series).then(|| {
-            let usual = usual.series;
+        (1..baseline.series).contains(&series).then(|| {
+            let baseline = baseline.series;
             format!(
-                "only {series} of {usual} series are left; if that is fine, aggregate them, \
+                "only {series} of {baseline} series are left; if that is fine, aggregate them, \
                  as max(...)"
             )
         })
@@ -59,43 +60,46 @@ impl Coverage {
 
 impl Query {
     /// Creates a probe for the server with this URL.
-    pub fn new(access: &Access, url: Secret, query: String) -> Result<Query, String> {
-        let (scraped, usual, has_faults) = Default::default();
-        Ok(Query { api: Api::new(access, url)?, query, scraped, usual, has_faults })
+    pub fn new(access: &Access, url: Secret, query: String) -> Result<Query, Error> {
+        let (scrape_query, baseline, has_faults) = Default::default();
+        Ok(Query { api: Api::new(access, url)?, query, scrape_query, baseline, has_faults })
     }
 
-    async fn ask(&self, query: &str) -> Result<Data, Failure> {
-        self.api.get("query", &[("query", query), FRESH[0], FRESH[1]]).await
+    async fn fetch(&self, query: &str) -> Result<QueryResult, Failure> {
+        self.api
+            .get("query", &[("query", query), NO_CACHE_PARAMETERS[0], NO_CACHE_PARAMETERS[1]])
+            .await
     }
 
     /// Asks whether a metric is current. After a failed scrape, Prometheus omits the target's series from instant
     /// queries at once, but not from ranges.
     async fn is_scraped(&self) -> Option<bool> {
-        Some(series_in(&self.ask(self.scraped.get()?).await.ok()?) > 0)
+        Some(series_in(&self.fetch(self.scrape_query.get()?).await.ok()?) > 0)
     }
 }
 
 impl Probe for Query {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
             let is_before_faults = !self.has_faults.load(Ordering::Relaxed);
-            let (data, is_scraped) = futures::join!(self.ask(&self.query), self.is_scraped());
+            let (data, is_scraped) = futures::join!(self.fetch(&self.query), self.is_scraped());
             let data = match data {
                 Ok(data) => data,
                 Err(failure) => return failure.into_reading(),
             };
             let coverage = Coverage { series: series_in(&data), is_scraped };
-            let mut usual = self.usual.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut baseline = self.baseline.lock();
             if is_before_faults {
-                *usual = Coverage { is_scraped: is_scraped.max(usual.is_scraped), ..coverage };
+                *baseline =
+                    Coverage { is_scraped: is_scraped.max(baseline.is_scraped), ..coverage };
             }
-            let mut reading = read(&self.query, data)?;
-            reading.values.extend(coverage.gap(*usual).map(SampleValue::Unknown));
+            let mut reading = to_reading(&self.query, data)?;
+            reading.values.extend(coverage.gap(*baseline).map(SampleValue::Unknown));
             Ok(reading)
         })
     }
 
-    fn faults_begin(&self) {
+    fn mark_faults_started(&self) {
         self.has_faults.store(true, Ordering::Relaxed);
     }
 
@@ -109,30 +113,30 @@ impl Probe for Query {
             let counts: Vec<_> =
                 selectors.iter().map(|selector| format!("count({selector})")).collect();
             if !counts.is_empty() {
-                self.scraped.get_or_init(|| counts.join(" or "));
+                self.scrape_query.get_or_init(|| counts.join(" or "));
                 let is_scraped = self.is_scraped().await;
-                self.usual.lock().unwrap_or_else(PoisonError::into_inner).is_scraped = is_scraped;
+                self.baseline.lock().is_scraped = is_scraped;
             }
             Some(timing)
         })
     }
 }
 
-fn series_in(data: &Data) -> usize {
+fn series_in(data: &QueryResult) -> usize {
     match data {
-        Data::Vector(series) => series.len(),
+        QueryResult::Vector(series) => series.len(),
         _ => 1,
     }
 }
 
 /// Reads a result. Of several series, it keeps those that decide about any limit: the lowest, the highest, and one
 /// without a number. `Err`: each further answer will be the same.
-fn read(query: &str, data: Data) -> Result<Reading, String> {
+fn to_reading(query: &str, data: QueryResult) -> Result<Reading, Error> {
     let all = match data {
-        Data::Scalar(value) => vec![Some(value)],
-        Data::Vector(series) => series.into_iter().map(|series| series.value).collect(),
-        Data::Matrix(_) | Data::String(_) => {
-            return Err("the query has no number as its result: a range or a text".into());
+        QueryResult::Scalar(value) => vec![Some(value)],
+        QueryResult::Vector(series) => series.into_iter().map(|series| series.value).collect(),
+        QueryResult::Matrix(_) | QueryResult::String(_) => {
+            return Err(Error::NotANumber);
         }
     };
     let (mut numbers, mut unknown) = (vec![], None);
@@ -160,9 +164,9 @@ mod tests {
     use super::*;
     use firedrill_check::quantity::Level;
 
-    fn of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
+    fn values_of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
         let data = serde_json::from_str(&format!(r#"{{"resultType":"{kind}","result":{result}}}"#));
-        read(query, data.unwrap()).map(|reading| reading.values)
+        to_reading(query, data.unwrap()).map(|reading| reading.values).map_err(|e| e.to_string())
     }
 
     fn vector(values: &[&str]) -> Vec<SampleValue> {
@@ -170,7 +174,7 @@ mod tests {
             .iter()
             .map(|value| format!(r#"{{"metric":{{}},"value":[1.5,"{value}"]}}"#))
             .collect();
-        of("up", "vector", &format!("[{}]", series.join(","))).unwrap()
+        values_of("up", "vector", &format!("[{}]", series.join(","))).unwrap()
     }
 
     #[test]
@@ -183,23 +187,23 @@ mod tests {
             vector(&["2", "NaN", "-Inf", "3"]),
             [Number(-Level::INFINITY), Number(3.0), Unknown("the value is NaN".into())]
         );
-        assert_eq!(of("3", "scalar", r#"[1,"3"]"#), Ok(vec![Number(3.0)]));
-        assert!(of("up[1m]", "matrix", "[]").is_err());
+        assert_eq!(values_of("3", "scalar", r#"[1,"3"]"#), Ok(vec![Number(3.0)]));
+        assert!(values_of("up[1m]", "matrix", "[]").is_err());
     }
 
     #[test]
     fn lost_series_and_failing_scrapes_are_no_result() {
-        let of = |series, is_scraped| Coverage { series, is_scraped: Some(is_scraped) };
-        assert_eq!(of(3, true).gap(of(2, true)), None);
-        assert!(of(1, true).gap(of(2, true)).unwrap().contains("only 1 of 2 series"));
-        assert!(of(1, false).gap(of(1, true)).unwrap().contains("older data"));
-        assert_eq!(of(1, false).gap(of(1, false)), None, "no error was ever counted");
+        let coverage = |series, is_scraped| Coverage { series, is_scraped: Some(is_scraped) };
+        assert_eq!(coverage(3, true).gap(coverage(2, true)), None);
+        assert!(coverage(1, true).gap(coverage(2, true)).unwrap().contains("only 1 of 2 series"));
+        assert!(coverage(1, false).gap(coverage(1, true)).unwrap().contains("older data"));
+        assert_eq!(coverage(1, false).gap(coverage(1, false)), None, "no error was ever counted");
     }
 
     #[test]
     fn ratio_without_data_names_the_remedy() {
         assert_eq!(
-            of("errors / all", "vector", "[]"),
+            values_of("errors / all", "vector", "[]"),
             Ok(vec![SampleValue::Unknown(NO_RATIO.into())])
         );
     }

@@ -23,17 +23,17 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    pub fn of(query: &str) -> Selection {
-        let mut found = Selection::default();
+    pub fn parse(query: &str) -> Selection {
+        let mut selection = Selection::default();
         let text = without_strings(query);
         let (mut rest, mut previous) = (text.trim_start(), "");
         let is_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | ':' | '.');
         while let Some(first) = rest.chars().next() {
-            let through = |end: char| rest.find(end).map_or(rest.len(), |at| at + 1);
+            let length_through = |end: char| rest.find(end).map_or(rest.len(), |at| at + 1);
             let length = match first {
-                '{' => through('}'),
-                '[' => through(']'),
-                '(' if is_among(previous, &GROUPINGS) => through(')'),
+                '{' => length_through('}'),
+                '[' => length_through(']'),
+                '(' if is_one_of(previous, &GROUPINGS) => length_through(')'),
                 _ if is_name(first) => rest.find(|c| !is_name(c)).unwrap_or(rest.len()),
                 _ => first.len_utf8(),
             };
@@ -42,30 +42,36 @@ impl Selection {
             let (token, after) = rest.split_at(length);
             rest = after.trim_start();
             let next = rest.split(|c| !is_name(c)).next().unwrap_or_default();
-            let is_call = rest.starts_with('(') || is_among(next, &GROUPINGS[..2]);
+            let is_call = rest.starts_with('(') || is_one_of(next, &GROUPINGS[..2]);
             let is_word = |word: &str| word.starts_with(|c: char| c.is_alphabetic() || c == '_');
             let is_metric = |word: &str| {
-                is_word(word) && !is_among(word, &KEYWORDS) && !is_among(word, &GROUPINGS)
+                is_word(word) && !is_one_of(word, &KEYWORDS) && !is_one_of(word, &GROUPINGS)
             };
             match token.strip_prefix('[').map(|range| range.trim_end_matches(']')) {
-                Some(range) => found.add_range(range),
-                None if is_among(previous, &["offset"]) => found.offsets.extend(duration(token)),
+                Some(range) => selection.add_range(range),
+                None if is_one_of(previous, &["offset"]) => {
+                    selection.offsets.extend(duration(token))
+                }
                 None if first == '{' && is_metric(previous) => {
-                    found.selectors.last_mut().into_iter().for_each(|name| name.push_str(original));
+                    selection
+                        .selectors
+                        .last_mut()
+                        .into_iter()
+                        .for_each(|name| name.push_str(original));
                 }
                 None if first == '{' => {
-                    found.metrics.push(String::new());
-                    found.selectors.push(original.into());
+                    selection.metrics.push(String::new());
+                    selection.selectors.push(original.into());
                 }
-                None if is_metric(token) && !is_call && !is_among(token, &["offset"]) => {
-                    found.metrics.push(token.into());
-                    found.selectors.push(token.into());
+                None if is_metric(token) && !is_call && !is_one_of(token, &["offset"]) => {
+                    selection.metrics.push(token.into());
+                    selection.selectors.push(token.into());
                 }
                 None => {}
             }
             previous = token;
         }
-        found
+        selection
     }
 
     fn add_range(&mut self, range: &str) {
@@ -93,8 +99,8 @@ impl Selection {
     }
 }
 
-fn is_among(word: &str, words: &[&str]) -> bool {
-    words.iter().any(|known| word.eq_ignore_ascii_case(known))
+fn is_one_of(word: &str, keywords: &[&str]) -> bool {
+    keywords.iter().any(|known| word.eq_ignore_ascii_case(known))
 }
 
 /// Replaces quoted text and comments by as many spaces as they have bytes.
@@ -155,11 +161,11 @@ mod tests {
             ("rate(a[1m] offset 30s)", "a", 60, 90),
             ("rate(a[1m]) / rate(a[1m] offset 1w)", "a,a", 60, 60),
         ] {
-            let found = Selection::of(query);
-            let ranges =
-                [found.shortest_range(), found.longest_range()].map(|range| range.as_secs());
+            let selection = Selection::parse(query);
+            let ranges = [selection.shortest_range(), selection.longest_range()]
+                .map(|range| range.as_secs());
             assert_eq!(
-                (found.metrics.join(",").as_str(), ranges),
+                (selection.metrics.join(",").as_str(), ranges),
                 (metrics, [shortest, longest]),
                 "{query}"
             );
@@ -168,8 +174,8 @@ mod tests {
 
     #[test]
     fn selectors_keep_their_labels() {
-        let found = Selection::of(r#"rate(a {path="/é\"}"}[1m]) / {job='b'} + c"#);
-        assert_eq!(found.selectors, [r#"a{path="/é\"}"}"#, "{job='b'}", "c"]);
+        let selection = Selection::parse(r#"rate(a {path="/é\"}"}[1m]) / {job='b'} + c"#);
+        assert_eq!(selection.selectors, [r#"a{path="/é\"}"}"#, "{job='b'}", "c"]);
     }
 
     #[test]

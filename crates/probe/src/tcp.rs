@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Probe, Reading};
+use super::{Error, Probe, Reading};
 use firedrill_check::history::SampleValue;
 
 /// A TCP port.
@@ -19,12 +19,14 @@ pub struct Port {
 }
 
 impl Probe for Port {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
             let address = &self.address;
             let value = match timeout(self.timeout, TcpStream::connect(address)).await {
                 Ok(Ok(_)) => SampleValue::Holds,
-                Ok(Err(why)) => SampleValue::Fails(format!("no connection to {address}: {why}")),
+                Ok(Err(error)) => {
+                    SampleValue::Fails(format!("no connection to {address}: {error}"))
+                }
                 Err(_) => SampleValue::Fails(format!(
                     "no connection to {address} within {}",
                     humantime::format_duration(self.timeout)

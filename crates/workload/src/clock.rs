@@ -9,13 +9,13 @@ use firedrill_check::history::Time;
 /// Counts time from the start of the drill.
 #[derive(Debug, Clone, Copy)]
 pub struct Clock {
-    began: Instant,
+    started_at: Instant,
 }
 
 impl Clock {
     /// Returns a clock that starts at zero now.
     pub fn start() -> Clock {
-        Clock { began: Instant::now() }
+        Clock { started_at: Instant::now() }
     }
     /// The current time.
     pub fn now(&self) -> Time {
@@ -23,11 +23,11 @@ impl Clock {
     }
     /// Converts an instant to a time. Instants before the start become zero.
     pub fn at(&self, instant: Instant) -> Time {
-        Time::after_start(instant.saturating_duration_since(self.began))
+        Time::after_start(instant.saturating_duration_since(self.started_at))
     }
     /// Converts a time to an instant.
     pub fn instant(&self, time: Time) -> Instant {
-        self.began + Duration::from_nanos(time.0)
+        self.started_at + Duration::from_nanos(time.0)
     }
     /// Waits until this time, or returns at once if it has passed.
     pub async fn sleep_until(&self, time: Time) {

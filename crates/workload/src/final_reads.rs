@@ -5,9 +5,10 @@
 //! the replicas. This module does neither.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::client::Driver;
@@ -18,14 +19,14 @@ use firedrill_check::history::{Call, Outcome, Process, Reply, Stage, Time};
 use firedrill_check::inventory::NodeId;
 
 /// The maximum number of reads in flight.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// The delay after a read that was not answered.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// How long to repeat replica reads that differ from the system's answer. A replica may not have the latest changes
 /// yet.
-const CATCHING_UP: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reads to carry out, and their limits.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,32 +74,33 @@ pub async fn run(
         clock,
         deadline,
         jobs: Mutex::new(calls.into_iter().map(Job::Final).collect()),
-        said: Mutex::default(),
+        results: Mutex::default(),
         summary: Mutex::new(Summary::default()),
     });
     // Read the replicas only after the final reads, because a final read may still cause changes.
-    Arc::clone(&reader).work_off(Session::open).await;
-    let said = std::mem::take(&mut *reader.said.lock().unwrap_or_else(|p| p.into_inner()));
-    let caught_up = deadline.min(clock.now() + CATCHING_UP);
+    Arc::clone(&reader).run_jobs(Session::open).await;
+    let results = std::mem::take(&mut *reader.results.lock());
+    let catch_up_deadline = deadline.min(clock.now() + CATCH_UP_TIMEOUT);
     // Reading from a queue changes it, so the replicas of queues are not read.
-    let replicas = said.into_iter().filter(|(call, _)| call.is_read()).flat_map(|said| {
-        let said = Arc::new(said);
-        nodes.iter().map(move |node| (node.clone(), said.clone()))
+    let replicas = results.into_iter().filter(|(call, _)| call.is_read()).flat_map(|expected| {
+        let expected = Arc::new(expected);
+        nodes.iter().map(move |node| (node.clone(), expected.clone()))
     });
-    *reader.jobs.lock().unwrap_or_else(|p| p.into_inner()) =
-        replicas.map(|(node, said)| Job::Replica { node, said, caught_up }).collect();
-    Arc::clone(&reader).work_off(Session::without_client).await;
-    let summary = reader.summary.lock().unwrap_or_else(|p| p.into_inner()).clone();
+    *reader.jobs.lock() = replicas
+        .map(|(node, expected)| Job::Replica { node, expected, catch_up_deadline })
+        .collect();
+    Arc::clone(&reader).run_jobs(Session::without_client).await;
+    let summary = reader.summary.lock().clone();
     Summary { next_process: reader.sessions.next_process(), ..summary }
 }
 
 enum Job {
     Final(Call),
-    /// `said`: the system's answer, if there was one.
+    /// `expected`: the system's answer, if there was one.
     Replica {
         node: NodeId,
-        said: Arc<(Call, Option<Outcome>)>,
-        caught_up: Time,
+        expected: Arc<(Call, Option<Outcome>)>,
+        catch_up_deadline: Time,
     },
 }
 
@@ -109,70 +111,70 @@ struct Reader {
     deadline: Time,
     jobs: Mutex<VecDeque<Job>>,
     /// The system's answers.
-    said: Mutex<Vec<(Call, Option<Outcome>)>>,
+    results: Mutex<Vec<(Call, Option<Outcome>)>>,
     summary: Mutex<Summary>,
 }
 
 impl Reader {
     fn next_job(&self) -> Option<Job> {
-        self.jobs.lock().unwrap_or_else(|p| p.into_inner()).pop_front()
+        self.jobs.lock().pop_front()
     }
-    fn note(&self, write: impl FnOnce(&mut Summary)) {
-        write(&mut self.summary.lock().unwrap_or_else(|p| p.into_inner()));
+    fn update_summary(&self, write: impl FnOnce(&mut Summary)) {
+        write(&mut self.summary.lock());
     }
-    fn may_try(&self) -> bool {
+    fn has_time_left(&self) -> bool {
         self.clock.now() < self.deadline
     }
 
-    async fn work_off(self: Arc<Self>, open: fn(&Arc<Sessions>) -> Session) {
-        let jobs = self.jobs.lock().unwrap_or_else(|p| p.into_inner()).len();
+    async fn run_jobs(self: Arc<Self>, open: fn(&Arc<Sessions>) -> Session) {
+        let jobs = self.jobs.lock().len();
         let mut tasks = JoinSet::new();
-        for _ in 0..jobs.min(AT_ONCE) {
+        for _ in 0..jobs.min(CONCURRENCY) {
             let reader = Arc::clone(&self);
             tasks.spawn(async move {
                 let mut session = open(&reader.sessions);
                 while let Some(job) = reader.next_job() {
                     match job {
                         Job::Final(call) => reader.read(&mut session, call).await,
-                        Job::Replica { node, said, caught_up } => {
+                        Job::Replica { node, expected, catch_up_deadline } => {
                             let process = session.process();
-                            reader.read_replica(process, node, &said, caught_up).await;
+                            reader.read_replica(process, node, &expected, catch_up_deadline).await;
                         }
                     }
                 }
             });
         }
-        while let Some(ended) = tasks.join_next().await {
-            if let Err(e) = ended {
+        while let Some(result) = tasks.join_next().await {
+            if let Err(e) = result {
                 tracing::error!("a final reader ended unexpectedly: {e}");
             }
         }
     }
 
     async fn read(&self, session: &mut Session, call: Call) {
-        while self.may_try() {
+        while self.has_time_left() {
             let outcome = self.attempt(session, &call).await;
             session.renew(&outcome);
             match (&call, outcome) {
                 // The queue may have more elements.
                 (Call::Dequeue { .. }, Outcome::Ok(Reply::Value(Some(_)))) => {}
-                (_, said @ Outcome::Ok(_)) => {
-                    self.say(call, Some(said));
-                    return self.note(|s| s.answered += 1);
+                (_, outcome @ Outcome::Ok(_)) => {
+                    self.record_result(call, Some(outcome));
+                    return self.update_summary(|s| s.answered += 1);
                 }
                 _ => tokio::time::sleep(PAUSE).await,
             }
         }
-        self.say(call.clone(), None);
-        self.note(|s| s.unanswered.push(call));
+        self.record_result(call.clone(), None);
+        self.update_summary(|s| s.unanswered.push(call));
     }
 
-    fn say(&self, call: Call, said: Option<Outcome>) {
-        self.said.lock().unwrap_or_else(|p| p.into_inner()).push((call, said));
+    fn record_result(&self, call: Call, outcome: Option<Outcome>) {
+        self.results.lock().push((call, outcome));
     }
 
     async fn attempt(&self, session: &mut Session, call: &Call) -> Outcome {
-        session.started().await;
+        session.wait_until_started().await;
         let now = self.clock.now();
         let node = session.node(call);
         let id = self.sink.invoked(invocation(session.process(), node, now, Stage::Final, call));
@@ -185,28 +187,30 @@ impl Reader {
         &self,
         process: Process,
         node: NodeId,
-        (call, said): &(Call, Option<Outcome>),
-        caught_up: Time,
+        (call, expected): &(Call, Option<Outcome>),
+        catch_up_deadline: Time,
     ) {
         let mut answered = false;
-        while self.may_try() {
+        while self.has_time_left() {
             let now = self.clock.now();
-            let answer = async { self.sessions.driver().read_replica(&node, call).await };
-            let Some(outcome) = self.sessions.patiently(answer, Duration::ZERO, Some).await else {
-                return self.note(|s| s.without_replica_read += 1);
+            let response = async { self.sessions.driver().read_replica(&node, call).await };
+            let Some(outcome) = self.sessions.guard_call(response, Duration::ZERO, Some).await
+            else {
+                return self.update_summary(|s| s.without_replica_read += 1);
             };
             // Record the read only now. Before the answer, it was unknown whether the system supports such reads.
             let start = invocation(process, Some(node.clone()), now, Stage::Replica, call);
             let id = self.sink.invoked(start);
             self.sink.returned(id, now, self.clock.now(), outcome.clone());
             answered |= outcome.is_ok();
-            let is_behind = said.as_ref().is_some_and(|said| !said.says_the_same(&outcome));
-            if outcome.is_ok() && !(is_behind && self.clock.now() < caught_up) {
+            let is_behind =
+                expected.as_ref().is_some_and(|expected| !expected.says_the_same(&outcome));
+            if outcome.is_ok() && !(is_behind && self.clock.now() < catch_up_deadline) {
                 break;
             }
             tokio::time::sleep(PAUSE).await;
         }
-        self.note(|s| match answered {
+        self.update_summary(|s| match answered {
             true => s.replicas += 1,
             false => s.unanswered_replicas.push((node, call.clone())),
         });

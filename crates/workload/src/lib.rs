@@ -2,15 +2,29 @@
 //! clients send them to the system. All results go to the [`Sink`].
 //!
 //! The workload does not inject faults or judge the answers.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`generate`] | seeded generators of calls, one for each model |
+//! | [`engine`] | starts calls at a constant rate, and detects when the runner itself is too slow |
+//! | [`final_reads`] | reads all data back after the heal, from the system and from each replica |
+//! | [`client`] | the traits for clients and drivers, and one implementation for each kind of system |
+//! | `session` | a worker's process number and client, and their replacement after an unknown outcome |
+//! | `clock` | the drill's [`Clock`] |
+//! | `error` | all errors, and their messages |
+//!
+//! The clients for etcd, HTTP, PostgreSQL and Redis are Cargo features, so that drills of local processes build sooner.
 
 pub mod client;
 mod clock;
 pub mod engine;
+mod error;
 pub mod final_reads;
 pub mod generate;
 mod session;
 
 pub use clock::Clock;
+pub use error::Error;
 pub use firedrill_core::model::Model;
 
 use firedrill_check::history::Outcome;

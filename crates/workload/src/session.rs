@@ -3,28 +3,32 @@
 //! Invariant: each call has exactly one outcome, even if the client hangs, panics or cannot be created. After an
 //! unknown outcome, the process number is retired. That operation may still take effect, so no other operation may
 //! use the same number.
+//!
+//! Only builds that unwind turn a client's panic into an unknown outcome. With `panic = "abort"`, it ends the process,
+//! and the watchdog heals the faults.
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
+use parking_lot::{Mutex, MutexGuard};
 
-use super::client::{Client, ClientError, Driver};
+use super::client::{Client, Driver};
 use firedrill_check::history::{Call, Outcome, Process};
 use firedrill_check::inventory::NodeId;
 use firedrill_check::quantity::Span;
 
 /// How much longer than its time-out a client may take before it counts as hung.
-pub(super) const PATIENCE: Duration = Duration::from_millis(250);
+pub(super) const HANG_GRACE: Duration = Duration::from_millis(250);
 
 /// How long a client may take to start. A busy machine may be starting many of them.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
 /// A client, or why it could not be created.
-type Made = Result<Box<dyn Client>, Arc<str>>;
+type ClientSlot = Result<Box<dyn Client>, Arc<str>>;
 
 /// The state that all sessions share: the driver, the process numbers, and the error counts.
 pub(super) struct Sessions {
@@ -32,9 +36,9 @@ pub(super) struct Sessions {
     timeout: Duration,
     next: AtomicU32,
     panics: AtomicU64,
-    not_made: AtomicU64,
+    creation_failures: AtomicU64,
     /// Clients that were started in advance, oldest first. They replace those that are retired.
-    spares: Mutex<VecDeque<(Process, Made)>>,
+    spares: Mutex<VecDeque<(Process, ClientSlot)>>,
 }
 
 impl Sessions {
@@ -45,7 +49,7 @@ impl Sessions {
             timeout,
             next: AtomicU32::new(first),
             panics: AtomicU64::new(0),
-            not_made: AtomicU64::new(0),
+            creation_failures: AtomicU64::new(0),
             spares: Mutex::default(),
         }
     }
@@ -58,33 +62,33 @@ impl Sessions {
         self.panics.load(Ordering::Relaxed)
     }
     /// The number of times that a client could not be created.
-    pub(super) fn not_made(&self) -> u64 {
-        self.not_made.load(Ordering::Relaxed)
+    pub(super) fn creation_failures(&self) -> u64 {
+        self.creation_failures.load(Ordering::Relaxed)
     }
     pub(super) fn driver(&self) -> &dyn Driver {
         &*self.driver
     }
 
-    /// Awaits an answer for the timeout, [`PATIENCE`] and `more` in total. If the client hangs or panics, the outcome
-    /// is unknown.
-    pub(super) async fn patiently<T>(
+    /// Awaits a response for the timeout, [`HANG_GRACE`] and `allowance` in total. If the client hangs or panics, the
+    /// outcome is unknown.
+    pub(super) async fn guard_call<T>(
         &self,
-        answer: impl Future<Output = T>,
-        more: Duration,
-        unknown: impl FnOnce(Outcome) -> T,
+        response: impl Future<Output = T>,
+        allowance: Duration,
+        on_unknown: impl FnOnce(Outcome) -> T,
     ) -> T {
-        let guarded = AssertUnwindSafe(answer).catch_unwind();
-        match tokio::time::timeout(self.timeout + more + PATIENCE, guarded).await {
-            Ok(Ok(answer)) => answer,
+        let guarded = AssertUnwindSafe(response).catch_unwind();
+        match tokio::time::timeout(self.timeout + allowance + HANG_GRACE, guarded).await {
+            Ok(Ok(response)) => response,
             Ok(Err(panic)) => {
                 self.panics.fetch_add(1, Ordering::Relaxed);
                 let text = panic_text(&*panic);
                 tracing::error!("a client panicked: {text}");
-                unknown(Outcome::Unknown(format!("the client panicked: {text}").into()))
+                on_unknown(Outcome::Unknown(format!("the client panicked: {text}").into()))
             }
-            Err(_) => {
-                unknown(Outcome::Unknown(format!("time-out after {}", Span(self.timeout)).into()))
-            }
+            Err(_) => on_unknown(Outcome::Unknown(
+                format!("time-out after {}", Span(self.timeout)).into(),
+            )),
         }
     }
 
@@ -93,23 +97,23 @@ impl Sessions {
         self.spares().push_back((session.process, session.client));
     }
 
-    fn spares(&self) -> MutexGuard<'_, VecDeque<(Process, Made)>> {
-        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    fn spares(&self) -> MutexGuard<'_, VecDeque<(Process, ClientSlot)>> {
+        self.spares.lock()
     }
 
-    fn make(&self, process: Process) -> Made {
-        let made = std::panic::catch_unwind(AssertUnwindSafe(|| self.driver.client(process)));
-        let why = match made {
+    fn create_client(&self, process: Process) -> ClientSlot {
+        let result = std::panic::catch_unwind(AssertUnwindSafe(|| self.driver.client(process)));
+        let reason = match result {
             Ok(Ok(client)) => return Ok(client),
-            Ok(Err(ClientError { client, why })) => format!("client `{client}`: {why}"),
+            Ok(Err(error)) => error.to_string(),
             Err(panic) => {
                 self.panics.fetch_add(1, Ordering::Relaxed);
                 format!("creating a client panicked: {}", panic_text(&*panic))
             }
         };
-        self.not_made.fetch_add(1, Ordering::Relaxed);
-        tracing::error!("cannot create a client for process {process}: {why}");
-        Err(why.into())
+        self.creation_failures.fetch_add(1, Ordering::Relaxed);
+        tracing::error!("cannot create a client for process {process}: {reason}");
+        Err(reason.into())
     }
 }
 
@@ -120,27 +124,31 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
 
 /// One worker's process number and client.
 pub(super) struct Session {
-    all: Arc<Sessions>,
+    sessions: Arc<Sessions>,
     process: Process,
-    client: Made,
+    client: ClientSlot,
 }
 
 impl Session {
     /// Creates a client with a new process number. If there are spares, it becomes one, and the oldest is used instead.
-    pub(super) fn open(all: &Arc<Sessions>) -> Session {
-        let process = all.next.fetch_add(1, Ordering::Relaxed);
-        let mut next = (process, all.make(process));
-        let mut spares = all.spares();
+    pub(super) fn open(sessions: &Arc<Sessions>) -> Session {
+        let process = sessions.next.fetch_add(1, Ordering::Relaxed);
+        let mut next = (process, sessions.create_client(process));
+        let mut spares = sessions.spares();
         if let Some(oldest) = spares.pop_front() {
             spares.push_back(std::mem::replace(&mut next, oldest));
         }
         let (process, client) = next;
-        Session { all: Arc::clone(all), process, client }
+        Session { sessions: Arc::clone(sessions), process, client }
     }
     /// Takes only a process number, for operations that the driver carries out itself.
-    pub(super) fn without_client(all: &Arc<Sessions>) -> Session {
-        let process = all.next.fetch_add(1, Ordering::Relaxed);
-        Session { all: Arc::clone(all), process, client: Err("there is no client".into()) }
+    pub(super) fn without_client(sessions: &Arc<Sessions>) -> Session {
+        let process = sessions.next.fetch_add(1, Ordering::Relaxed);
+        Session {
+            sessions: Arc::clone(sessions),
+            process,
+            client: Err("there is no client".into()),
+        }
     }
     pub(super) fn process(&self) -> Process {
         self.process
@@ -157,13 +165,15 @@ impl Session {
 
     /// Whether the client needs time to start, and has not been used yet.
     pub(super) fn is_starting(&self) -> bool {
-        self.client.as_ref().is_ok_and(|client| !client.starting().is_zero())
+        self.client.as_ref().is_ok_and(|client| !client.startup_allowance().is_zero())
     }
 
     /// Returns when the client has started.
-    pub(super) async fn started(&mut self) {
+    pub(super) async fn wait_until_started(&mut self) {
         if let Ok(client) = &mut self.client {
-            self.all.patiently(async { client.started().await }, START_LIMIT, |_| ()).await;
+            self.sessions
+                .guard_call(async { client.wait_until_started().await }, START_LIMIT, |_| ())
+                .await;
         }
     }
 
@@ -171,11 +181,11 @@ impl Session {
     pub(super) async fn invoke(&mut self, call: &Call) -> Outcome {
         match &mut self.client {
             Ok(client) => {
-                let starting = client.starting();
-                let answer = async { client.invoke(call).await };
-                self.all.patiently(answer, starting, |unknown| unknown).await
+                let startup_allowance = client.startup_allowance();
+                let response = async { client.invoke(call).await };
+                self.sessions.guard_call(response, startup_allowance, |on_unknown| on_unknown).await
             }
-            Err(why) => Outcome::Fail(Arc::clone(why)),
+            Err(reason) => Outcome::Fail(Arc::clone(reason)),
         }
     }
 
@@ -185,9 +195,9 @@ impl Session {
         let retire = matches!(last, Outcome::Unknown(_));
         if retire {
             self.client = Err("being replaced".into()); // close the old client first
-            *self = Session::open(&self.all);
+            *self = Session::open(&self.sessions);
         } else if self.client.is_err() {
-            self.client = self.all.make(self.process);
+            self.client = self.sessions.create_client(self.process);
         }
         retire
     }

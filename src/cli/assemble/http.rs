@@ -9,7 +9,8 @@ use super::{ClientError, tls};
 use firedrill_core::secret::Secret;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{HttpClient, HttpRequest, Json};
-use firedrill_workload::client::http::{Options, Request, Template, Where};
+use firedrill_workload::Error;
+use firedrill_workload::client::http::{Options, Request, Routing, Template};
 
 /// The characters that are encoded in a form.
 const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
@@ -18,12 +19,12 @@ const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.')
 pub(super) fn options(client: &HttpClient, timeout: Duration) -> Result<Options, ClientError> {
     let to_nodes = client.to_nodes();
     let prefix = to_nodes.map_or("", |to| to.prefix).trim_end_matches('/');
-    let place = match (&client.url, to_nodes) {
-        (Some(url), None) if client.requests.is_empty() => Where::Url(url.value.clone()),
+    let routing = match (&client.url, to_nodes) {
+        (Some(url), None) if client.requests.is_empty() => Routing::Url(url.value.clone()),
         (Some(url), None) => {
-            Where::Url(Secret::literal(text(url)?.trim_end_matches('/').to_string()))
+            Routing::Url(Secret::literal(text(url)?.trim_end_matches('/').to_string()))
         }
-        (_, to) => Where::Nodes {
+        (_, to) => Routing::Nodes {
             port: to.and_then(|to| to.port).map(String::from),
             is_https: to.is_some_and(|to| to.is_https),
         },
@@ -45,7 +46,7 @@ pub(super) fn options(client: &HttpClient, timeout: Duration) -> Result<Options,
         });
     }
     let login = client.login.as_deref().map(convert).transpose()?;
-    Ok(Options { place, requests, login, timeout, tls: tls(client) })
+    Ok(Options { routing, requests, login, timeout, tls: tls(client) })
 }
 
 /// A path as errors name it: without its query, which may be long or contain a secret.
@@ -77,7 +78,7 @@ fn convert(
     let own = Request::get(&format!("{prefix}{path}"));
     Ok(Request {
         name: Some(format!("{method} {}", named(path))),
-        method: method.parse().map_err(|_| error(format!("invalid method {method}")))?,
+        method: method.parse().map_err(|_| error(Error::InvalidMethod(method.to_string())))?,
         headers,
         body,
         status: status.0.clone(),
@@ -87,12 +88,12 @@ fn convert(
     })
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: "http", why }
+fn error(error: Error) -> ClientError {
+    ClientError { client: "http", error }
 }
 
 fn text(secret: &Secret) -> Result<&str, ClientError> {
-    secret.reveal().ok_or_else(|| error(format!("the secret {secret} was not resolved")))
+    secret.reveal().ok_or_else(|| error(Error::UnresolvedSecret(secret.to_string())))
 }
 
 /// A text of the scenario with its placeholders, or a secret as it is.

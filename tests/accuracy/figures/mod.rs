@@ -75,7 +75,7 @@ fn drill_with(
     let rate = Rate::per_second_of(load.rate).unwrap();
     let workload = engine::Options {
         model: Model::Set,
-        mix: Mix::of(Model::Set),
+        mix: Mix::for_model(Model::Set),
         keys: 5,
         seed: load.seed,
         rate,

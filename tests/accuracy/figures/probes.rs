@@ -38,7 +38,7 @@ impl fmt::Debug for Scripted {
 }
 
 impl Probe for Scripted {
-    fn sample(&self) -> BoxFuture<'_, Result<Reading, String>> {
+    fn sample(&self) -> BoxFuture<'_, Result<Reading, firedrill::probe::Error>> {
         let elapsed = self.began.get_or_init(Instant::now).elapsed().as_secs_f64();
         Box::pin(async move { Ok(SampleValue::number((self.figure)(elapsed)).into()) })
     }

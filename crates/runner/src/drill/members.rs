@@ -21,7 +21,7 @@ use firedrill_check::history::{Membership, NodeEvent, NodeEventKind, Standing, T
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
 use firedrill_workload::Clock;
-use firedrill_workload::client::{Driver, STANDINGS_LIMIT};
+use firedrill_workload::client::{Driver, MEMBER_STATUS_TIMEOUT};
 pub(super) use roster::Roster;
 
 /// Pause between two polls.
@@ -143,7 +143,7 @@ struct Asking {
 impl Asking {
     async fn ask(&mut self, full_before: Option<Time>) -> Seen {
         let began = self.told.clock.now();
-        let answer = timeout(STANDINGS_LIMIT, self.driver.standings()).await;
+        let answer = timeout(MEMBER_STATUS_TIMEOUT, self.driver.member_statuses()).await;
         let before_this = self.last.map_or(began, |last| last.began);
         let ask = Ask { began, ended: self.told.clock.now(), before: before_this };
         let untold = matches!(answer, Ok(None));

@@ -86,8 +86,10 @@ impl Recorder {
             }
             let at = self.clock.now();
             self.samples.with(name, |series| series.started_at = Some(at));
-            let reading =
-                probe.sample().await.unwrap_or_else(|why| SampleValue::Unknown(why).into());
+            let reading = probe
+                .sample()
+                .await
+                .unwrap_or_else(|why| SampleValue::Unknown(why.to_string()).into());
             let has_result = matches!(reading.values.first(), Some(SampleValue::Number(_)));
             self.reading(name, at, self.clock.now(), reading);
             // With a result, the server is ready and has the metrics.
@@ -104,7 +106,9 @@ impl Recorder {
     /// Records the notifications until `end`.
     async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), String> {
         let (sender, mut notifications) = tokio::sync::mpsc::unbounded_channel();
-        firedrill_probe::receiver::listen(&receiver.address, sender).await?;
+        firedrill_probe::receiver::listen(&receiver.address, sender)
+            .await
+            .map_err(|e| e.to_string())?;
         let alerts = receiver.alerts.iter().cloned().map(|alert| (alert, Instances::default()));
         let mut alerts: Vec<_> = alerts.collect();
         runtime::spawn(end.run_until_cancelled_owned(async move {

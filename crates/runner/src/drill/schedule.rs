@@ -191,7 +191,7 @@ impl Drill {
             let Some(fault) = timeline.pending.pop_front() else { break };
             if is_due {
                 timeline.waited = Duration::ZERO;
-                self.options.probes.iter().for_each(|probing| probing.probe.faults_begin());
+                self.options.probes.iter().for_each(|probing| probing.probe.mark_faults_started());
                 changes.push(Box::pin(self.inject(reconciler, driver, inventory, fault)));
             } else {
                 timeline.reschedule(fault);

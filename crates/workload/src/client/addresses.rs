@@ -1,7 +1,7 @@
 //! Finds the nodes behind the addresses that servers report.
 //!
-//! Invariant: [`announced`] returns only addresses of nodes. Any other address may be that of another system, such as
-//! the user's own project on a published port.
+//! Invariant: [`resolve_announced`] returns only addresses of nodes. Any other address may be that of another system,
+//! such as the user's own project on a published port.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
@@ -23,10 +23,10 @@ pub struct Destination {
 
 /// Returns the server that another one announces as `host:port`. The host is a node's name, also with a domain, or an
 /// address of the node or of its published port, or a name that resolves to one. `None`: it belongs to no node.
-pub async fn announced(book: &AddressBook, host: &str, port: u16) -> Option<Destination> {
+pub async fn resolve_announced(book: &AddressBook, host: &str, port: u16) -> Option<Destination> {
     let client_port = |node| Destination { address: book.endpoint(&node, CLIENT), node };
     let owner = |address: String| book.owner(CLIENT, &address);
-    if let Some(node) = named(book, host).or_else(|| owner(format!("{host}:{port}"))) {
+    if let Some(node) = node_by_name(book, host).or_else(|| owner(format!("{host}:{port}"))) {
         return Some(client_port(node));
     }
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -41,13 +41,16 @@ pub async fn announced(book: &AddressBook, host: &str, port: u16) -> Option<Dest
     // A container may run several servers, and the engine's host may be known by a name.
     let suffix = format!(":{port}");
     for (node, location) in book.locations() {
-        if let Some(own) = addresses.iter().find(|at| location.hosts.contains(&at.ip())) {
+        if let Some(internal) =
+            addresses.iter().find(|socket| location.hosts.contains(&socket.ip()))
+        {
             let published = location.published.get(&port).cloned();
-            return Some(Destination { node, address: published.or(Some(own.to_string())) });
+            return Some(Destination { node, address: published.or(Some(internal.to_string())) });
         }
-        for published in location.published.into_values().filter(|at| at.ends_with(&suffix)) {
+        for published in location.published.into_values().filter(|socket| socket.ends_with(&suffix))
+        {
             let resolved: Vec<_> = lookup_host(&published).await.into_iter().flatten().collect();
-            if resolved.iter().any(|at| addresses.contains(at)) {
+            if resolved.iter().any(|socket| addresses.contains(socket)) {
                 return Some(Destination { node, address: Some(published) });
             }
         }
@@ -61,11 +64,11 @@ pub fn leaves_nodes(book: &AddressBook, from: SocketAddr, to: SocketAddr) -> boo
     let (locations, (_, endpoints)) = (book.locations(), book.read());
     let is_node = |address: SocketAddr| {
         let published = locations.values().flat_map(|location| location.published.values());
-        let all = published.chain(endpoints.values().flat_map(|own| own.values()));
-        let mut all = all.filter_map(|own| own.parse::<SocketAddr>().ok());
+        let all = published.chain(endpoints.values().flat_map(|ports| ports.values()));
+        let mut all = all.filter_map(|text| text.parse::<SocketAddr>().ok());
         locations.values().any(|location| location.hosts.contains(&address.ip()))
-            || all.any(|own| {
-                own.port() == address.port() && is_local(own.ip()) && is_local(address.ip())
+            || all.any(|known| {
+                known.port() == address.port() && is_local(known.ip()) && is_local(address.ip())
             })
     };
     !locations.is_empty() && is_local(to.ip()) && is_node(from) && !is_node(to)
@@ -77,7 +80,7 @@ fn is_local(host: IpAddr) -> bool {
 }
 
 /// Returns the node that has this name, also with a domain.
-fn named(book: &AddressBook, host: &str) -> Option<NodeId> {
+fn node_by_name(book: &AddressBook, host: &str) -> Option<NodeId> {
     let is_named = |node: &NodeId| {
         let rest = host.strip_prefix(node.as_str());
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
@@ -88,7 +91,7 @@ fn named(book: &AddressBook, host: &str) -> Option<NodeId> {
 /// Returns the node that has this name, also with a domain, or this IP address.
 pub fn node_at(book: &AddressBook, host: &str) -> Option<NodeId> {
     let Ok(host) = host.trim_matches(['[', ']']).parse::<IpAddr>() else {
-        return named(book, host);
+        return node_by_name(book, host);
     };
     let mut locations = book.locations().into_iter();
     locations.find(|(_, location)| location.hosts.contains(&host)).map(|(node, _)| node)
@@ -103,13 +106,14 @@ pub fn server_behind(
 ) -> Option<NodeId> {
     let Some(listener) = listener else { return Some(node.clone()) };
     let host = listener.ip().to_canonical();
-    let own = book.locations().remove(node).map(|own| own.hosts).filter(|own| !own.is_empty());
-    if own.as_ref().is_some_and(|own| host.is_loopback() || own.contains(&host)) {
+    let hosts = book.locations().remove(node).map(|location| location.hosts);
+    let hosts = hosts.filter(|hosts| !hosts.is_empty());
+    if hosts.as_ref().is_some_and(|hosts| host.is_loopback() || hosts.contains(&host)) {
         return Some(node.clone());
     }
     let other = book.owner(CLIENT, &SocketAddr::new(host, listener.port()).to_string());
     let other = other.or_else(|| node_at(book, &host.to_string()));
-    other.or_else(|| own.is_none().then(|| node.clone()))
+    other.or_else(|| hosts.is_none().then(|| node.clone()))
 }
 
 #[cfg(test)]
@@ -126,13 +130,14 @@ mod tests {
             ("worker", 3, &[]),
         ];
         for (node, host, ports) in nodes {
-            let at = |(own, port): &(u16, u16)| (*own, format!("127.0.0.1:{port}"));
-            let client = ports.first().map(at);
-            let endpoint = client.iter().map(|(_, at)| (CLIENT.to_string(), at.clone()));
+            let publish = |(internal, port): &(u16, u16)| (*internal, format!("127.0.0.1:{port}"));
+            let client = ports.first().map(publish);
+            let endpoint = client.iter().map(|(_, socket)| (CLIENT.to_string(), socket.clone()));
             book.write(&node.into(), endpoint.collect());
             let hosts = [[198, 51, 100, host].into()].into();
-            let named = client.iter().map(|(own, _)| (CLIENT.to_string(), *own)).collect();
-            let location = Location::new(hosts, named, ports.iter().map(at).collect());
+            let port_names =
+                client.iter().map(|(internal, _)| (CLIENT.to_string(), *internal)).collect();
+            let location = Location::new(hosts, port_names, ports.iter().map(publish).collect());
             book.write_location(&node.into(), location);
         }
         book
@@ -151,9 +156,9 @@ mod tests {
             ("127.0.0.1", 6379, None),
             ("198.51.100.9", 6379, None),
         ] {
-            let expected =
-                expected.map(|at| Destination { node: "db".into(), address: Some(at.into()) });
-            assert_eq!(announced(&book(), host, port).await, expected, "{host}:{port}");
+            let expected = expected
+                .map(|socket| Destination { node: "db".into(), address: Some(socket.into()) });
+            assert_eq!(resolve_announced(&book(), host, port).await, expected, "{host}:{port}");
         }
     }
 

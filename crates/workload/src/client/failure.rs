@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::error::{Error, Unready};
+
 /// How long a server may reject the client's settings. Some systems create their users after they start.
-const SETUP: Duration = Duration::from_secs(5);
+const SETUP_GRACE: Duration = Duration::from_secs(5);
 
 /// Why a client cannot use a server.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub(super) struct Failure {
-    pub(super) why: String,
+    pub(super) error: Error,
     pub(super) cause: Cause,
 }
 
@@ -19,53 +21,49 @@ pub(super) struct Failure {
 pub(super) enum Cause {
     /// The server is not ready, or not reachable.
     Server,
-    /// The server rejected the login or another setting, or the user lacks a right.
+    /// The server rejected the login or another setting, or the user lacks a permission.
     Settings,
     /// The client's TLS options do not fit the server.
     Tls,
 }
 
 impl Failure {
-    pub(super) fn settings(why: String) -> Failure {
-        Failure { why, cause: Cause::Settings }
+    pub(super) fn settings(error: impl Into<Error>) -> Failure {
+        Failure { error: error.into(), cause: Cause::Settings }
     }
-    pub(super) fn tls(why: String) -> Failure {
-        Failure { why, cause: Cause::Tls }
+    pub(super) fn tls(error: impl Into<Error>) -> Failure {
+        Failure { error: error.into(), cause: Cause::Tls }
     }
     /// Adds the name of the server.
-    pub(super) fn at(self, server: impl std::fmt::Display) -> Failure {
-        Failure { why: format!("{server}: {}", self.why), ..self }
+    pub(super) fn at_server(self, server: impl ToString) -> Failure {
+        Failure { error: self.error.at_server(server), ..self }
     }
 }
 
-impl From<String> for Failure {
-    fn from(why: String) -> Failure {
-        Failure { why, cause: Cause::Server }
+impl<E: Into<Error>> From<E> for Failure {
+    fn from(error: E) -> Failure {
+        Failure { error: error.into(), cause: Cause::Server }
     }
 }
 
-impl From<&str> for Failure {
-    fn from(why: &str) -> Failure {
-        why.to_string().into()
-    }
-}
-
-/// Repeats an attempt until it succeeds, at most for `limit`. `late` is the message after that time.
+/// Repeats an attempt until it succeeds, at most for `limit`. After that time, the error reports `state`.
 pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
     limit: Duration,
-    late: &str,
+    state: Unready,
     attempt: impl Fn() -> F,
-) -> Result<(), String> {
-    let began = Instant::now();
-    let mut rejected: Option<Instant> = None;
+) -> Result<(), Error> {
+    let started_at = Instant::now();
+    let mut rejected_since: Option<Instant> = None;
     loop {
-        let Err(Failure { why, cause }) = attempt().await else { return Ok(()) };
-        rejected = rejected.or(Some(Instant::now())).filter(|_| cause == Cause::Settings);
-        if cause == Cause::Tls || rejected.is_some_and(|since| since.elapsed() >= SETUP) {
-            return Err(why);
+        let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
+        rejected_since =
+            rejected_since.or(Some(Instant::now())).filter(|_| cause == Cause::Settings);
+        if cause == Cause::Tls || rejected_since.is_some_and(|since| since.elapsed() >= SETUP_GRACE)
+        {
+            return Err(error);
         }
-        if began.elapsed() >= limit {
-            return Err(format!("{late} within {}s: {why}", limit.as_secs()));
+        if started_at.elapsed() >= limit {
+            return Err(Error::NotReady { state, limit, last: error.into() });
         }
         sleep(Duration::from_millis(100)).await;
     }
@@ -75,26 +73,27 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
 mod tests {
     use super::*;
 
-    async fn after(causes: &[Cause]) -> (Result<(), String>, Duration) {
-        let began = Instant::now();
+    async fn retry_with(causes: &[Cause]) -> (Result<(), String>, Duration) {
+        let started_at = Instant::now();
         let count = std::cell::Cell::new(0);
         let attempt = || {
             let cause = causes.get(count.replace(count.get() + 1)).or(causes.last());
-            let failure = |cause: &Cause| Err(Failure { why: "no".into(), cause: *cause });
+            let failure =
+                |cause: &Cause| Err(Failure { error: Error::external("no"), cause: *cause });
             std::future::ready(cause.map_or(Ok(()), failure))
         };
-        let ended = retry(Duration::from_secs(30), "not ready", attempt).await;
-        (ended, began.elapsed())
+        let result = retry(Duration::from_secs(30), Unready::Etcd, attempt).await;
+        (result.map_err(|e| e.to_string()), started_at.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
     async fn hopeless_attempts_are_not_repeated() {
-        assert_eq!(after(&[]).await, (Ok(()), Duration::ZERO));
-        assert_eq!(after(&[Cause::Tls]).await, (Err("no".into()), Duration::ZERO));
-        assert_eq!(after(&[Cause::Settings]).await, (Err("no".into()), SETUP));
-        let late = Err("not ready within 30s: no".to_string());
-        assert_eq!(after(&[Cause::Server]).await, (late, Duration::from_secs(30)));
-        let (_, took) = after(&[Cause::Settings, Cause::Server, Cause::Settings]).await;
-        assert_eq!(took, SETUP + Duration::from_millis(200));
+        assert_eq!(retry_with(&[]).await, (Ok(()), Duration::ZERO));
+        assert_eq!(retry_with(&[Cause::Tls]).await, (Err("no".into()), Duration::ZERO));
+        assert_eq!(retry_with(&[Cause::Settings]).await, (Err("no".into()), SETUP_GRACE));
+        let late = Err("etcd was not ready within 30s: no".to_string());
+        assert_eq!(retry_with(&[Cause::Server]).await, (late, Duration::from_secs(30)));
+        let (_, elapsed) = retry_with(&[Cause::Settings, Cause::Server, Cause::Settings]).await;
+        assert_eq!(elapsed, SETUP_GRACE + Duration::from_millis(200));
     }
 }

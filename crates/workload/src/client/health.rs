@@ -4,8 +4,8 @@
 //! would then depend on their number and their timeout, not on the system. A load balancer tracks its servers in the
 //! same way.
 //!
-//! Clients avoid a node after an error, and after it has answered no client for [`SILENCE`] although one was waiting.
-//! The node is then probed until it answers again. If no node answers, each client stays with its own node.
+//! Clients avoid a node after an error, and after it has answered no client for [`SILENCE_LIMIT`] although one was
+//! waiting. The node is then probed until it answers again. If no node answers, each client stays with its own node.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -18,11 +18,11 @@ use firedrill_core::runtime;
 
 /// How long a node may answer no client before the others avoid it. For a slow service, the limit is twice its usual
 /// latency.
-const SILENCE: Duration = Duration::from_millis(250);
+const SILENCE_LIMIT: Duration = Duration::from_millis(250);
 /// The delay between two probes of an avoided node.
-const PAUSE: Duration = Duration::from_millis(50);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of a probe. The next probe uses a new connection.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sends a request that changes nothing to the node at this index, over a new connection. Returns whether the node
 /// answered.
@@ -30,10 +30,10 @@ pub(super) type Probe = Box<dyn Fn(usize) -> BoxFuture<'static, bool> + Send + S
 
 /// The state of the nodes, by index.
 pub(super) struct Health {
-    began: Instant,
+    started_at: Instant,
     nodes: Vec<Node>,
     /// The average latency of recent answers, in microseconds.
-    usual: AtomicU64,
+    usual_latency: AtomicU64,
     probe: Probe,
 }
 
@@ -45,78 +45,84 @@ impl std::fmt::Debug for Health {
 
 #[derive(Debug, Default)]
 struct Node {
-    avoided: AtomicBool,
-    /// When it last answered, in microseconds after `began`.
-    answered: AtomicU64,
+    is_avoided: AtomicBool,
+    /// When it last answered, in microseconds after `started_at`.
+    last_response_at: AtomicU64,
 }
 
 impl Health {
     pub(super) fn new(nodes: usize, probe: Probe) -> Arc<Health> {
         let nodes = (0..nodes).map(|_| Node::default()).collect();
-        Arc::new(Health { began: Instant::now(), nodes, usual: AtomicU64::new(0), probe })
+        Arc::new(Health {
+            started_at: Instant::now(),
+            nodes,
+            usual_latency: AtomicU64::new(0),
+            probe,
+        })
     }
 
-    /// The place of the node to ask: the client's own, or the next one that is not avoided. `is_open`: whether clients
+    /// The index of the node to use: the client's own, or the next one that is not avoided. `is_open`: whether clients
     /// are sent to a node at all.
-    pub(super) fn choose(&self, own: usize, is_open: impl Fn(usize) -> bool) -> usize {
-        let places = (own..own + self.nodes.len()).map(|place| place % self.nodes.len());
-        let open = || places.clone().filter(|&place| is_open(place));
-        let good = open().find(|&place| !self.nodes[place].avoided.load(Ordering::Relaxed));
-        good.or_else(|| open().next()).unwrap_or(own)
+    pub(super) fn choose(&self, home: usize, is_open: impl Fn(usize) -> bool) -> usize {
+        let indexes = (home..home + self.nodes.len()).map(|index| index % self.nodes.len());
+        let open = || indexes.clone().filter(|&index| is_open(index));
+        let good = open().find(|&index| !self.nodes[index].is_avoided.load(Ordering::Relaxed));
+        good.or_else(|| open().next()).unwrap_or(home)
     }
 
     /// Awaits a request to a node, and updates the node's state. `is_ok` distinguishes a useful answer from an error.
     pub(super) async fn observe<T>(
         self: &Arc<Self>,
-        place: usize,
+        index: usize,
         request: impl Future<Output = T>,
         is_ok: impl Fn(&T) -> bool,
     ) -> T {
-        let began = self.now();
+        let started_at = self.now();
         let mut request = std::pin::pin!(request);
-        let usual = Duration::from_micros(self.usual.load(Ordering::Relaxed));
-        let answer = match timeout(SILENCE.max(usual * 2), &mut request).await {
-            Ok(answer) => answer,
+        let usual_latency = Duration::from_micros(self.usual_latency.load(Ordering::Relaxed));
+        let response = match timeout(SILENCE_LIMIT.max(usual_latency * 2), &mut request).await {
+            Ok(response) => response,
             Err(_) => {
-                if self.nodes[place].answered.load(Ordering::Relaxed) <= began {
-                    self.avoid(place);
+                if self.nodes[index].last_response_at.load(Ordering::Relaxed) <= started_at {
+                    self.avoid(index);
                 }
                 request.await
             }
         };
-        if is_ok(&answer) {
+        if is_ok(&response) {
             let now = self.now();
-            self.nodes[place].answered.store(now, Ordering::Relaxed);
-            let usual = self.usual.load(Ordering::Relaxed);
-            self.usual.store((usual * 7 + (now - began)) / 8, Ordering::Relaxed);
+            self.nodes[index].last_response_at.store(now, Ordering::Relaxed);
+            let usual_latency = self.usual_latency.load(Ordering::Relaxed);
+            self.usual_latency
+                .store((usual_latency * 7 + (now - started_at)) / 8, Ordering::Relaxed);
         } else {
-            self.avoid(place);
+            self.avoid(index);
         }
-        answer
+        response
     }
 
     fn now(&self) -> u64 {
-        u64::try_from(self.began.elapsed().as_micros()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    fn avoid(self: &Arc<Self>, place: usize) {
+    fn avoid(self: &Arc<Self>, index: usize) {
         // With a single node, clients have no alternative, so a probe is not needed.
-        if self.nodes.len() > 1 && !self.nodes[place].avoided.swap(true, Ordering::Relaxed) {
-            runtime::spawn(probe(Arc::downgrade(self), place));
+        if self.nodes.len() > 1 && !self.nodes[index].is_avoided.swap(true, Ordering::Relaxed) {
+            runtime::spawn(probe(Arc::downgrade(self), index));
         }
     }
 }
 
 /// Probes a node until it answers or the drill ends.
-async fn probe(health: Weak<Health>, place: usize) {
+async fn probe(health: Weak<Health>, index: usize) {
     loop {
-        sleep(PAUSE).await;
+        sleep(PROBE_INTERVAL).await;
         let Some(health) = health.upgrade() else { return };
-        let answer = (health.probe)(place);
-        let node = &health.nodes[place];
-        if timeout(PROBE, answer).await == Ok(true) {
-            node.answered.store(health.now(), Ordering::Relaxed);
-            node.avoided.store(false, Ordering::Relaxed);
+        let response = (health.probe)(index);
+        let node = &health.nodes[index];
+        if timeout(PROBE_TIMEOUT, response).await == Ok(true) {
+            node.last_response_at.store(health.now(), Ordering::Relaxed);
+            node.is_avoided.store(false, Ordering::Relaxed);
             return;
         }
     }
@@ -144,7 +150,7 @@ mod tests {
         health.observe(0, async { false }, |ok| *ok).await;
         assert_eq!([health.choose(0, |_| true), health.choose(1, |_| true)], [1, 1]);
         up.store(true, Ordering::Relaxed);
-        sleep(PAUSE * 2).await;
+        sleep(PROBE_INTERVAL * 2).await;
         assert_eq!(health.choose(0, |_| true), 0);
     }
 
@@ -155,7 +161,7 @@ mod tests {
         let hung =
             async move { waiting.observe(0, sleep(Duration::from_secs(10)), |()| false).await };
         let hung = tokio::spawn(hung);
-        sleep(SILENCE * 2).await;
+        sleep(SILENCE_LIMIT * 2).await;
         assert_eq!(health.choose(0, |_| true), 1);
         hung.abort();
     }
@@ -163,8 +169,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn clients_keep_their_node_if_none_answers() {
         let health = nodes(&Arc::default());
-        for place in [0, 1] {
-            health.observe(place, async { false }, |ok| *ok).await;
+        for index in [0, 1] {
+            health.observe(index, async { false }, |ok| *ok).await;
         }
         assert_eq!([health.choose(0, |_| true), health.choose(1, |_| true)], [0, 1]);
     }

@@ -15,37 +15,39 @@ mod session;
 
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use rustls::ClientConfig;
 use tokio::time::timeout;
 
-use super::failure::{Failure as Unready, retry};
+use super::failure::{Failure, retry};
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, root_cause};
+use crate::error::{Error, HttpError, Unready};
 use balancer::{Balancer, Position, Server};
-use connection::{Connection, Failure};
+use connection::{Connection, RequestError};
 use firedrill_check::history::{Call, Outcome, Process, Reply};
 use firedrill_check::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_core::secret::Secret;
-use request::{Numbers, Requests};
+use request::{Placeholders, Requests};
 use session::Session;
 
 pub use request::{Request, Template};
 
 const NAME: &str = "http";
 /// How long the service may take to start.
-const READY: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Environment variables that set a proxy for other programs.
 const PROXIES: &[&str] =
     &["http_proxy", "HTTP_PROXY", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 
 /// Where to send requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Where {
+pub enum Routing {
     /// To this URL, whichever server answers: `http://web.shop/cart/{key}`.
     Url(Secret),
     /// To the nodes themselves. The clients are distributed over the platform's backends, or else over the nodes that
@@ -62,7 +64,7 @@ pub enum Where {
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Where the service is.
-    pub place: Where,
+    pub routing: Routing,
     /// The requests, at least one.
     pub requests: Vec<Request>,
     /// The request with which each user logs in.
@@ -89,7 +91,7 @@ pub struct Http {
 struct Service {
     book: AddressBook,
     nodes: Vec<NodeId>,
-    place: Where,
+    routing: Routing,
     requests: Requests,
     login: Option<Request>,
     /// The health check of an avoided node: the first request that changes nothing, without a login. If all requests
@@ -107,23 +109,24 @@ struct Service {
 impl Http {
     /// Returns a driver for a service on these nodes. Fails if no node has the port.
     pub fn new(book: &AddressBook, options: Options) -> Result<Http, ClientError> {
-        let Options { place, requests, login, timeout, tls } = options;
-        let port = match &place {
-            Where::Nodes { port: Some(port), .. } => port,
+        let Options { routing, requests, login, timeout, tls } = options;
+        let port = match &routing {
+            Routing::Nodes { port: Some(port), .. } => port,
             _ => "client",
         };
         let nodes = book.serving(port);
-        if let Where::Nodes { port: Some(port), .. } = &place {
-            let lacks = |node: &&NodeId| !book.endpoints(node).contains_key(port);
-            if let Some(node) = nodes.iter().find(lacks) {
-                return Err(error(format!("node {node} has no port `{port}`")));
+        if let Routing::Nodes { port: Some(port), .. } = &routing {
+            let lacks_port = |node: &&NodeId| !book.endpoints(node).contains_key(port);
+            if let Some(node) = nodes.iter().find(lacks_port) {
+                let (node, port) = (node.clone(), port.clone());
+                return Err(client_error(HttpError::MissingPort { node, port }));
             }
         }
         if nodes.is_empty() {
-            return Err(error("no node to connect to".into()));
+            return Err(client_error(Error::NoNodes));
         }
-        let first = requests.iter().find(|own| own.is_safe()).or(requests.first());
-        let first = first.ok_or_else(|| error("no request to send".into()))?;
+        let first = requests.iter().find(|request| request.is_safe()).or(requests.first());
+        let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
         let is_strict = requests.len() == 1 && first.is_safe() && login.is_none();
         let probe = match is_strict {
             true => first.clone(),
@@ -139,11 +142,10 @@ impl Http {
         };
         let name = tls.as_ref().and_then(|tls| tls.server_name.clone());
         let name = name.filter(|name| name.parse::<std::net::IpAddr>().is_err());
-        let tls =
-            tls.map_or_else(tls::plain, |tls| tls.config()).map_err(|e| error(e.to_string()))?;
+        let tls = tls.map_or_else(tls::plain, |tls| tls.config()).map_err(client_error)?;
         let (book, requests) = (book.clone(), Requests::new(requests));
         let service =
-            Service { book, nodes, place, requests, login, probe, is_strict, timeout, tls, name };
+            Service { book, nodes, routing, requests, login, probe, is_strict, timeout, tls, name };
         let (service, balancer) = (Arc::new(service), OnceLock::new());
         Ok(Http { service, balancer, renewal: None, idle: Arc::default() })
     }
@@ -155,15 +157,15 @@ impl Http {
         Http { renewal, ..self }
     }
 
-    fn visitor(&self, process: Process) -> Result<Visitor, ClientError> {
+    fn new_user(&self, process: Process) -> Result<User, ClientError> {
         let service = &self.service;
         let home = usize::try_from(process).unwrap_or(0) % service.nodes.len();
         let balancer = self.balancer.get_or_init(|| Arc::new(Balancer::new(service, self.renewal)));
-        let idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let session = idle.unwrap_or_else(|| Arc::new(Session::at(home)));
-        Ok(Visitor {
+        let idle = self.idle.lock().pop();
+        let session = idle.unwrap_or_else(|| Arc::new(Session::new(home)));
+        Ok(User {
             connection: Connection::new(service, session)?,
-            chosen: None,
+            next_request: None,
             service: Arc::clone(service),
             position: balancer.next_position(),
             balancer: Arc::clone(balancer),
@@ -174,7 +176,7 @@ impl Http {
 
 impl Service {
     fn is_at_nodes(&self) -> bool {
-        matches!(self.place, Where::Nodes { .. })
+        matches!(self.routing, Routing::Nodes { .. })
     }
 
     /// Where a node is, if clients are sent there.
@@ -184,7 +186,7 @@ impl Service {
 
     /// The address of the service among those of a server.
     fn address(&self, endpoints: &Endpoints) -> Option<String> {
-        let Where::Nodes { port, .. } = &self.place else { return None };
+        let Routing::Nodes { port, .. } = &self.routing else { return None };
         let named = endpoints.get(port.as_deref().unwrap_or("client"));
         named.or_else(|| endpoints.values().next().filter(|_| port.is_none())).cloned()
     }
@@ -193,18 +195,18 @@ impl Service {
         &self,
         server: Option<&str>,
         request: &Request,
-        numbers: Numbers,
-    ) -> Result<String, String> {
-        let path = request.path.fill(numbers);
-        match &self.place {
-            Where::Url(url) => {
-                let url = url.reveal().ok_or("the URL is unknown")?;
-                Ok(Template::from(url).fill(numbers) + &path)
+        placeholders: Placeholders,
+    ) -> Result<String, Error> {
+        let path = request.path.fill(placeholders);
+        match &self.routing {
+            Routing::Url(url) => {
+                let url = url.reveal().ok_or(HttpError::UnknownUrl)?;
+                Ok(Template::from(url).fill(placeholders) + &path)
             }
-            Where::Nodes { is_https, .. } => {
+            Routing::Nodes { is_https, .. } => {
                 let address = server.ok_or_else(|| match self.book.backends() {
-                    Some(_) => "no ready endpoint",
-                    None => "its address is unknown",
+                    Some(_) => HttpError::NoReadyEndpoint.into(),
+                    None => Error::UnknownAddress,
                 })?;
                 let scheme = if *is_https { "https" } else { "http" };
                 Ok(format!("{scheme}://{address}{path}"))
@@ -213,105 +215,126 @@ impl Service {
     }
 
     /// Finds out why no request has succeeded, and whether another attempt is worthwhile.
-    async fn explain(&self, server: &Server, why: &str) -> Unready {
-        if why.contains(tls::REJECTED) {
-            return Unready::tls(why.into());
-        }
-        if why.ends_with("status 401") {
-            return Unready::settings(format!("{why}; `headers` or `login` identifies the client"));
-        }
-        // Servers with TLS answer other requests with status 400, or not at all.
-        let is_clear = why.ends_with("time-out") || why.contains("status ");
-        if !is_clear || why.ends_with("status 400") {
-            let url =
-                self.url(server.address.as_deref(), &self.probe, self.requests.numbers(0)).ok();
-            if let Some(wrong) = tls::wrong_scheme(url.as_deref()).await {
+    async fn explain(&self, server: &Server, error: Error) -> Failure {
+        let is_guest = server.guest.is_some();
+        let may_be_wrong_scheme = match error.without_context() {
+            Error::CertificateRejected(_) => return Failure::tls(error),
+            Error::Http(HttpError::Status(401)) if !is_guest => {
+                return Failure::settings(HttpError::Unauthorized(error.into()));
+            }
+            // Servers with TLS answer other requests with status 400, or not at all.
+            Error::Http(HttpError::Status(status)) => *status == 400 && !is_guest,
+            Error::Timeout => is_guest,
+            _ => true,
+        };
+        if may_be_wrong_scheme {
+            let url = self
+                .url(server.address.as_deref(), &self.probe, self.requests.placeholders(0))
+                .ok();
+            if let Some(mismatch) = tls::wrong_scheme(url.as_deref()).await {
+                let failure = Failure::tls(Error::TlsMismatch(mismatch.into()));
                 return match &server.node {
-                    None => Unready::tls(wrong.into()),
-                    Some(node) => Unready::tls(wrong.into()).at(node),
+                    None => failure,
+                    Some(node) => failure.at_server(node),
                 };
             }
         }
-        format!("{why}{}", proxy_hint(&self.place)).into()
+        match ignored_proxy(&self.routing) {
+            Some(variable) => HttpError::ProxyIgnored { variable, error: error.into() }.into(),
+            None => error.into(),
+        }
     }
 
     /// Whether this URL is that of the login. Many services redirect to it when a session has ended.
-    fn is_login_page(&self, url: &Url, server: Option<&str>, numbers: Numbers) -> bool {
-        let login = self.login.as_ref().and_then(|login| self.url(server, login, numbers).ok());
-        login.and_then(|login| Url::parse(&login).ok()).is_some_and(|own| own.path() == url.path())
+    fn is_login_page(&self, url: &Url, server: Option<&str>, placeholders: Placeholders) -> bool {
+        let login =
+            self.login.as_ref().and_then(|login| self.url(server, login, placeholders).ok());
+        login
+            .and_then(|login| Url::parse(&login).ok())
+            .is_some_and(|login| login.path() == url.path())
     }
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: NAME, why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: NAME, error: error.into() }
 }
 
 /// The client of one process.
-struct Visitor {
+struct User {
     connection: Connection,
     /// The index of the request for the next call.
-    chosen: Option<usize>,
+    next_request: Option<usize>,
     service: Arc<Service>,
     balancer: Arc<Balancer>,
     position: Position,
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
 }
 
-impl Visitor {
-    /// The server that it asks next.
+impl User {
+    /// Returns the server for the next request.
     fn server(&self) -> Server {
         self.balancer.choose(self.connection.session.home, &self.position)
     }
 
-    async fn ask(&mut self, request: &Request, key: u32) -> Outcome {
-        let (service, numbers) = (Arc::clone(&self.service), self.service.requests.numbers(key));
+    /// Sends a request, and returns its status. An error names the server and the request.
+    async fn send(&mut self, request: &Request, key: u32) -> Result<u16, RequestError> {
+        let (service, placeholders) =
+            (Arc::clone(&self.service), self.service.requests.placeholders(key));
         let server = self.server();
-        let asked = self.connection.perform(server.address.as_deref(), request, numbers);
-        let asked = timeout(service.timeout, asked);
-        let asked = async { asked.await.unwrap_or_else(|_| Err(Failure::lost("time-out".into()))) };
-        let is_healthy = |asked: &Result<u16, Failure>| match asked {
+        let exchange = self.connection.perform(server.address.as_deref(), request, placeholders);
+        let exchange = timeout(service.timeout, exchange);
+        let exchange =
+            async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
+        let is_healthy = |result: &Result<u16, RequestError>| match result {
             Ok(_) => true,
             Err(failure) => !service.is_strict && failure.status.is_some_and(|code| code < 500),
         };
-        let asked = match server.index {
-            Some(index) => self.balancer.health.observe(index, asked, is_healthy).await,
-            None => asked.await,
+        let result = match server.index {
+            Some(index) => self.balancer.health.observe(index, exchange, is_healthy).await,
+            None => exchange.await,
         };
-        let answered = !matches!(asked, Err(Failure { status: None, .. }));
-        let is_open = answered && !self.connection.is_closed;
+        let has_response = !matches!(result, Err(RequestError { status: None, .. }));
+        let is_open = has_response && !self.connection.is_closed;
         if self.balancer.finish(&mut self.position, &server, is_open) {
             self.connection.close();
         }
-        let failure = match asked {
-            Ok(status) => return Outcome::Ok(Reply::Value(Some(status.into()))),
-            Err(failure) => failure,
-        };
-        let parts = [server.node.map(|node| node.to_string()), self.connection.current.clone()];
-        let parts = parts.into_iter().flatten().chain([failure.why]);
-        let guest = server.guest.map(|name| format!("; at {name}")).unwrap_or_default();
-        let why = (parts.collect::<Vec<_>>().join(": ") + &guest).into();
-        match failure.is_lost && self.connection.may_change {
-            true => Outcome::Unknown(why),
-            false => Outcome::Fail(why),
-        }
+        result.map_err(|failure| {
+            let mut error = failure.error;
+            if let Some(name) = self.connection.current.clone() {
+                error = HttpError::InRequest { request: name, error: error.into() }.into();
+            }
+            if let Some(node) = server.node {
+                error = error.at_server(node);
+            }
+            if let Some(guest) = server.guest {
+                error = HttpError::AtGuest { guest, error: error.into() }.into();
+            }
+            RequestError { error, ..failure }
+        })
     }
 }
 
 /// The next client continues the session, because a user does not log in again after a time-out.
-impl Drop for Visitor {
+impl Drop for User {
     fn drop(&mut self) {
         let session = Arc::clone(&self.connection.session);
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
+        self.idle.lock().push(session);
     }
 }
 
-impl Client for Visitor {
+impl Client for User {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let service = Arc::clone(&self.service);
-            let index = self.chosen.take().unwrap_or_else(|| service.requests.next());
+            let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
             match (call, service.requests.all().get(index)) {
-                (Call::Read { key }, Some(request)) => self.ask(request, *key).await,
+                (Call::Read { key }, Some(request)) => match self.send(request, *key).await {
+                    Ok(status) => Outcome::Ok(Reply::Value(Some(status.into()))),
+                    Err(failure) if failure.is_lost && self.connection.may_change => {
+                        Outcome::Unknown(failure.error.into())
+                    }
+                    Err(failure) => Outcome::Fail(failure.error.into()),
+                },
                 (other, _) => {
                     Outcome::Fail(format!("not supported for a web page: {other:?}").into())
                 }
@@ -319,7 +342,7 @@ impl Client for Visitor {
         })
     }
     fn choose_request(&mut self) -> u32 {
-        let index = *self.chosen.insert(self.service.requests.next());
+        let index = *self.next_request.insert(self.service.requests.next());
         u32::try_from(index).unwrap_or(u32::MAX)
     }
     fn node(&self, _: &Call) -> Option<NodeId> {
@@ -327,43 +350,36 @@ impl Client for Visitor {
     }
 }
 
-/// The remedy if the environment sets a proxy, which other programs use and this client does not.
-fn proxy_hint(place: &Where) -> String {
-    let is_set = |name: &&&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    match (place, PROXIES.iter().find(is_set)) {
-        (Where::Url(_), Some(name)) => {
-            format!("; clients connect directly, and not through the proxy in {name}")
-        }
-        _ => String::new(),
-    }
+/// Returns the environment variable that sets a proxy, which other programs use and this client does not.
+fn ignored_proxy(routing: &Routing) -> Option<&'static str> {
+    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    PROXIES.iter().copied().find(is_set).filter(|_| matches!(routing, Routing::Url(_)))
 }
 
 impl Driver for Http {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
-        Ok(Box::new(self.visitor(process)?))
+        Ok(Box::new(self.new_user(process)?))
     }
 
     /// Waits until one of the requests that change nothing succeeds.
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             let all = self.service.requests.all();
-            let mut safe: Vec<&Request> = all.iter().filter(|own| own.is_safe()).collect();
+            let mut safe: Vec<&Request> = all.iter().filter(|request| request.is_safe()).collect();
             if safe.is_empty() {
                 safe.push(&self.service.probe);
             }
             let next = AtomicUsize::new(0);
             let attempt = || async {
                 let request = safe[next.fetch_add(1, Ordering::Relaxed) % safe.len()];
-                let mut visitor = self.visitor(0).map_err(|e| e.why)?;
-                let server = visitor.server();
-                match visitor.ask(request, 0).await {
-                    Outcome::Ok(_) => Ok(()),
-                    Outcome::Fail(why) | Outcome::Unknown(why) => {
-                        Err(self.service.explain(&server, &why).await)
-                    }
+                let mut user = self.new_user(0).map_err(|e| e.error)?;
+                let server = user.server();
+                match user.send(request, 0).await {
+                    Ok(_) => Ok(()),
+                    Err(failure) => Err(self.service.explain(&server, failure.error).await),
                 }
             };
-            retry(READY, "no success", attempt).await.map_err(error)
+            retry(READY_TIMEOUT, Unready::Http, attempt).await.map_err(client_error)
         })
     }
 

@@ -18,11 +18,11 @@ pub(super) enum Identity {
 /// Returns the membership of the nodes. `size`: the number of servers according to the system, if it reported one.
 pub(super) fn members(
     book: &AddressBook,
-    answers: &[(NodeId, Identity)],
+    identities: &[(NodeId, Identity)],
     size: Option<usize>,
 ) -> Members {
     let (mut members, mut unknown) = (Members::new(), vec![]);
-    for (node, identity) in answers {
+    for (node, identity) in identities {
         match identity {
             Identity::Server(server) => {
                 members.extend(server.clone().map(|server| (server, Membership::Replica)));
@@ -44,19 +44,20 @@ mod tests {
     use super::*;
 
     /// `a` answers for itself and through `proxy`, `b` is silent, and `worker` has no port.
-    fn of(size: Option<usize>) -> String {
+    fn describe_members(size: Option<usize>) -> String {
         let book = ["a", "b", "proxy", "worker"].map(|node| (node.into(), format!("{node}:1")));
         let a = || Identity::Server(Some("a".into()));
-        let answers = [("a".into(), a()), ("b".into(), Identity::Unknown), ("proxy".into(), a())];
-        let members = members(&book.into_iter().collect(), &answers, size);
+        let identities =
+            [("a".into(), a()), ("b".into(), Identity::Unknown), ("proxy".into(), a())];
+        let members = members(&book.into_iter().collect(), &identities, size);
         let all = members.iter().map(|(node, membership)| format!("{node} {membership:?}"));
         all.collect::<Vec<_>>().join(", ")
     }
 
     #[test]
     fn outsiders_are_known_only_if_no_member_is_missing() {
-        assert_eq!(of(Some(2)), "a Replica, proxy Outsider, worker Outsider");
-        assert_eq!(of(Some(3)), "a Replica");
-        assert_eq!(of(None), "a Replica");
+        assert_eq!(describe_members(Some(2)), "a Replica, proxy Outsider, worker Outsider");
+        assert_eq!(describe_members(Some(3)), "a Replica");
+        assert_eq!(describe_members(None), "a Replica");
     }
 }

@@ -1,9 +1,25 @@
 //! Clients, which send calls to the drilled system. A call never returns an error. Its outcome says whether it took
 //! effect, as far as the client knows.
+//!
+//! Invariant: the outcome is `Fail` only if the operation can never take effect, and otherwise `Unknown`.
+//!
+//! # Leaders and members
+//!
+//! Drivers find the leader, and targets do not. The leader is part of the system's own protocol: etcd reports it over
+//! its API, and the demo store over another one. A target knows processes, and a [`Driver`] knows the protocol. So the
+//! drill asks the driver when a fault needs the leader, and records the answer.
+//!
+//! Drivers also report the members' states, for the check `redundancy`. The drill waits for the members without load,
+//! so that no other figure depends on them. Only a node that identifies itself is a member, so a proxy is never the
+//! leader. The drill asks for the members until the first fault, so a member that a fault removes stays one.
+//!
+//! # Addresses
+//!
+//! Clients look up a node's address for each connection, because the target updates it when a node moves. They pass
+//! each address that a server announces through [`addresses`], because it may belong to another system.
 
 pub mod addresses;
-#[cfg(any(feature = "postgres", feature = "redis"))]
-mod attempts;
+mod catch_up;
 #[cfg(feature = "etcd")]
 pub mod etcd;
 pub mod exec;
@@ -11,36 +27,29 @@ pub mod exec;
 mod failure;
 #[cfg(any(feature = "etcd", feature = "http"))]
 mod health;
+#[cfg(any(feature = "postgres", feature = "redis"))]
+mod hedging;
 #[cfg(feature = "http")]
 pub mod http;
 mod membership;
 pub mod none;
 #[cfg(feature = "postgres")]
 pub mod postgres;
-mod progress;
 #[cfg(feature = "redis")]
 pub mod redis;
 pub mod store;
 #[cfg(any(feature = "postgres", feature = "redis"))]
 mod tls_stream;
 
+pub use crate::error::ClientError;
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
 
 use futures::future::BoxFuture;
 
+use crate::Error;
 use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
 use firedrill_check::inventory::NodeId;
-
-/// An error that prevents the creation of a client, as opposed to a failed operation.
-#[derive(Debug, thiserror::Error)]
-#[error("client `{client}`: {why}")]
-pub struct ClientError {
-    /// The client's name in the scenario.
-    pub client: &'static str,
-    /// The problem, and its remedy.
-    pub why: String,
-}
 
 /// The connection of one process to the system. It handles one call at a time.
 pub trait Client: Send {
@@ -55,11 +64,11 @@ pub trait Client: Send {
     }
     /// How much longer than the timeout the next call may take, because the client itself is still starting. A slow
     /// start of the client must not count as a slow system.
-    fn starting(&self) -> std::time::Duration {
+    fn startup_allowance(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
     /// Returns when the client is ready to send a call. An operation begins after that.
-    fn started(&mut self) -> BoxFuture<'_, ()> {
+    fn wait_until_started(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
     }
 }
@@ -85,9 +94,9 @@ pub trait Driver: Send + Sync {
         node: &'a NodeId,
         call: &'a Call,
     ) -> BoxFuture<'a, Option<Outcome>>;
-    /// Returns the state of each member, within [`STANDINGS_LIMIT`]. Members that were not asked are missing. `None`:
-    /// this client cannot determine the state of members.
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    /// Returns the state of each member, within [`MEMBER_STATUS_TIMEOUT`]. Members that were not asked are missing.
+    /// `None`: this client cannot determine the state of members.
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async { None })
     }
     /// Asks the nodes whether they are members of the system. `None`: this client cannot tell members from other nodes.
@@ -99,10 +108,10 @@ pub trait Driver: Send + Sync {
         None
     }
     /// Removes the data of this run, and no other. Safe to repeat after an error. The caller sets the time limit.
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async { Ok(()) })
     }
 }
 
-/// The maximum duration of [`Driver::standings`]. Callers need not wait longer.
-pub const STANDINGS_LIMIT: std::time::Duration = std::time::Duration::from_secs(10);
+/// The maximum duration of [`Driver::member_statuses`]. Callers need not wait longer.
+pub const MEMBER_STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);

@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 
 use super::{Client, ClientError, Driver};
+use crate::Error;
 use firedrill_check::history::{Call, Outcome, Process};
 use firedrill_check::inventory::NodeId;
 
@@ -12,7 +13,7 @@ pub struct NoClients;
 
 impl Driver for NoClients {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        Err(ClientError { client: "none", why: "the drill has no workload".into() })
+        Err(ClientError { client: "none", error: Error::NoWorkload })
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })

@@ -26,6 +26,7 @@ use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status};
 
 use super::membership::{self, Identity};
 use super::{Client, ClientError, Driver};
+use crate::error::{Error, StoreError};
 
 mod connection;
 mod members;
@@ -33,17 +34,17 @@ mod members;
 use connection::{Connection, Pool};
 
 /// The timeout for a node's status.
-const STATUS: Duration = Duration::from_millis(300);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the store may take to start.
-const READY: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay after the first failed attempt of a request. It doubles with each further attempt.
 const BACKOFF: Duration = Duration::from_millis(20);
 /// The maximum delay after a failed attempt.
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// The maximum delay after a node refused a request because of overload.
-const OVERLOADED: Duration = Duration::from_millis(50);
+const OVERLOAD_BACKOFF: Duration = Duration::from_millis(50);
 /// The minimum timeout of one attempt.
-const ATTEMPT: Duration = Duration::from_millis(100);
+const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(100);
 /// The process number of the driver itself. Workers are numbered from 0.
 const DRIVER: Process = Process::MAX;
 /// The process number for the removal of the data.
@@ -68,9 +69,9 @@ impl StoreDriver {
         run: u32,
         accounts: Option<(u32, i64)>,
     ) -> StoreDriver {
-        let reached =
+        let reachable =
             book.serving("client").into_iter().filter(|node| !book.endpoints(node).is_empty());
-        let nodes: Arc<[NodeId]> = reached.collect();
+        let nodes: Arc<[NodeId]> = reachable.collect();
         let pools = nodes.iter().map(|_| Pool::default()).collect();
         let cluster = Cluster { nodes, pools, book: book.clone() };
         StoreDriver { cluster, timeout, run, accounts }
@@ -78,47 +79,49 @@ impl StoreDriver {
 
     fn connect(&self, process: Process) -> Result<StoreClient, ClientError> {
         if self.cluster.nodes.is_empty() {
-            return Err(failure("no node to connect to".into()));
+            return Err(client_error(Error::NoNodes));
         }
-        let at = usize::try_from(process).unwrap_or(0) % self.cluster.nodes.len();
+        let index = usize::try_from(process).unwrap_or(0) % self.cluster.nodes.len();
         Ok(StoreClient {
             cluster: self.cluster.clone(),
             timeout: self.timeout,
             id: u64::from(self.run) << 32 | u64::from(process),
             seq: 0,
-            routes: [at, at],
+            routes: [index, index],
         })
     }
 
     /// Returns the status of each node, if it answers.
     async fn statuses(&self) -> Vec<Option<Status>> {
-        let asked = self.cluster.nodes.iter().map(|node| async {
+        let requests = self.cluster.nodes.iter().map(|node| async {
             let request = Request::Status { status: true };
-            timeout(STATUS, self.cluster.once::<Status>(node, &request)).await.ok()?.ok()
+            timeout(STATUS_TIMEOUT, self.cluster.request_once::<Status>(node, &request))
+                .await
+                .ok()?
+                .ok()
         });
-        join_all(asked).await
+        join_all(requests).await
     }
 
-    async fn bring_up(&self) -> Result<(), ClientError> {
+    async fn wait_until_ready(&self) -> Result<(), ClientError> {
         let mut client = self.connect(DRIVER)?;
         // Opening no accounts is a write that changes nothing. Once it is committed, a leader works.
         let (accounts, balance) = self.accounts.unwrap_or((0, 0));
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + READY_TIMEOUT;
         let mut last: Arc<str> = "no attempt was made".into();
         while Instant::now() < deadline {
             let open = Accounts { accounts, balance };
-            match client.ask(false, |client, seq| open_accounts(client, seq, open)).await {
+            match client.send(false, |client, seq| open_accounts(client, seq, open)).await {
                 Outcome::Ok(_) => match client.invoke(&Call::Read { key: 0 }).await {
                     Outcome::Ok(_) => return Ok(()),
-                    Outcome::Fail(why) | Outcome::Unknown(why) => last = why,
+                    Outcome::Fail(reason) | Outcome::Unknown(reason) => last = reason,
                 },
-                Outcome::Fail(why) | Outcome::Unknown(why) => last = why,
+                Outcome::Fail(reason) | Outcome::Unknown(reason) => last = reason,
             }
             tokio::time::sleep(BACKOFF).await;
         }
-        let (seconds, nodes) = (READY.as_secs(), self.cluster.nodes.len());
-        let hint = format!("if the machine is too busy for {nodes} nodes, use fewer");
-        Err(failure(format!("no leader answered within {seconds} s ({last}); {hint}")))
+        let nodes = self.cluster.nodes.len();
+        Err(client_error(StoreError::NoLeader { limit: READY_TIMEOUT, last, nodes }))
     }
 }
 
@@ -126,8 +129,8 @@ fn open_accounts(client: u64, seq: u64, open: Accounts) -> Request {
     Request::Open { client, seq, open, timeout_ms: None }
 }
 
-fn failure(why: String) -> ClientError {
-    ClientError { client: "store", why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: "store", error: error.into() }
 }
 
 impl Driver for StoreDriver {
@@ -136,11 +139,11 @@ impl Driver for StoreDriver {
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        self.bring_up().boxed()
+        self.wait_until_ready().boxed()
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        async { named_leader(&self.statuses().await.into_iter().flatten().collect::<Vec<_>>()) }
+        async { elected_leader(&self.statuses().await.into_iter().flatten().collect::<Vec<_>>()) }
             .boxed()
     }
 
@@ -154,10 +157,11 @@ impl Driver for StoreDriver {
             let client = u64::from(self.run) << 32 | u64::from(DRIVER);
             let call = call.clone();
             let request = Request::Ask { client, seq: 0, call, local: true, timeout_ms: None };
-            let answer = timeout(self.timeout, self.cluster.once::<Response>(node, &request)).await;
-            Some(match answer {
+            let response =
+                timeout(self.timeout, self.cluster.request_once::<Response>(node, &request)).await;
+            Some(match response {
                 Ok(Ok(Response::Ok(reply))) => Outcome::Ok(reply),
-                Ok(Ok(Response::Fail(why))) => Outcome::Fail(why.into()),
+                Ok(Ok(Response::Fail(reason))) => Outcome::Fail(reason.into()),
                 Ok(Ok(other)) => Outcome::Unknown(format!("{node} answered {other:?}").into()),
                 Ok(Err(error)) => Outcome::Unknown(format!("{node}: {error}").into()),
                 Err(_) => Outcome::Unknown(format!("{node}: no answer in time").into()),
@@ -166,8 +170,8 @@ impl Driver for StoreDriver {
         .boxed()
     }
 
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
-        async { Some(members::ask(&self.cluster).await) }.boxed()
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        async { Some(members::check_members(&self.cluster).await) }.boxed()
     }
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
@@ -181,9 +185,9 @@ impl Driver for StoreDriver {
                 (node.clone(), identity)
             };
             let statuses = self.statuses().await;
-            let answers: Vec<_> = self.cluster.nodes.iter().zip(statuses).map(identify).collect();
+            let responses: Vec<_> = self.cluster.nodes.iter().zip(statuses).map(identify).collect();
             // The store does not report its size. Its clients need a port of every member.
-            Some(membership::members(&self.cluster.book, &answers, Some(1)))
+            Some(membership::members(&self.cluster.book, &responses, Some(1)))
         }
         .boxed()
     }
@@ -192,13 +196,15 @@ impl Driver for StoreDriver {
         Some(format!("the store's objects of drill {}", self.run))
     }
 
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         async {
-            let mut client = self.connect(REMOVER).map_err(|e| e.why)?;
+            let mut client = self.connect(REMOVER).map_err(|e| e.error)?;
             let request = |client, seq| Request::Remove { client, seq, remove: true };
-            match client.ask(false, request).await {
+            match client.send(false, request).await {
                 Outcome::Ok(_) => Ok(()),
-                Outcome::Fail(why) | Outcome::Unknown(why) => Err(why.to_string()),
+                Outcome::Fail(reason) | Outcome::Unknown(reason) => {
+                    Err(StoreError::Removal(reason).into())
+                }
             }
         }
         .boxed()
@@ -206,7 +212,7 @@ impl Driver for StoreDriver {
 }
 
 /// Returns the leader with the highest term. Within that term, returns the node that most nodes name.
-fn named_leader(statuses: &[Status]) -> Option<NodeId> {
+fn elected_leader(statuses: &[Status]) -> Option<NodeId> {
     let named = |term: u64, name: &str| {
         statuses.iter().filter(|s| s.term == term && s.leader.as_deref() == Some(name)).count()
     };
@@ -229,12 +235,12 @@ impl Cluster {
     async fn connect(&self, node: &NodeId) -> std::io::Result<Connection> {
         let endpoints = self.book.endpoints(node);
         let address = endpoints.get("client").or_else(|| endpoints.values().next());
-        let nowhere = || std::io::Error::other("its address is unknown");
-        Connection::open(address.ok_or_else(nowhere)?).await
+        let no_address = || std::io::Error::other(Error::UnknownAddress);
+        Connection::open(address.ok_or_else(no_address)?).await
     }
 
     /// Sends one request over a new connection.
-    async fn once<T: DeserializeOwned>(
+    async fn request_once<T: DeserializeOwned>(
         &self,
         node: &NodeId,
         request: &Request,
@@ -275,49 +281,49 @@ impl Client for StoreClient {
         let read = call.is_read();
         let request =
             |client, seq| Request::Ask { client, seq, call, local: false, timeout_ms: None };
-        self.ask(read, request).boxed()
+        self.send(read, request).boxed()
     }
 
     fn node(&self, call: &Call) -> Option<NodeId> {
-        let at = self.routes[usize::from(call.is_read())];
-        self.cluster.nodes.get(at).cloned()
+        let index = self.routes[usize::from(call.is_read())];
+        self.cluster.nodes.get(index).cloned()
     }
 }
 
 impl StoreClient {
     /// Repeats a request until there is a definite answer or the timeout has passed.
-    fn ask(
+    fn send(
         &mut self,
         read: bool,
         request: impl FnOnce(u64, u64) -> Request,
     ) -> impl Future<Output = Outcome> + Send {
         self.seq += 1;
         let request = request(self.id, self.seq);
-        async move { self.persist(usize::from(read), request).await }
+        async move { self.send_with_retries(usize::from(read), request).await }
     }
 
-    async fn persist(&mut self, route: usize, mut request: Request) -> Outcome {
+    async fn send_with_retries(&mut self, route: usize, mut request: Request) -> Outcome {
         let deadline = Instant::now() + self.timeout;
         let (mut sent, mut last, mut failed) =
             (BTreeSet::new(), String::from("no node answered"), None);
-        let mut pause = Pause { deadline, next: BACKOFF };
+        let mut backoff = Backoff { deadline, next: BACKOFF };
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                return self.out_of_time(&sent, &last);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
+                return self.timeout_outcome(&sent, &last);
             }
-            let limit = (self.timeout / 3).max(ATTEMPT).min(left);
-            let Some(asked) = self.available(route) else {
-                pause.wait().await;
+            let limit = (self.timeout / 3).max(MIN_ATTEMPT_TIMEOUT).min(remaining);
+            let Some(target) = self.available(route) else {
+                backoff.wait().await;
                 continue;
             };
-            self.go(route, asked);
+            self.switch_route(route, target);
             let pools = Arc::clone(&self.cluster.pools);
-            let Some(turn) = pools[asked].turn() else {
+            let Some(permit) = pools[target].try_acquire() else {
                 if sent.is_empty() {
-                    last = format!("all connections to {} are in use", self.cluster.nodes[asked]);
+                    last = format!("all connections to {} are in use", self.cluster.nodes[target]);
                 }
-                pause.wait().await;
+                backoff.wait().await;
                 continue;
             };
             request.set_timeout(limit);
@@ -327,68 +333,68 @@ impl StoreClient {
                     return Outcome::Fail(format!("cannot serialise the request: {error}").into());
                 }
             };
-            let attempt = self.attempt(asked, &line, limit).await;
-            drop(turn);
-            pools[asked].found(route, self.is_help(route, &attempt));
+            let attempt = self.attempt(target, &line, limit).await;
+            drop(permit);
+            pools[target].record_result(route, self.is_helpful(route, &attempt));
             match attempt {
                 Attempt::Answered(Response::Ok(reply)) => return Outcome::Ok(reply),
-                Attempt::Answered(Response::Fail(why)) => return Outcome::Fail(why.into()),
-                Attempt::Answered(Response::Overloaded(why)) => {
-                    let wait = OVERLOADED.mul_f64(rand::rng().random_range(0.2..1.0));
+                Attempt::Answered(Response::Fail(reason)) => return Outcome::Fail(reason.into()),
+                Attempt::Answered(Response::Overloaded(reason)) => {
+                    let wait = OVERLOAD_BACKOFF.mul_f64(rand::rng().random_range(0.2..1.0));
                     tokio::time::sleep_until((Instant::now() + wait).min(deadline)).await;
                     // Another attempt may succeed after a short stall, but not during lasting overload. After an
                     // attempt without an answer, only an answer can show whether the request took effect.
-                    let late =
+                    let is_late =
                         deadline.saturating_duration_since(Instant::now()) < self.timeout / 2;
-                    if late && sent.is_empty() {
-                        let name = &self.cluster.nodes[asked];
-                        return Outcome::Fail(format!("{name}: {why}").into());
+                    if is_late && sent.is_empty() {
+                        let name = &self.cluster.nodes[target];
+                        return Outcome::Fail(format!("{name}: {reason}").into());
                     }
-                    last = why;
+                    last = reason;
                 }
                 Attempt::Answered(Response::NotLeader(redirect)) => {
                     last = "no leader is known".into();
-                    match self.place(&redirect).filter(|place| Some(*place) != failed) {
-                        Some(leader) => self.go(route, leader),
+                    match self.leader_index(&redirect).filter(|leader| Some(*leader) != failed) {
+                        Some(leader) => self.switch_route(route, leader),
                         None => {
                             // The node that failed may have recovered, or may be the only one. A node that knows no
                             // leader is not the leader itself, even if other nodes still name it.
-                            failed = redirect.leader.is_none().then_some(asked);
-                            self.go(route, asked + 1);
-                            pause.wait().await;
+                            failed = redirect.leader.is_none().then_some(target);
+                            self.switch_route(route, target + 1);
+                            backoff.wait().await;
                         }
                     }
                 }
-                Attempt::Answered(Response::Unknown(why)) | Attempt::Lost(why) => {
-                    sent.insert(asked);
-                    (last, failed) = (why, Some(asked));
-                    self.go(route, asked + 1);
-                    pause.wait().await;
+                Attempt::Answered(Response::Unknown(reason)) | Attempt::Lost(reason) => {
+                    sent.insert(target);
+                    (last, failed) = (reason, Some(target));
+                    self.switch_route(route, target + 1);
+                    backoff.wait().await;
                 }
-                Attempt::Unsent(why) => {
-                    (last, failed) = (why, Some(asked));
-                    self.go(route, asked + 1);
-                    pause.wait().await;
+                Attempt::Unsent(reason) => {
+                    (last, failed) = (reason, Some(target));
+                    self.switch_route(route, target + 1);
+                    backoff.wait().await;
                 }
             }
         }
     }
 
-    async fn attempt(&self, at: usize, request: &[u8], limit: Duration) -> Attempt {
+    async fn attempt(&self, index: usize, request: &[u8], limit: Duration) -> Attempt {
         let mut sent = false;
-        let (name, pool) = (&self.cluster.nodes[at], &self.cluster.pools[at]);
+        let (name, pool) = (&self.cluster.nodes[index], &self.cluster.pools[index]);
         let work = async {
             let mut connection = match pool.take() {
                 Some(connection) => connection,
                 None => self.cluster.connect(name).await?,
             };
             sent = true;
-            let answer = connection.exchange(request).await?;
+            let response = connection.exchange(request).await?;
             pool.put(connection);
-            Ok::<_, std::io::Error>(answer)
+            Ok::<_, std::io::Error>(response)
         };
         match timeout(limit, work).await {
-            Ok(Ok(answer)) => Attempt::Answered(answer),
+            Ok(Ok(response)) => Attempt::Answered(response),
             Ok(Err(error)) if sent => Attempt::Lost(format!("{name}: {error}")),
             Ok(Err(error)) => Attempt::Unsent(format!("{name}: {error}")),
             Err(_) if sent => Attempt::Lost(format!("{name} did not answer")),
@@ -398,15 +404,17 @@ impl StoreClient {
 
     /// Returns the node to use: the one that the route names, or else the next one that can be used now.
     fn available(&self, route: usize) -> Option<usize> {
-        let (at, nodes) = (self.routes[route], self.cluster.nodes.len());
-        (at..at + nodes).map(|at| at % nodes).find(|at| self.cluster.pools[*at].admits(route))
+        let (index, nodes) = (self.routes[route], self.cluster.nodes.len());
+        (index..index + nodes)
+            .map(|index| index % nodes)
+            .find(|index| self.cluster.pools[*index].admits(route))
     }
 
     /// Whether a node gave an answer, or named a leader that may give one.
-    fn is_help(&self, route: usize, attempt: &Attempt) -> bool {
+    fn is_helpful(&self, route: usize, attempt: &Attempt) -> bool {
         match attempt {
             Attempt::Answered(Response::NotLeader(redirect)) => self
-                .place(redirect)
+                .leader_index(redirect)
                 .is_some_and(|leader| self.cluster.pools[leader].is_helpful(route)),
             Attempt::Answered(Response::Unknown(_)) | Attempt::Unsent(_) | Attempt::Lost(_) => {
                 false
@@ -415,21 +423,22 @@ impl StoreClient {
         }
     }
 
-    fn place(&self, redirect: &Redirect) -> Option<usize> {
+    fn leader_index(&self, redirect: &Redirect) -> Option<usize> {
         let leader = redirect.leader.as_deref()?;
         self.cluster.nodes.iter().position(|name| name.as_str() == leader)
     }
 
-    fn go(&mut self, route: usize, place: usize) {
-        self.routes[route] = place % self.cluster.nodes.len();
+    fn switch_route(&mut self, route: usize, index: usize) {
+        self.routes[route] = index % self.cluster.nodes.len();
     }
 
-    fn out_of_time(&self, sent: &BTreeSet<usize>, last: &str) -> Outcome {
+    fn timeout_outcome(&self, sent: &BTreeSet<usize>, last: &str) -> Outcome {
         let after = humantime::format_duration(self.timeout);
         if sent.is_empty() {
             return Outcome::Fail(format!("never sent within {after}: {last}").into());
         }
-        let names: Vec<&str> = sent.iter().map(|at| self.cluster.nodes[*at].as_str()).collect();
+        let names: Vec<&str> =
+            sent.iter().map(|index| self.cluster.nodes[*index].as_str()).collect();
         Outcome::Unknown(
             format!("time-out after {after}; sent to {}; {last}", names.join(", ")).into(),
         )
@@ -437,12 +446,12 @@ impl StoreClient {
 }
 
 /// The delays between the attempts of one request.
-struct Pause {
+struct Backoff {
     deadline: Instant,
     next: Duration,
 }
 
-impl Pause {
+impl Backoff {
     async fn wait(&mut self) {
         let wait = self.next.mul_f64(rand::rng().random_range(0.5..1.0));
         self.next = (self.next * 2).min(BACKOFF_MAX);

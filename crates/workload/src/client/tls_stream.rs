@@ -9,6 +9,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::tls::{Tls, Trust};
+use crate::Error;
 
 /// Opens TLS connections.
 #[derive(Clone)]
@@ -26,13 +27,13 @@ impl std::fmt::Debug for Encryption {
 
 impl Encryption {
     /// Reads the files of `tls`.
-    pub(super) fn new(tls: &Tls, trust: Trust) -> Result<Encryption, String> {
-        let connector = Arc::new(tls.config_for(trust).map_err(|e| e.to_string())?).into();
-        Ok(Encryption { connector, name: tls.name().map_err(|e| e.to_string())? })
+    pub(super) fn new(tls: &Tls, trust: Trust) -> Result<Encryption, Error> {
+        let connector = Arc::new(tls.config_for(trust)?).into();
+        Ok(Encryption { connector, name: tls.name()? })
     }
 
     /// Performs the handshake on a new connection to `host`.
-    pub(super) async fn start(
+    pub(super) async fn handshake(
         &self,
         host: &str,
         stream: TcpStream,
@@ -54,10 +55,10 @@ pub(super) fn host_of(address: &str) -> &str {
 
 /// Whether a server expects TLS on this port. It must not wait for a message of another protocol first.
 #[cfg(feature = "redis")]
-pub(super) async fn is_expected(address: &str) -> bool {
-    let Ok(any) = Encryption::new(&Tls::default(), Trust::Anything) else { return false };
+pub(super) async fn is_tls_expected(address: &str) -> bool {
+    let Ok(trusting_any) = Encryption::new(&Tls::default(), Trust::Anything) else { return false };
     let Ok(stream) = TcpStream::connect(address).await else { return false };
-    match any.start(host_of(address), stream).await {
+    match trusting_any.handshake(host_of(address), stream).await {
         Ok(_) => true,
         // The server understood the handshake, and refused it.
         Err(e) => matches!(super::tls::find(&e), Some(rustls::Error::AlertReceived(_))),

@@ -9,6 +9,10 @@
 //! Each worker claims the next unclaimed start, sleeps until its time, and makes it. Timers have a resolution of 1
 //! ms, so at high rates starts come in small batches, each with its exact intended time.
 //!
+//! The default number of workers is `rate` × `timeout`, so that an outage does not look like a lack of clients. The
+//! demo store refuses what it cannot answer in time, and its clients share connections, so that this default does not
+//! overload a small machine.
+//!
 //! Clients start before the load. If that takes time, spares replace the clients that are retired.
 //!
 //! Invariant: no client can stop the drill, even if it hangs, panics or cannot be created.
@@ -21,11 +25,12 @@ mod schedule;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -78,10 +83,10 @@ pub struct Summary {
     /// The number of times that a client panicked. Each is a defect of the client.
     pub panics: u64,
     /// The number of times that a client could not be created.
-    pub clients_not_made: u64,
+    pub client_creation_failures: u64,
     /// The maximum delay with which a worker woke for its start, which shows how busy the runner's machine was. If it
     /// is much more than 10 ms, the machine may have caused dropped operations instead of the system.
-    pub latest_wake: Duration,
+    pub max_wake_delay: Duration,
     /// The end of the load: `until` in the options, or the time of the stop.
     pub ended: Time,
     /// The first unused process number.
@@ -108,17 +113,23 @@ impl Workers {
         let sessions = Arc::new(Sessions::new(driver, options.timeout, 0));
         let workers = options.workers.max(1) as usize;
         // The first client starts alone, as a replacement does, to measure how long that takes.
-        let began = Instant::now();
+        let started_at = Instant::now();
         let mut ready = vec![Session::open(&sessions)];
         let mut spares = 0;
         if ready[0].is_starting() {
-            ready[0].started().await;
+            ready[0].wait_until_started().await;
             // In an outage, each operation may retire a client.
-            let retired = options.rate.per_second() * began.elapsed().as_secs_f64();
+            let retired = options.rate.per_second() * started_at.elapsed().as_secs_f64();
             spares = ((retired * SPARE_MARGIN).ceil() as usize).min(workers * SPARES_PER_WORKER);
         }
         ready.resize_with(workers + spares, || Session::open(&sessions));
-        join_all(ready.iter_mut().filter(|own| own.is_starting()).map(Session::started)).await;
+        join_all(
+            ready
+                .iter_mut()
+                .filter(|session| session.is_starting())
+                .map(Session::wait_until_started),
+        )
+        .await;
         ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
         Workers { sessions, ready }
     }
@@ -167,7 +178,7 @@ pub async fn run_with(
                 shared.closed.cancel();
             }
             () = clock.sleep_until(expiry.unwrap_or_default()), if expiry.is_some() => {
-                shared.woke(expiry.unwrap_or_default());
+                shared.record_wake_delay(expiry.unwrap_or_default());
             }
             ended = tasks.join_next() => match ended {
                 Some(Ok(())) => {}
@@ -202,7 +213,7 @@ struct Counts {
     failed: AtomicU64,
     unknown: AtomicU64,
     dropped: AtomicU64,
-    latest_wake: AtomicU64,
+    max_wake_delay: AtomicU64,
 }
 
 impl Shared {
@@ -220,10 +231,10 @@ impl Shared {
     }
 
     fn schedule(&self) -> MutexGuard<'_, Schedule> {
-        self.schedule.lock().unwrap_or_else(|p| p.into_inner())
+        self.schedule.lock()
     }
     fn generator(&self) -> MutexGuard<'_, Generator> {
-        self.generator.lock().unwrap_or_else(|p| p.into_inner())
+        self.generator.lock()
     }
 
     fn report_dropped(&self, dropped: &[Time]) {
@@ -239,9 +250,9 @@ impl Shared {
         next
     }
 
-    fn woke(&self, wanted: Time) {
-        let late = self.clock.now().since(wanted).as_nanos() as u64;
-        self.counts.latest_wake.fetch_max(late, Ordering::Relaxed);
+    fn record_wake_delay(&self, due: Time) {
+        let delay = self.clock.now().since(due).as_nanos() as u64;
+        self.counts.max_wake_delay.fetch_max(delay, Ordering::Relaxed);
     }
 
     /// Claims the next start. Returns it with the time of the claim.
@@ -249,7 +260,7 @@ impl Shared {
         let (now, mut dropped) = (self.clock.now(), vec![]);
         let mut schedule = self.schedule();
         if was_busy {
-            schedule.done(now);
+            schedule.finish(now);
         }
         let claim = schedule.claim(now, &mut dropped);
         if matches!(claim, Claim::Start(intended) if intended <= now) {
@@ -273,11 +284,11 @@ impl Shared {
         };
         tokio::select! {
             biased;
-            () = self.clock.sleep_until(intended) => self.woke(intended),
+            () = self.clock.sleep_until(intended) => self.record_wake_delay(intended),
             () = self.closed.cancelled() => {}
         }
         let mut schedule = self.schedule();
-        schedule.stands(intended).then(|| {
+        schedule.is_still_due(intended).then(|| {
             schedule.begin(self.clock.now());
             intended
         })
@@ -288,7 +299,7 @@ impl Shared {
         self.counts.starting.fetch_add(1, Ordering::Relaxed);
         tokio::select! {
             biased;
-            () = session.started() => {}
+            () = session.wait_until_started() => {}
             () = self.closed.cancelled() => {}
         }
         self.counts.starting.fetch_sub(1, Ordering::Relaxed);
@@ -308,7 +319,7 @@ impl Shared {
         });
         let outcome = session.invoke(&call).await;
         self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
-        self.generator().told(&call, &outcome);
+        self.generator().observe(&call, &outcome);
         let count = match outcome {
             Outcome::Ok(_) => &self.counts.ok,
             Outcome::Fail(_) => &self.counts.failed,
@@ -331,8 +342,8 @@ impl Shared {
             unknown,
             dropped: load(&self.counts.dropped),
             panics: self.sessions.panics(),
-            clients_not_made: self.sessions.not_made(),
-            latest_wake: Duration::from_nanos(load(&self.counts.latest_wake)),
+            client_creation_failures: self.sessions.creation_failures(),
+            max_wake_delay: Duration::from_nanos(load(&self.counts.max_wake_delay)),
             ended: self.schedule().end(),
             next_process: self.sessions.next_process(),
             final_calls: self.generator().final_calls(),

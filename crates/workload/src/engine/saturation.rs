@@ -1,6 +1,9 @@
 //! Finds the times in which firedrill itself keeps the workers busy, so that the operations that are dropped then are
 //! not charged to the system.
 //!
+//! Latency cannot tell a slow runner from a slow system, so the engine measures its own delay. A failed check of
+//! service is then judged again on the best record that a faster runner could have made.
+//!
 //! A task measures how long it waits for the runtime. An operation waits like that several times, and the recorded
 //! times include it. The runner is saturated if these waits can account for the whole time that a worker has for one
 //! operation. If the system is slow or hangs, that time is long, and the runtime is idle.
@@ -23,7 +26,7 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(2);
 const INTERVAL: Duration = Duration::from_millis(250);
 
 /// How often an operation may wait for the runtime, in its worker and in the tasks of its connection.
-const WAITS: u32 = 8;
+const WAITS_PER_OPERATION: u32 = 8;
 
 /// The measurements of one interval.
 #[derive(Debug, Default)]
@@ -38,7 +41,7 @@ impl Interval {
     /// Returns the delay that the runner may have added to each operation, if it was saturated. `started`: the number
     /// of operations that began within `length`.
     fn delay(&self, length: Duration, workers: u32, started: u64) -> Option<Duration> {
-        let delay = self.total_wait / self.measurements.max(1) * WAITS;
+        let delay = self.total_wait / self.measurements.max(1) * WAITS_PER_OPERATION;
         let is_slow = (delay * u32::try_from(started).unwrap_or(u32::MAX)) >= length * workers;
         (is_slow || self.lacks_clients).then_some(delay)
     }
@@ -48,12 +51,13 @@ impl Interval {
 pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
     let clock = shared.clock;
     let started = || shared.counts.started.load(Ordering::Relaxed);
-    let mut reported = Time::ZERO;
+    let mut reported_until = Time::ZERO;
     let mut report = |from: Time, to: Time, delay: Duration| {
-        shared.sink.saturated(from.max(reported), to, delay);
-        reported = to;
+        shared.sink.saturated(from.max(reported_until), to, delay);
+        reported_until = to;
     };
-    let (mut from, mut before, mut interval) = (clock.now(), started(), Interval::default());
+    let (mut from, mut started_before, mut interval) =
+        (clock.now(), started(), Interval::default());
     loop {
         let due = clock.now() + PERIOD;
         tokio::select! {
@@ -61,10 +65,10 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
             () = clock.sleep_until(due) => {}
             () = shared.closed.cancelled() => {}
         }
-        let awake = clock.now();
+        let woke_at = clock.now();
         tokio::task::yield_now().await;
         let now = clock.now();
-        let wait = awake.since(due + TIMER_RESOLUTION) + now.since(awake);
+        let wait = woke_at.since(due + TIMER_RESOLUTION) + now.since(woke_at);
         interval.measurements += 1;
         interval.total_wait += wait;
         interval.lacks_clients |= shared.counts.starting.load(Ordering::Relaxed) * 2 >= workers;
@@ -72,7 +76,7 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
         if now.since(from) < INTERVAL && !is_over {
             continue;
         }
-        let delay = interval.delay(now.since(from), workers, started() - before);
+        let delay = interval.delay(now.since(from), workers, started() - started_before);
         let backlog = shared.schedule().oldest().filter(|oldest| now.since(*oldest) > STALL);
         match (delay, backlog) {
             // Even dropping the starts takes too long.
@@ -85,7 +89,7 @@ pub(super) async fn watch(shared: Arc<Shared>, workers: u32) {
         if is_over {
             return;
         }
-        (from, before, interval) = (now, started(), Interval::default());
+        (from, started_before, interval) = (now, started(), Interval::default());
     }
 }
 

@@ -31,13 +31,13 @@ pub(super) struct Schedule {
     end: Time,
     rate: f64,
     next: u64,
-    closed: bool,
+    is_closed: bool,
     workers: u32,
     busy: u32,
     /// The time since which all workers have been busy.
-    all_busy: Option<Time>,
+    all_busy_since: Option<Time>,
     /// Earlier periods in which all workers were busy. Periods that ended before the next start are removed.
-    were_busy: VecDeque<(Time, Time)>,
+    busy_periods: VecDeque<(Time, Time)>,
 }
 
 /// The next task of a worker.
@@ -58,11 +58,11 @@ impl Schedule {
             end: until,
             rate: rate.per_second(),
             next: 0,
-            closed: false,
+            is_closed: false,
             workers,
             busy: 0,
-            all_busy: None,
-            were_busy: VecDeque::new(),
+            all_busy_since: None,
+            busy_periods: VecDeque::new(),
         }
     }
 
@@ -70,34 +70,34 @@ impl Schedule {
     pub(super) fn begin(&mut self, now: Time) {
         self.busy += 1;
         if self.busy == self.workers {
-            self.all_busy = Some(now);
+            self.all_busy_since = Some(now);
         }
     }
 
     /// Records that a worker has finished its operation.
-    pub(super) fn done(&mut self, now: Time) {
+    pub(super) fn finish(&mut self, now: Time) {
         self.busy = self.busy.saturating_sub(1);
-        if let Some(since) = self.all_busy.take() {
-            self.were_busy.push_back((since, now));
+        if let Some(since) = self.all_busy_since.take() {
+            self.busy_periods.push_back((since, now));
         }
     }
 
     /// Whether every worker was busy at this time. Successive calls must not go back in time.
-    fn found_all_busy(&mut self, at: Time) -> bool {
-        while self.were_busy.front().is_some_and(|(_, to)| *to <= at) {
-            self.were_busy.pop_front();
+    fn were_all_busy(&mut self, at: Time) -> bool {
+        while self.busy_periods.front().is_some_and(|(_, to)| *to <= at) {
+            self.busy_periods.pop_front();
         }
-        let since = self.were_busy.front().map(|(from, _)| *from).or(self.all_busy);
+        let since = self.busy_periods.front().map(|(from, _)| *from).or(self.all_busy_since);
         since.is_some_and(|since| since <= at)
     }
 
     /// Returns when a start expires if no worker takes it, according to the current state.
     fn expiry(&mut self, intended: Time, now: Time) -> Time {
-        let soon = intended + GRACE;
-        match self.found_all_busy(intended) {
-            _ if self.closed => soon.min(self.end),
-            true => soon.min(self.end),
-            false if now < soon => soon,
+        let grace_end = intended + GRACE;
+        match self.were_all_busy(intended) {
+            _ if self.is_closed => grace_end.min(self.end),
+            true => grace_end.min(self.end),
+            false if now < grace_end => grace_end,
             false => intended + STALL,
         }
     }
@@ -145,11 +145,11 @@ impl Schedule {
     /// Ends the load now, unless it has already ended. A start that was intended before `now` still counts.
     pub(super) fn close(&mut self, now: Time) {
         self.end = self.end.min(now);
-        self.closed = true;
+        self.is_closed = true;
     }
 
     /// Whether a claimed start must still be made.
-    pub(super) fn stands(&self, intended: Time) -> bool {
+    pub(super) fn is_still_due(&self, intended: Time) -> bool {
         intended < self.end
     }
 
@@ -194,7 +194,7 @@ mod tests {
         schedule.begin(Time::ZERO);
         let mut dropped = vec![];
         let at = |ms: u64| Time(5 + ms * SECOND / 1_000);
-        schedule.done(at(25));
+        schedule.finish(at(25));
         assert_eq!(schedule.claim(at(25), &mut dropped), Claim::Start(at(20)));
         assert_eq!(dropped, [at(0), at(10)]);
         schedule.begin(at(25));
@@ -212,16 +212,16 @@ mod tests {
         assert_eq!(schedule.claim(at(300), &mut dropped), Claim::Start(at(60)));
         assert_eq!(dropped, [0, 10, 20, 30, 40, 50].map(at), "not for ever");
         schedule.begin(at(300));
-        schedule.done(at(301));
+        schedule.finish(at(301));
         assert_eq!(schedule.claim(at(301), &mut dropped), Claim::Start(at(70)));
         schedule.begin(at(301));
         // The worker is now busy for a long time. Starts that were due before are kept, and starts that become due
         // now are dropped.
-        schedule.done(at(315));
+        schedule.finish(at(315));
         assert_eq!(schedule.claim(at(315), &mut dropped), Claim::Start(at(80)));
         assert_eq!(dropped.len(), 6);
         schedule.begin(at(315));
-        schedule.done(at(400));
+        schedule.finish(at(400));
         assert_eq!(schedule.claim(at(400), &mut dropped), Claim::Start(at(160)));
         let claims = (0..13).map(|_| schedule.claim(at(400), &mut dropped)).last();
         assert_eq!(claims, Some(Claim::Start(at(290))));
@@ -244,7 +244,7 @@ mod tests {
         let mut schedule = schedule("100/s", 10);
         let at = |ms: u64| Time(5 + ms * SECOND / 1_000);
         schedule.close(at(25));
-        assert!(schedule.stands(at(20)) && !schedule.stands(at(30)));
+        assert!(schedule.is_still_due(at(20)) && !schedule.is_still_due(at(30)));
         let mut dropped = vec![];
         assert_eq!(schedule.claim(at(25), &mut dropped), Claim::Over);
         assert_eq!(dropped, [at(0), at(10), at(20)]);

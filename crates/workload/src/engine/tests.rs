@@ -5,13 +5,14 @@ use std::sync::atomic::AtomicBool;
 use futures::future::BoxFuture;
 
 use super::*;
+use crate::Error;
 use crate::client::{Client, ClientError};
 use firedrill_check::history::Reply;
 use firedrill_check::inventory::NodeId;
 
 /// The events that the sink received.
 #[derive(Debug, Default)]
-struct Notes {
+struct Events {
     started: Vec<Invocation>,
     returned: Vec<(u64, Time, Time, Outcome)>,
     dropped: Vec<Time>,
@@ -19,70 +20,70 @@ struct Notes {
 }
 
 #[derive(Default)]
-struct Notebook(Mutex<Notes>);
+struct Recorder(Mutex<Events>);
 
-impl Sink for Notebook {
+impl Sink for Recorder {
     fn invoked(&self, start: Invocation) -> u64 {
-        let mut notes = self.0.lock().unwrap();
-        notes.started.push(start);
-        notes.started.len() as u64 - 1
+        let mut events = self.0.lock();
+        events.started.push(start);
+        events.started.len() as u64 - 1
     }
     fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome) {
-        self.0.lock().unwrap().returned.push((id, intended, at, outcome));
+        self.0.lock().returned.push((id, intended, at, outcome));
     }
     fn dropped(&self, intended: Time) {
-        self.0.lock().unwrap().dropped.push(intended);
+        self.0.lock().dropped.push(intended);
     }
     fn saturated(&self, from: Time, to: Time, _: Duration) {
-        self.0.lock().unwrap().saturated.push((from, to));
+        self.0.lock().saturated.push((from, to));
     }
 }
 
 /// A system whose clients follow `script`. Its argument is the number of the call, counted over all clients.
 struct Scripted {
-    script: fn(u64) -> Act,
+    script: fn(u64) -> Behavior,
     calls: Arc<AtomicU64>,
-    makes: AtomicBool,
+    creates_clients: AtomicBool,
     /// How long each client takes to start.
     start: Duration,
 }
 
 impl Scripted {
-    fn new(script: fn(u64) -> Act) -> Scripted {
-        let (calls, makes) = (Arc::default(), AtomicBool::new(true));
-        Scripted { script, calls, makes, start: Duration::ZERO }
+    fn new(script: fn(u64) -> Behavior) -> Scripted {
+        let (calls, creates_clients) = (Arc::default(), AtomicBool::new(true));
+        Scripted { script, calls, creates_clients, start: Duration::ZERO }
     }
 }
 
-enum Act {
+enum Behavior {
     Answer(Duration, Outcome),
     Hang,
     Panic,
 }
 
 /// The script, the number of calls so far, and when the client has started, if that takes time.
-struct ScriptedClient(fn(u64) -> Act, Arc<AtomicU64>, Option<Instant>);
+struct ScriptedClient(fn(u64) -> Behavior, Arc<AtomicU64>, Option<Instant>);
 
 impl Client for ScriptedClient {
     fn invoke<'a>(&'a mut self, _: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             match (self.0)(self.1.fetch_add(1, Ordering::Relaxed)) {
-                Act::Answer(after, outcome) => {
+                Behavior::Answer(after, outcome) => {
                     tokio::time::sleep(after).await;
                     outcome
                 }
-                Act::Hang => std::future::pending().await,
-                Act::Panic => panic!("as the script says"),
+                Behavior::Hang => std::future::pending().await,
+                Behavior::Panic => panic!("as the script says"),
             }
         })
     }
     fn node(&self, _call: &Call) -> Option<NodeId> {
         None
     }
-    fn starting(&self) -> Duration {
+    fn startup_allowance(&self) -> Duration {
         self.2.map_or(Duration::ZERO, |_| Duration::from_secs(5))
     }
-    fn started(&mut self) -> BoxFuture<'_, ()> {
+    fn wait_until_started(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(tokio::time::sleep_until(self.2.unwrap_or_else(Instant::now)))
     }
 }
@@ -90,9 +91,11 @@ impl Client for ScriptedClient {
 impl Driver for Scripted {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         let ready = (!self.start.is_zero()).then(|| Instant::now() + self.start);
-        match self.makes.load(Ordering::Relaxed) {
+        match self.creates_clients.load(Ordering::Relaxed) {
             true => Ok(Box::new(ScriptedClient(self.script, Arc::clone(&self.calls), ready))),
-            false => Err(ClientError { client: "scripted", why: "out of clients".into() }),
+            false => {
+                Err(ClientError { client: "scripted", error: Error::external("out of clients") })
+            }
         }
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -110,14 +113,14 @@ fn ms(ms: u64) -> Time {
     Time(ms * 1_000_000)
 }
 
-fn after(ms: u64) -> Act {
-    Act::Answer(Duration::from_millis(ms), Outcome::Ok(Reply::Done))
+fn after(ms: u64) -> Behavior {
+    Behavior::Answer(Duration::from_millis(ms), Outcome::Ok(Reply::Done))
 }
 
 fn options(rate: &str, workers: u32, until: Time) -> Options {
     Options {
         model: Model::Register,
-        mix: Mix::of(Model::Register),
+        mix: Mix::for_model(Model::Register),
         keys: 3,
         seed: 1,
         rate: rate.parse().unwrap(),
@@ -131,24 +134,29 @@ fn options(rate: &str, workers: u32, until: Time) -> Options {
 /// Runs until the end of the load, or until `stop_at`.
 async fn drill(
     options: Options,
-    script: fn(u64) -> Act,
+    script: fn(u64) -> Behavior,
     stop_at: Option<Time>,
-) -> (Summary, Notes) {
+) -> (Summary, Events) {
     drill_with(options, script, stop_at, true).await
 }
 
 async fn drill_with(
     options: Options,
-    script: fn(u64) -> Act,
+    script: fn(u64) -> Behavior,
     stop_at: Option<Time>,
-    makes: bool,
-) -> (Summary, Notes) {
-    let driver = Scripted { makes: AtomicBool::new(makes), ..Scripted::new(script) };
-    drill_of(options, driver, stop_at).await
+    creates_clients: bool,
+) -> (Summary, Events) {
+    let driver =
+        Scripted { creates_clients: AtomicBool::new(creates_clients), ..Scripted::new(script) };
+    drill_with_driver(options, driver, stop_at).await
 }
 
-async fn drill_of(options: Options, driver: Scripted, stop_at: Option<Time>) -> (Summary, Notes) {
-    let book = Arc::new(Notebook::default());
+async fn drill_with_driver(
+    options: Options,
+    driver: Scripted,
+    stop_at: Option<Time>,
+) -> (Summary, Events) {
+    let recorder = Arc::new(Recorder::default());
     let workers = Workers::start(&options, Arc::new(driver)).await;
     let (clock, stop) = (Clock::start(), CancellationToken::new());
     if let Some(at) = stop_at {
@@ -158,97 +166,97 @@ async fn drill_of(options: Options, driver: Scripted, stop_at: Option<Time>) -> 
             stop.cancel();
         });
     }
-    let summary = run_with(workers, options, book.clone(), clock, stop).await;
-    let notes = std::mem::take(&mut *book.0.lock().unwrap());
-    (summary, notes)
+    let summary = run_with(workers, options, recorder.clone(), clock, stop).await;
+    let events = std::mem::take(&mut *recorder.0.lock());
+    (summary, events)
 }
 
-fn intended(notes: &Notes) -> Vec<Time> {
-    let mut times: Vec<_> = notes.started.iter().map(|s| s.intended).collect();
+fn intended(events: &Events) -> Vec<Time> {
+    let mut times: Vec<_> = events.started.iter().map(|s| s.intended).collect();
     times.sort_unstable();
     times
 }
 
 #[tokio::test(start_paused = true)]
 async fn operations_start_at_the_configured_rate() {
-    let (summary, notes) = drill(options("100/s", 5, ms(10_000)), |_| after(30), None).await;
-    assert_eq!(intended(&notes), (0..1_000).map(|i| ms(10 * i)).collect::<Vec<_>>());
-    assert!(notes.started.iter().all(|s| s.invoked == s.intended), "a free worker starts at once");
+    let (summary, events) = drill(options("100/s", 5, ms(10_000)), |_| after(30), None).await;
+    assert_eq!(intended(&events), (0..1_000).map(|i| ms(10 * i)).collect::<Vec<_>>());
+    assert!(events.started.iter().all(|s| s.invoked == s.intended), "a free worker starts at once");
     assert_eq!((summary.started, summary.ok, summary.dropped), (1_000, 1_000, 0));
     assert_eq!(summary.ended, ms(10_000));
 }
 
 #[tokio::test(start_paused = true)]
 async fn starts_keep_their_intended_times_at_high_rates() {
-    let (summary, notes) = drill(options("8000/s", 50, ms(1_000)), |_| after(2), None).await;
-    assert_eq!(intended(&notes), (0..8_000).map(|i| Time(125_000 * i)).collect::<Vec<_>>());
+    let (summary, events) = drill(options("8000/s", 50, ms(1_000)), |_| after(2), None).await;
+    assert_eq!(intended(&events), (0..8_000).map(|i| Time(125_000 * i)).collect::<Vec<_>>());
     assert_eq!((summary.started, summary.dropped), (8_000, 0));
-    assert!(summary.latest_wake <= Duration::from_millis(1), "{:?}", summary.latest_wake);
+    assert!(summary.max_wake_delay <= Duration::from_millis(1), "{:?}", summary.max_wake_delay);
 }
 
 #[tokio::test(start_paused = true)]
 async fn latency_includes_the_wait_for_a_worker() {
     // One worker, 25 ms per operation, one start every 20 ms: the second start waits for 5 ms, the third for 10 ms.
-    let (_, notes) = drill(options("50/s", 1, ms(45)), |_| after(25), None).await;
-    let starts: Vec<_> = notes.started.iter().map(|s| (s.intended, s.invoked)).collect();
+    let (_, events) = drill(options("50/s", 1, ms(45)), |_| after(25), None).await;
+    let starts: Vec<_> = events.started.iter().map(|s| (s.intended, s.invoked)).collect();
     assert_eq!(starts, [(ms(0), ms(0)), (ms(20), ms(25))]);
-    assert_eq!(notes.returned[1], (1, ms(20), ms(50), Outcome::Ok(Reply::Done)));
-    assert_eq!(notes.dropped, [ms(40)], "due, and the load was over before a worker was free");
+    assert_eq!(events.returned[1], (1, ms(20), ms(50), Outcome::Ok(Reply::Done)));
+    assert_eq!(events.dropped, [ms(40)], "due, and the load was over before a worker was free");
 }
 
 #[tokio::test(start_paused = true)]
 async fn starts_are_dropped_while_all_workers_are_busy() {
     // The first two calls occupy both workers for 995 ms. All other calls take no time.
     let script = |n| after(if n < 2 { 995 } else { 0 });
-    let (summary, notes) = drill(options("100/s", 2, ms(2_000)), script, None).await;
+    let (summary, events) = drill(options("100/s", 2, ms(2_000)), script, None).await;
     // The starts at 0 and 10 ms are made. The workers are free again at 995 and 1005 ms.
     let dropped: Vec<_> = (2..99).map(|i| ms(10 * i)).collect();
-    assert_eq!(notes.dropped, dropped);
+    assert_eq!(events.dropped, dropped);
     assert_eq!((summary.started, summary.dropped), (103, 97));
-    assert_eq!(notes.saturated, [], "the system was slow");
-    assert_eq!(notes.started[2].intended, ms(990), "5 ms late is within the grace");
+    assert_eq!(events.saturated, [], "the system was slow");
+    assert_eq!(events.started[2].intended, ms(990), "5 ms late is within the grace");
 }
 
 #[tokio::test(start_paused = true)]
 async fn drops_are_reported_while_workers_hang() {
-    let book = Arc::new(Notebook::default());
-    let driver = Scripted::new(|_| Act::Hang);
-    let (clock, sink) = (Clock::start(), book.clone());
+    let recorder = Arc::new(Recorder::default());
+    let driver = Scripted::new(|_| Behavior::Hang);
+    let (clock, sink) = (Clock::start(), recorder.clone());
     let run = run(options("100/s", 1, ms(900)), Arc::new(driver), sink, clock, Default::default());
     tokio::select! {
         _ = run => panic!("the worker hangs for 1.25 s"),
         () = clock.sleep_until(ms(505)) => {}
     }
-    let dropped = book.0.lock().unwrap().dropped.clone();
+    let dropped = recorder.0.lock().dropped.clone();
     assert_eq!(dropped, (1..50).map(|i| ms(10 * i)).collect::<Vec<_>>());
 }
 
 #[tokio::test(start_paused = true)]
 async fn hanging_client_has_an_unknown_outcome_and_retires_its_process() {
-    let script = |n| if n == 1 { Act::Hang } else { after(0) };
-    let (summary, notes) = drill(options("10/s", 2, ms(3_000)), script, None).await;
+    let script = |n| if n == 1 { Behavior::Hang } else { after(0) };
+    let (summary, events) = drill(options("10/s", 2, ms(3_000)), script, None).await;
     let (id, _, at, outcome) =
-        notes.returned.iter().find(|r| matches!(r.3, Outcome::Unknown(_))).unwrap();
+        events.returned.iter().find(|r| matches!(r.3, Outcome::Unknown(_))).unwrap();
     assert_eq!(*outcome, Outcome::Unknown("time-out after 1s".into()));
     assert_eq!(*at, ms(100 + 1_250));
-    let retired = notes.started[*id as usize].process;
-    assert!(notes.started[*id as usize + 1..].iter().all(|s| s.process != retired));
-    assert!(notes.started.iter().any(|s| s.process == 2), "the worker goes on under a new name");
+    let retired = events.started[*id as usize].process;
+    assert!(events.started[*id as usize + 1..].iter().all(|s| s.process != retired));
+    assert!(events.started.iter().any(|s| s.process == 2), "the worker goes on under a new name");
     assert_eq!((summary.unknown, summary.next_process, summary.dropped), (1, 3, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_unknown_outcomes_retire_a_process() {
     let script = |n| match n % 3 {
-        0 => Act::Answer(Duration::ZERO, Outcome::Unknown("reset".into())),
-        1 => Act::Answer(Duration::ZERO, Outcome::Fail("refused".into())),
+        0 => Behavior::Answer(Duration::ZERO, Outcome::Unknown("reset".into())),
+        1 => Behavior::Answer(Duration::ZERO, Outcome::Fail("refused".into())),
         _ => after(0),
     };
-    let (summary, notes) = drill(options("100/s", 4, ms(3_000)), script, None).await;
+    let (summary, events) = drill(options("100/s", 4, ms(3_000)), script, None).await;
     assert_eq!((summary.unknown, summary.failed, summary.ok), (100, 100, 100));
     assert_eq!(summary.next_process, 4 + 100);
     let mut retired = std::collections::BTreeSet::new();
-    for (start, (_, _, _, outcome)) in notes.started.iter().zip(&notes.returned) {
+    for (start, (_, _, _, outcome)) in events.started.iter().zip(&events.returned) {
         assert!(!retired.contains(&start.process), "{} was retired", start.process);
         if matches!(outcome, Outcome::Unknown(_)) {
             retired.insert(start.process);
@@ -258,33 +266,33 @@ async fn only_unknown_outcomes_retire_a_process() {
 
 #[tokio::test(start_paused = true)]
 async fn panicking_client_costs_one_operation() {
-    let script = |n| if n == 3 { Act::Panic } else { after(0) };
-    let (summary, notes) = drill(options("100/s", 2, ms(1_000)), script, None).await;
+    let script = |n| if n == 3 { Behavior::Panic } else { after(0) };
+    let (summary, events) = drill(options("100/s", 2, ms(1_000)), script, None).await;
     assert_eq!((summary.started, summary.ok, summary.unknown), (100, 99, 1));
     assert_eq!((summary.panics, summary.next_process), (1, 3));
-    let said = Outcome::Unknown("the client panicked: as the script says".into());
-    assert!(notes.returned.iter().any(|r| r.3 == said), "{:?}", notes.returned);
+    let expected = Outcome::Unknown("the client panicked: as the script says".into());
+    assert!(events.returned.iter().any(|r| r.3 == expected), "{:?}", events.returned);
 }
 
 #[tokio::test(start_paused = true)]
 async fn operations_without_a_client_fail_with_the_reason() {
-    let (summary, notes) =
+    let (summary, events) =
         drill_with(options("10/s", 1, ms(1_000)), |_| after(0), None, false).await;
     assert_eq!((summary.started, summary.failed), (10, 10));
-    assert!(summary.clients_not_made >= 10);
-    let why = Outcome::Fail("client `scripted`: out of clients".into());
-    assert!(notes.returned.iter().all(|r| r.3 == why), "{:?}", notes.returned);
+    assert!(summary.client_creation_failures >= 10);
+    let expected = Outcome::Fail("client `scripted`: out of clients".into());
+    assert!(events.returned.iter().all(|r| r.3 == expected), "{:?}", events.returned);
 }
 
 #[tokio::test(start_paused = true)]
 async fn stop_lets_operations_in_flight_finish() {
-    let script = |n| if n == 5 { Act::Hang } else { after(30) };
+    let script = |n| if n == 5 { Behavior::Hang } else { after(30) };
     let stop_at = ms(55);
-    let (summary, notes) = drill(options("100/s", 9, ms(60_000)), script, Some(stop_at)).await;
-    assert_eq!(intended(&notes), (0..6).map(|i| ms(10 * i)).collect::<Vec<_>>());
+    let (summary, events) = drill(options("100/s", 9, ms(60_000)), script, Some(stop_at)).await;
+    assert_eq!(intended(&events), (0..6).map(|i| ms(10 * i)).collect::<Vec<_>>());
     assert_eq!((summary.started, summary.ok, summary.unknown), (6, 5, 1));
     assert_eq!((summary.ended, summary.dropped), (stop_at, 0));
-    assert_eq!(notes.returned.last().map(|r| r.2), Some(ms(50 + 1_250)));
+    assert_eq!(events.returned.last().map(|r| r.2), Some(ms(50 + 1_250)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -298,29 +306,29 @@ async fn stop_wakes_waiting_workers() {
 #[tokio::test(start_paused = true)]
 async fn every_due_start_is_made_or_dropped() {
     for stop_at in [1, 7, 333, 1_001, 2_500] {
-        let script = |n| if n % 7 == 0 { Act::Hang } else { after(n % 40) };
-        let (summary, notes) =
+        let script = |n| if n % 7 == 0 { Behavior::Hang } else { after(n % 40) };
+        let (summary, events) =
             drill(options("400/s", 3, ms(2_000)), script, Some(ms(stop_at))).await;
         let due: Vec<_> =
             (0..800).map(|i| Time(2_500_000 * i)).filter(|t| *t < ms(stop_at)).collect();
-        let mut all = intended(&notes);
-        all.extend(&notes.dropped);
+        let mut all = intended(&events);
+        all.extend(&events.dropped);
         all.sort_unstable();
         assert_eq!(all, due, "stop at {stop_at}");
         assert_eq!(summary.started + summary.dropped, all.len() as u64);
-        assert_eq!(notes.started.len(), notes.returned.len());
+        assert_eq!(events.started.len(), events.returned.len());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn load_that_ends_before_it_begins_does_nothing() {
-    let (summary, notes) = drill(options("100/s", 3, Time::ZERO), |_| after(0), None).await;
-    assert_eq!((summary.started, summary.dropped, notes.started.len()), (0, 0, 0));
+    let (summary, events) = drill(options("100/s", 3, Time::ZERO), |_| after(0), None).await;
+    assert_eq!((summary.started, summary.dropped, events.started.len()), (0, 0, 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn same_seed_generates_the_same_calls() {
-    let calls = |notes: Notes| notes.started.into_iter().map(|s| s.call).collect::<Vec<_>>();
+    let calls = |events: Events| events.started.into_iter().map(|s| s.call).collect::<Vec<_>>();
     let (_, one) = drill(options("100/s", 3, ms(1_000)), |_| after(3), None).await;
     let (_, two) = drill(options("100/s", 3, ms(1_000)), |_| after(3), None).await;
     let other = Options { seed: 2, ..options("100/s", 3, ms(1_000)) };
@@ -331,28 +339,29 @@ async fn same_seed_generates_the_same_calls() {
 }
 
 /// Runs 20 operations per second with 25 workers, whose clients take 2 s to start.
-async fn drill_of_slow_clients(script: fn(u64) -> Act) -> Notes {
+async fn drill_with_slow_clients(script: fn(u64) -> Behavior) -> Events {
     let driver = Scripted { start: Duration::from_secs(2), ..Scripted::new(script) };
-    drill_of(options("20/s", 25, ms(10_000)), driver, None).await.1
+    drill_with_driver(options("20/s", 25, ms(10_000)), driver, None).await.1
 }
 
 #[tokio::test(start_paused = true)]
 async fn start_of_clients_delays_no_operation_even_in_an_outage() {
-    let lost = |_| Act::Answer(Duration::from_secs(1), Outcome::Unknown("time-out".into()));
-    let notes = drill_of_slow_clients(lost).await;
-    assert_eq!((notes.started.len(), notes.dropped.len(), notes.saturated.len()), (200, 0, 0));
-    assert!(notes.started.iter().all(|start| start.invoked == start.intended));
+    let lost = |_| Behavior::Answer(Duration::from_secs(1), Outcome::Unknown("time-out".into()));
+    let events = drill_with_slow_clients(lost).await;
+    assert_eq!((events.started.len(), events.dropped.len(), events.saturated.len()), (200, 0, 0));
+    assert!(events.started.iter().all(|start| start.invoked == start.intended));
     let processes: std::collections::BTreeSet<_> =
-        notes.started.iter().map(|s| s.process).collect();
+        events.started.iter().map(|s| s.process).collect();
     assert_eq!(processes.len(), 200, "each unknown outcome retires a client");
 }
 
 #[tokio::test(start_paused = true)]
 async fn drops_for_lack_of_started_clients_are_marked_as_the_runners() {
-    let script = |_| Act::Answer(Duration::ZERO, Outcome::Unknown("reset".into()));
+    let script = |_| Behavior::Answer(Duration::ZERO, Outcome::Unknown("reset".into()));
     let driver = Scripted { start: Duration::from_secs(2), ..Scripted::new(script) };
-    let (_, notes) = drill_of(options("20/s", 2, ms(10_000)), driver, None).await;
-    assert!(notes.dropped.len() > 100, "{}", notes.dropped.len());
-    let is_marked = |due: &Time| notes.saturated.iter().any(|(from, to)| (from..to).contains(&due));
-    assert!(notes.dropped.iter().all(is_marked), "{:?}", notes.saturated);
+    let (_, events) = drill_with_driver(options("20/s", 2, ms(10_000)), driver, None).await;
+    assert!(events.dropped.len() > 100, "{}", events.dropped.len());
+    let is_marked =
+        |due: &Time| events.saturated.iter().any(|(from, to)| (from..to).contains(&due));
+    assert!(events.dropped.iter().all(is_marked), "{:?}", events.saturated);
 }

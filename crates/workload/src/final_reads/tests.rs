@@ -12,37 +12,37 @@ use crate::client::{Client, ClientError};
 struct System {
     queue: Arc<Mutex<VecDeque<i64>>>,
     /// The number of reads that are still refused.
-    refuses: Arc<AtomicU32>,
+    refusals: Arc<AtomicU32>,
     /// The number of reads that still get no answer.
-    silent: Arc<AtomicU32>,
+    hangs: Arc<AtomicU32>,
     without_replica_read: bool,
-    replica_refuses: AtomicU32,
+    replica_refusals: AtomicU32,
     /// The number of replica reads that still return an old value.
-    replica_is_behind: AtomicU32,
+    stale_replica_reads: AtomicU32,
 }
 
-fn takes_one(count: &AtomicU32) -> bool {
+fn try_decrement(count: &AtomicU32) -> bool {
     count.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |n| n.checked_sub(1)).is_ok()
 }
 
-struct Asker {
+struct FakeClient {
     queue: Arc<Mutex<VecDeque<i64>>>,
-    refuses: Arc<AtomicU32>,
-    silent: Arc<AtomicU32>,
+    refusals: Arc<AtomicU32>,
+    hangs: Arc<AtomicU32>,
 }
 
-impl Client for Asker {
+impl Client for FakeClient {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             tokio::time::sleep(Duration::from_millis(1)).await;
-            if takes_one(&self.silent) {
+            if try_decrement(&self.hangs) {
                 std::future::pending::<()>().await;
             }
-            if takes_one(&self.refuses) {
+            if try_decrement(&self.refusals) {
                 return Outcome::Fail("not yet".into());
             }
             Outcome::Ok(Reply::Value(match call {
-                Call::Dequeue { .. } => self.queue.lock().unwrap().pop_front(),
+                Call::Dequeue { .. } => self.queue.lock().pop_front(),
                 _ => Some(7),
             }))
         })
@@ -54,8 +54,8 @@ impl Client for Asker {
 
 impl Driver for System {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        let (refuses, silent) = (Arc::clone(&self.refuses), Arc::clone(&self.silent));
-        Ok(Box::new(Asker { queue: Arc::clone(&self.queue), refuses, silent }))
+        let (refusals, hangs) = (Arc::clone(&self.refusals), Arc::clone(&self.hangs));
+        Ok(Box::new(FakeClient { queue: Arc::clone(&self.queue), refusals, hangs }))
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
@@ -68,9 +68,11 @@ impl Driver for System {
             if self.without_replica_read {
                 return None;
             }
-            Some(match takes_one(&self.replica_refuses) {
+            Some(match try_decrement(&self.replica_refusals) {
                 true => Outcome::Fail("not yet".into()),
-                false if takes_one(&self.replica_is_behind) => Outcome::Ok(Reply::Value(Some(6))),
+                false if try_decrement(&self.stale_replica_reads) => {
+                    Outcome::Ok(Reply::Value(Some(6)))
+                }
                 false => Outcome::Ok(Reply::Value(Some(7))),
             })
         })
@@ -78,16 +80,16 @@ impl Driver for System {
 }
 
 #[derive(Default)]
-struct Book(Mutex<Vec<(Invocation, Option<Outcome>)>>);
+struct Recorder(Mutex<Vec<(Invocation, Option<Outcome>)>>);
 
-impl Sink for Book {
+impl Sink for Recorder {
     fn invoked(&self, start: Invocation) -> u64 {
-        let mut book = self.0.lock().unwrap();
-        book.push((start, None));
-        book.len() as u64 - 1
+        let mut history = self.0.lock();
+        history.push((start, None));
+        history.len() as u64 - 1
     }
     fn returned(&self, id: u64, _: Time, _: Time, outcome: Outcome) {
-        self.0.lock().unwrap()[id as usize].1 = Some(outcome);
+        self.0.lock()[id as usize].1 = Some(outcome);
     }
     fn dropped(&self, _: Time) {
         panic!("a final read has no rate")
@@ -106,9 +108,9 @@ async fn read(system: System, calls: Vec<Call>) -> (Summary, Vec<(Invocation, Op
         timeout: Duration::from_secs(1),
         deadline: ms(5_000),
     };
-    let book = Arc::new(Book::default());
-    let summary = run(options, Arc::new(system), book.clone(), Clock::start()).await;
-    let written = std::mem::take(&mut *book.0.lock().unwrap());
+    let history = Arc::new(Recorder::default());
+    let summary = run(options, Arc::new(system), history.clone(), Clock::start()).await;
+    let written = std::mem::take(&mut *history.0.lock());
     (summary, written)
 }
 
@@ -118,40 +120,43 @@ fn reads(n: u32) -> Vec<Call> {
 
 #[tokio::test(start_paused = true)]
 async fn each_call_is_read_once_and_then_from_each_replica() {
-    let (summary, book) = read(System::default(), reads(100)).await;
+    let (summary, history) = read(System::default(), reads(100)).await;
     assert_eq!((summary.answered, summary.replicas), (100, 200));
     assert!(summary.unanswered.is_empty() && summary.unanswered_replicas.is_empty());
-    let count = |stage| book.iter().filter(|(s, _)| s.stage == stage).count();
-    let of = |node: &str| {
-        let of = |s: &Invocation| s.node.as_ref().is_some_and(|n| n.as_str() == node);
-        book.iter().filter(|(s, _)| s.stage == Stage::Replica && of(s)).count()
+    let count = |stage| history.iter().filter(|(s, _)| s.stage == stage).count();
+    let reads_at = |node: &str| {
+        let reads_at = |s: &Invocation| s.node.as_ref().is_some_and(|n| n.as_str() == node);
+        history.iter().filter(|(s, _)| s.stage == Stage::Replica && reads_at(s)).count()
     };
-    assert_eq!((count(Stage::Final), of("n1"), of("n2"), book.len()), (100, 100, 100, 300));
-    let finals_first = book.iter().take(100).all(|(s, _)| s.stage == Stage::Final);
+    assert_eq!(
+        (count(Stage::Final), reads_at("n1"), reads_at("n2"), history.len()),
+        (100, 100, 100, 300)
+    );
+    let finals_first = history.iter().take(100).all(|(s, _)| s.stage == Stage::Final);
     assert!(finals_first, "replicas come after the final reads");
-    assert!(book.iter().all(|(s, _)| s.process >= 40 && s.process < summary.next_process));
+    assert!(history.iter().all(|(s, _)| s.process >= 40 && s.process < summary.next_process));
 }
 
 #[tokio::test(start_paused = true)]
 async fn read_is_repeated_until_it_is_answered() {
     let system = System::default();
-    system.refuses.store(3, Ordering::Relaxed);
-    system.silent.store(1, Ordering::Relaxed);
-    system.replica_refuses.store(2, Ordering::Relaxed);
-    let (summary, book) = read(system, reads(1)).await;
+    system.refusals.store(3, Ordering::Relaxed);
+    system.hangs.store(1, Ordering::Relaxed);
+    system.replica_refusals.store(2, Ordering::Relaxed);
+    let (summary, history) = read(system, reads(1)).await;
     assert_eq!((summary.answered, summary.replicas), (1, 2));
-    let finals: Vec<_> = book.iter().filter(|(s, _)| s.stage == Stage::Final).collect();
+    let finals: Vec<_> = history.iter().filter(|(s, _)| s.stage == Stage::Final).collect();
     let processes: Vec<_> = finals.iter().map(|(s, _)| s.process).collect();
     assert_eq!(processes, [40, 41, 41, 41, 41], "an unknown outcome retires the identity");
     assert_eq!(finals[0].1, Some(Outcome::Unknown("time-out after 1s".into())));
-    assert_eq!(book.len(), 5 + 4);
+    assert_eq!(history.len(), 5 + 4);
 }
 
 #[tokio::test(start_paused = true)]
 async fn reads_without_an_answer_are_listed() {
     let system = System::default();
-    system.refuses.store(u32::MAX, Ordering::Relaxed);
-    system.replica_refuses.store(u32::MAX, Ordering::Relaxed);
+    system.refusals.store(u32::MAX, Ordering::Relaxed);
+    system.replica_refusals.store(u32::MAX, Ordering::Relaxed);
     let before = tokio::time::Instant::now();
     let (summary, _) = read(system, reads(2)).await;
     assert_eq!(summary.answered, 0);
@@ -163,9 +168,9 @@ async fn reads_without_an_answer_are_listed() {
 #[tokio::test(start_paused = true)]
 async fn queue_is_drained_one_element_at_a_time() {
     let system = System::default();
-    system.queue.lock().unwrap().extend([5, 6, 7]);
-    let (summary, book) = read(system, vec![Call::Dequeue { key: 0 }]).await;
-    let taken: Vec<_> = book.into_iter().map(|(_, outcome)| outcome.unwrap()).collect();
+    system.queue.lock().extend([5, 6, 7]);
+    let (summary, history) = read(system, vec![Call::Dequeue { key: 0 }]).await;
+    let taken: Vec<_> = history.into_iter().map(|(_, outcome)| outcome.unwrap()).collect();
     let value = |v| Outcome::Ok(Reply::Value(v));
     assert_eq!(taken, [value(Some(5)), value(Some(6)), value(Some(7)), value(None)]);
     assert_eq!((summary.answered, summary.replicas), (1, 0), "a dequeue is no read of a replica");
@@ -174,22 +179,23 @@ async fn queue_is_drained_one_element_at_a_time() {
 #[tokio::test(start_paused = true)]
 async fn unsupported_replica_reads_are_counted() {
     let system = System { without_replica_read: true, ..System::default() };
-    let (summary, book) = read(system, reads(3)).await;
+    let (summary, history) = read(system, reads(3)).await;
     assert_eq!((summary.answered, summary.replicas, summary.without_replica_read), (3, 0, 6));
-    assert_eq!(book.len(), 3, "nothing is written down that was never asked");
+    assert_eq!(history.len(), 3, "nothing is written down that was never asked");
 }
 
 #[tokio::test(start_paused = true)]
 async fn lagging_replica_is_read_again_for_a_limited_time() {
-    let last = |book: &[(Invocation, Option<Outcome>)]| book.last().unwrap().1.clone().unwrap();
+    let last =
+        |history: &[(Invocation, Option<Outcome>)]| history.last().unwrap().1.clone().unwrap();
     let system = System::default();
-    system.replica_is_behind.store(3, Ordering::Relaxed);
-    let (summary, book) = read(system, reads(1)).await;
-    assert_eq!((summary.replicas, book.len()), (2, 1 + 2 + 3));
-    assert_eq!(last(&book), Outcome::Ok(Reply::Value(Some(7))));
+    system.stale_replica_reads.store(3, Ordering::Relaxed);
+    let (summary, history) = read(system, reads(1)).await;
+    assert_eq!((summary.replicas, history.len()), (2, 1 + 2 + 3));
+    assert_eq!(last(&history), Outcome::Ok(Reply::Value(Some(7))));
     let system = System::default();
-    system.replica_is_behind.store(u32::MAX, Ordering::Relaxed);
-    let (summary, book) = read(system, reads(1)).await;
+    system.stale_replica_reads.store(u32::MAX, Ordering::Relaxed);
+    let (summary, history) = read(system, reads(1)).await;
     assert_eq!(summary.replicas, 2);
-    assert_eq!(last(&book), Outcome::Ok(Reply::Value(Some(6))));
+    assert_eq!(last(&history), Outcome::Ok(Reply::Value(Some(6))));
 }

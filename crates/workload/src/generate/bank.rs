@@ -1,6 +1,6 @@
 //! Banks: small transfers between two different accounts, and atomic reads of all balances.
 
-use super::{Chance, Script};
+use super::{ModelGenerator, Random};
 use firedrill_check::history::{Call, Process};
 
 pub(super) struct Bank {
@@ -8,14 +8,14 @@ pub(super) struct Bank {
     pub(super) keys: u32,
 }
 
-impl Script for Bank {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        if chance.reads() {
+impl ModelGenerator for Bank {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        if random.next_is_read() {
             return Call::Balances;
         }
-        let from = chance.below(self.keys);
-        let to = (from + 1 + chance.below(self.keys - 1)) % self.keys;
-        Call::Transfer { from, to, amount: chance.between(1, 5) }
+        let from = random.below(self.keys);
+        let to = (from + 1 + random.below(self.keys - 1)) % self.keys;
+        Call::Transfer { from, to, amount: random.between(1, 5) }
     }
     fn final_calls(&self) -> Vec<Call> {
         vec![Call::Balances]

@@ -1,6 +1,6 @@
 //! Counters: additions, mostly of positive numbers, and reads of the total.
 
-use super::{Chance, Script, each};
+use super::{ModelGenerator, Random, for_each_key};
 use firedrill_check::history::{Call, Process};
 use firedrill_check::quantity::Ratio;
 
@@ -8,17 +8,17 @@ pub(super) struct Counters {
     pub(super) keys: u32,
 }
 
-impl Script for Counters {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        let key = chance.below(self.keys);
-        if chance.reads() {
+impl ModelGenerator for Counters {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        let key = random.below(self.keys);
+        if random.next_is_read() {
             return Call::Total { key };
         }
-        let amount = chance.between(1, 5);
-        let down = chance.happens(Ratio::new(0.2));
+        let amount = random.between(1, 5);
+        let down = random.with_probability(Ratio::new(0.2));
         Call::Add { key, delta: if down { -amount } else { amount } }
     }
     fn final_calls(&self) -> Vec<Call> {
-        each(self.keys, |key| Call::Total { key })
+        for_each_key(self.keys, |key| Call::Total { key })
     }
 }

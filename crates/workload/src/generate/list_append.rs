@@ -1,35 +1,35 @@
 //! Lists: transactions of one to four steps, each an append or a read (Elle's list-append). Each value is unique for
-//! its key. After [`FULL`] appends, a list is replaced by a new one.
+//! its key. After [`CAPACITY`] appends, a list is replaced by a new one.
 
-use super::rolling::Rolling;
-use super::{Chance, Script};
+use super::rolling::RollingKeys;
+use super::{ModelGenerator, Random};
 use firedrill_check::history::{Call, Process, Step};
 
 /// The maximum number of values that are appended to one list.
-pub(super) const FULL: u32 = 32;
+pub(super) const CAPACITY: u32 = 32;
 
 /// The number of lists that one final transaction reads.
 const FINAL_READS: usize = 32;
 
-pub(super) struct Lists(Rolling);
+pub(super) struct Lists(RollingKeys);
 
 impl Lists {
     pub(super) fn new(keys: u32) -> Self {
-        Lists(Rolling::new(keys, FULL))
+        Lists(RollingKeys::new(keys, CAPACITY))
     }
-    fn step(&mut self, chance: &mut Chance) -> Step {
-        if chance.reads() {
-            return Step::Read { key: self.0.pick(chance) };
+    fn step(&mut self, random: &mut Random) -> Step {
+        if random.next_is_read() {
+            return Step::Read { key: self.0.pick(random) };
         }
-        let (key, before) = self.0.add(chance);
+        let (key, before) = self.0.add(random);
         Step::Append { key, value: i64::from(before) + 1 }
     }
 }
 
-impl Script for Lists {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        let steps = 1 + chance.below(4);
-        Call::Txn { steps: (0..steps).map(|_| self.step(chance)).collect() }
+impl ModelGenerator for Lists {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        let steps = 1 + random.below(4);
+        Call::Txn { steps: (0..steps).map(|_| self.step(random)).collect() }
     }
     fn final_calls(&self) -> Vec<Call> {
         let keys: Vec<_> = self.0.used().collect();

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use super::{Chance, Script, each};
+use super::{ModelGenerator, Random, for_each_key};
 use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply};
 use firedrill_check::quantity::Ratio;
 
 /// The maximum distance that a read starts further back, in messages.
-pub(super) const BACK: u32 = 256;
+pub(super) const MAX_REWIND: u32 = 256;
 
 pub(super) struct Logs {
     /// For each log, the offset after the last message that any reader received.
@@ -25,12 +25,12 @@ impl Logs {
     }
 }
 
-impl Script for Logs {
-    fn next(&mut self, chance: &mut Chance, process: Process) -> Call {
-        let key = chance.below(self.tails.len() as u32);
-        if chance.reads() {
-            let steps_back = chance.happens(Ratio::new(0.1));
-            let back = if steps_back { chance.below(2 * BACK).min(BACK) } else { 0 };
+impl ModelGenerator for Logs {
+    fn next(&mut self, random: &mut Random, process: Process) -> Call {
+        let key = random.below(self.tails.len() as u32);
+        if random.next_is_read() {
+            let steps_back = random.with_probability(Ratio::new(0.1));
+            let back = if steps_back { random.below(2 * MAX_REWIND).min(MAX_REWIND) } else { 0 };
             let from = self.tails[key as usize].saturating_sub(u64::from(back));
             return Call::ReadLog { key, from };
         }
@@ -40,7 +40,7 @@ impl Script for Logs {
         Call::Append { key, message }
     }
 
-    fn told(&mut self, call: &Call, outcome: &Outcome) {
+    fn observe(&mut self, call: &Call, outcome: &Outcome) {
         if let (Call::ReadLog { key, from }, Outcome::Ok(Reply::Messages(messages))) =
             (call, outcome)
             && let Some(tail) = self.tails.get_mut(*key as usize)
@@ -50,6 +50,6 @@ impl Script for Logs {
     }
 
     fn final_calls(&self) -> Vec<Call> {
-        each(self.tails.len() as u32, |key| Call::ReadLog { key, from: 0 })
+        for_each_key(self.tails.len() as u32, |key| Call::ReadLog { key, from: 0 })
     }
 }

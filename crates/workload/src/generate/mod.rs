@@ -38,7 +38,7 @@ pub struct Mix {
 impl Mix {
     /// Returns the default mix for a model: half of the calls are reads, or fewer if a read returns a whole
     /// collection.
-    pub fn of(model: Model) -> Mix {
+    pub fn for_model(model: Model) -> Mix {
         let reads = match model {
             Model::Set => 0.1,
             Model::Log | Model::Bank => 0.3,
@@ -49,19 +49,19 @@ impl Mix {
 }
 
 /// Generates the calls of one model from random numbers.
-trait Script: Send {
-    fn next(&mut self, chance: &mut Chance, process: Process) -> Call;
-    fn told(&mut self, _call: &Call, _outcome: &Outcome) {}
+trait ModelGenerator: Send {
+    fn next(&mut self, random: &mut Random, process: Process) -> Call;
+    fn observe(&mut self, _call: &Call, _outcome: &Outcome) {}
     fn final_calls(&self) -> Vec<Call>;
 }
 
 /// The random numbers of a generator, and the mix of calls.
-struct Chance {
+struct Random {
     rng: ChaCha8Rng,
     mix: Mix,
 }
 
-impl Chance {
+impl Random {
     /// Returns a random number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: u32) -> u32 {
         self.rng.random_range(0..n.max(1))
@@ -69,23 +69,23 @@ impl Chance {
     fn between(&mut self, low: i64, high: i64) -> i64 {
         self.rng.random_range(low..=high)
     }
-    fn happens(&mut self, share: Ratio) -> bool {
+    fn with_probability(&mut self, share: Ratio) -> bool {
         self.rng.random_bool(share.fraction())
     }
-    fn reads(&mut self) -> bool {
-        self.happens(self.mix.reads)
+    fn next_is_read(&mut self) -> bool {
+        self.with_probability(self.mix.reads)
     }
 }
 
 /// Generates the calls of one drill.
 pub struct Generator {
-    chance: Chance,
-    script: Box<dyn Script>,
+    random: Random,
+    calls: Box<dyn ModelGenerator>,
 }
 
 impl std::fmt::Debug for Generator {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        f.debug_struct("Generator").field("mix", &self.chance.mix).finish_non_exhaustive()
+        f.debug_struct("Generator").field("mix", &self.random.mix).finish_non_exhaustive()
     }
 }
 
@@ -93,7 +93,7 @@ impl Generator {
     /// Returns a generator that uses `keys` objects at a time, or the model's minimum if that is higher.
     pub fn new(model: Model, keys: u32, seed: u64, mix: Mix) -> Generator {
         let keys = keys.max(model.min_keys());
-        let script: Box<dyn Script> = match model {
+        let calls: Box<dyn ModelGenerator> = match model {
             Model::Register => Box::new(register::Registers::new(keys)),
             Model::Counter => Box::new(counter::Counters { keys }),
             Model::Set => Box::new(set::Sets::new(keys)),
@@ -103,29 +103,29 @@ impl Generator {
             Model::ListAppend => Box::new(list_append::Lists::new(keys)),
             Model::Requests => Box::new(requests::Requests { keys }),
         };
-        Generator { chance: Chance { rng: ChaCha8Rng::seed_from_u64(seed), mix }, script }
+        Generator { random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix }, calls }
     }
 
     /// Returns the next call for this process.
     pub fn next(&mut self, process: Process) -> Call {
-        self.script.next(&mut self.chance, process)
+        self.calls.next(&mut self.random, process)
     }
 
     /// Reports the outcome of a call. This is optional, but makes later calls more useful, for example a
     /// compare-and-set that can succeed, or a log read that starts where the last one ended.
-    pub fn told(&mut self, call: &Call, outcome: &Outcome) {
-        self.script.told(call, outcome);
+    pub fn observe(&mut self, call: &Call, outcome: &Outcome) {
+        self.calls.observe(call, outcome);
     }
 
     /// Returns the calls that read back everything that was ever written to, after all faults have healed. A
     /// [`Call::Dequeue`] means that the whole queue must be drained.
     pub fn final_calls(&self) -> Vec<Call> {
-        self.script.final_calls()
+        self.calls.final_calls()
     }
 }
 
 /// Returns one call for each key.
-fn each(keys: u32, call: impl Fn(Key) -> Call) -> Vec<Call> {
+fn for_each_key(keys: u32, call: impl Fn(Key) -> Call) -> Vec<Call> {
     (0..keys).map(call).collect()
 }
 

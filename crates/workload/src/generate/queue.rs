@@ -1,6 +1,6 @@
 //! Queues: as many enqueues as dequeues, so that queues stay short. Each element is unique within the drill.
 
-use super::{Chance, Script, each};
+use super::{ModelGenerator, Random, for_each_key};
 use firedrill_check::history::{Call, Process};
 use firedrill_check::quantity::Ratio;
 
@@ -10,16 +10,16 @@ pub(super) struct Queues {
     pub(super) next: i64,
 }
 
-impl Script for Queues {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        let key = chance.below(self.keys);
-        if chance.happens(Ratio::new(0.5)) {
+impl ModelGenerator for Queues {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        let key = random.below(self.keys);
+        if random.with_probability(Ratio::new(0.5)) {
             return Call::Dequeue { key };
         }
         self.next += 1;
         Call::Enqueue { key, element: self.next }
     }
     fn final_calls(&self) -> Vec<Call> {
-        each(self.keys, |key| Call::Dequeue { key })
+        for_each_key(self.keys, |key| Call::Dequeue { key })
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Chance, Script, each};
+use super::{ModelGenerator, Random, for_each_key};
 use firedrill_check::history::{Call, Key, Outcome, Process, Reply};
 use firedrill_check::quantity::Ratio;
 
@@ -20,11 +20,11 @@ struct Register {
 }
 
 impl Register {
-    fn fresh(&mut self) -> i64 {
+    fn next_value(&mut self) -> i64 {
         self.written += 1;
         self.written
     }
-    fn held(&mut self, value: i64) {
+    fn remember(&mut self, value: i64) {
         if self.recent.back() == Some(&value) {
             return;
         }
@@ -35,9 +35,10 @@ impl Register {
     }
     /// Returns a value to compare with. It is mostly the last known value, so that a compare-and-set is likely to
     /// succeed.
-    fn guess(&self, chance: &mut Chance) -> Option<i64> {
+    fn guess(&self, random: &mut Random) -> Option<i64> {
         let last = self.recent.len().checked_sub(1)?;
-        let back = if chance.happens(Ratio::new(0.8)) { 0 } else { chance.below(RECENT as u32) };
+        let back =
+            if random.with_probability(Ratio::new(0.8)) { 0 } else { random.below(RECENT as u32) };
         self.recent.get(last.saturating_sub(back as usize)).copied()
     }
 }
@@ -46,42 +47,46 @@ impl Registers {
     pub(super) fn new(keys: u32) -> Self {
         Registers((0..keys).map(|_| Register::default()).collect())
     }
-    fn held(&mut self, key: Key, value: i64) {
+    fn remember(&mut self, key: Key, value: i64) {
         if let Some(register) = self.0.get_mut(key as usize) {
-            register.held(value);
+            register.remember(value);
         }
     }
 }
 
-impl Script for Registers {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        let key = chance.below(self.0.len() as u32);
-        if chance.reads() {
+impl ModelGenerator for Registers {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        let key = random.below(self.0.len() as u32);
+        if random.next_is_read() {
             return Call::Read { key };
         }
-        let wants_cas = chance.happens(chance.mix.cas);
+        let wants_cas = random.with_probability(random.mix.cas);
         let register = &mut self.0[key as usize];
-        let from = if wants_cas { register.guess(chance) } else { None };
-        let value = register.fresh();
+        let from = if wants_cas { register.guess(random) } else { None };
+        let value = register.next_value();
         match from {
             Some(from) => Call::Cas { key, from, to: value },
             None => {
-                register.held(value); // before the answer: other processes may compare with it
+                register.remember(value); // before the answer: other processes may compare with it
                 Call::Write { key, value }
             }
         }
     }
 
-    fn told(&mut self, call: &Call, outcome: &Outcome) {
+    fn observe(&mut self, call: &Call, outcome: &Outcome) {
         match (call, outcome) {
-            (Call::Read { key }, Outcome::Ok(Reply::Value(Some(value)))) => self.held(*key, *value),
-            (Call::Write { key, value }, Outcome::Ok(_)) => self.held(*key, *value),
-            (Call::Cas { key, to, .. }, Outcome::Ok(Reply::Swapped(true))) => self.held(*key, *to),
+            (Call::Read { key }, Outcome::Ok(Reply::Value(Some(value)))) => {
+                self.remember(*key, *value)
+            }
+            (Call::Write { key, value }, Outcome::Ok(_)) => self.remember(*key, *value),
+            (Call::Cas { key, to, .. }, Outcome::Ok(Reply::Swapped(true))) => {
+                self.remember(*key, *to)
+            }
             _ => {}
         }
     }
 
     fn final_calls(&self) -> Vec<Call> {
-        each(self.0.len() as u32, |key| Call::Read { key })
+        for_each_key(self.0.len() as u32, |key| Call::Read { key })
     }
 }

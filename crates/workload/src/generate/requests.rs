@@ -1,15 +1,15 @@
 //! Requests: each call requests a page, independently of all others.
 
-use super::{Chance, Script};
+use super::{ModelGenerator, Random};
 use firedrill_check::history::{Call, Process};
 
 pub(super) struct Requests {
     pub(super) keys: u32,
 }
 
-impl Script for Requests {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        Call::Read { key: chance.below(self.keys) }
+impl ModelGenerator for Requests {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        Call::Read { key: random.below(self.keys) }
     }
     /// None, because no data was written.
     fn final_calls(&self) -> Vec<Call> {

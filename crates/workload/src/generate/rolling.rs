@@ -1,10 +1,10 @@
 //! Objects that only grow. A fixed number is in use at a time, and each is replaced by a new one after some
 //! additions. (Jepsen and Elle do the same, so that reads stay short and histories can be checked.)
 
-use super::Chance;
+use super::Random;
 use firedrill_check::history::Key;
 
-pub(super) struct Rolling {
+pub(super) struct RollingKeys {
     in_use: Vec<Object>,
     next: Key,
     limit: u32,
@@ -15,22 +15,22 @@ struct Object {
     additions: u32,
 }
 
-impl Rolling {
+impl RollingKeys {
     /// Uses `width` objects at a time, each with at most `limit` additions.
     pub(super) fn new(width: u32, limit: u32) -> Self {
         let in_use = (0..width).map(|key| Object { key, additions: 0 }).collect();
-        Rolling { in_use, next: width, limit }
+        RollingKeys { in_use, next: width, limit }
     }
 
     /// Chooses an object to read.
-    pub(super) fn pick(&self, chance: &mut Chance) -> Key {
-        self.in_use[chance.below(self.in_use.len() as u32) as usize].key
+    pub(super) fn pick(&self, random: &mut Random) -> Key {
+        self.in_use[random.below(self.in_use.len() as u32) as usize].key
     }
 
     /// Chooses an object to add to. Returns its key, and its number of earlier additions.
-    pub(super) fn add(&mut self, chance: &mut Chance) -> (Key, u32) {
-        let place = chance.below(self.in_use.len() as u32) as usize;
-        let object = &mut self.in_use[place];
+    pub(super) fn add(&mut self, random: &mut Random) -> (Key, u32) {
+        let index = random.below(self.in_use.len() as u32) as usize;
+        let object = &mut self.in_use[index];
         if object.additions >= self.limit {
             *object = Object { key: self.next, additions: 0 };
             self.next += 1;

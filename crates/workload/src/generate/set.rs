@@ -1,30 +1,30 @@
-//! Sets: inserts of elements that are unique within the drill, and reads of whole sets. A set with [`FULL`] elements
-//! is replaced by a new one.
+//! Sets: inserts of elements that are unique within the drill, and reads of whole sets. A set with [`CAPACITY`]
+//! elements is replaced by a new one.
 
-use super::rolling::Rolling;
-use super::{Chance, Script};
+use super::rolling::RollingKeys;
+use super::{ModelGenerator, Random};
 use firedrill_check::history::{Call, Process};
 
 /// The maximum number of elements that are inserted into one set.
-pub(super) const FULL: u32 = 128;
+pub(super) const CAPACITY: u32 = 128;
 
 pub(super) struct Sets {
-    sets: Rolling,
+    sets: RollingKeys,
     next: i64,
 }
 
 impl Sets {
     pub(super) fn new(keys: u32) -> Self {
-        Sets { sets: Rolling::new(keys, FULL), next: 0 }
+        Sets { sets: RollingKeys::new(keys, CAPACITY), next: 0 }
     }
 }
 
-impl Script for Sets {
-    fn next(&mut self, chance: &mut Chance, _: Process) -> Call {
-        if chance.reads() {
-            return Call::Elements { key: self.sets.pick(chance) };
+impl ModelGenerator for Sets {
+    fn next(&mut self, random: &mut Random, _: Process) -> Call {
+        if random.next_is_read() {
+            return Call::Elements { key: self.sets.pick(random) };
         }
-        let (key, _) = self.sets.add(chance);
+        let (key, _) = self.sets.add(random);
         self.next += 1;
         Call::Insert { key, element: self.next }
     }

@@ -6,7 +6,7 @@ use super::*;
 use firedrill_check::history::{Reply, Step};
 
 fn calls(model: Model, keys: u32, seed: u64, n: usize) -> Vec<Call> {
-    let mut generator = Generator::new(model, keys, seed, Mix::of(model));
+    let mut generator = Generator::new(model, keys, seed, Mix::for_model(model));
     (0..n).map(|i| generator.next(i as Process % 5)).collect()
 }
 
@@ -64,7 +64,7 @@ fn elements_are_unique_within_the_drill() {
 #[test]
 fn every_written_key_is_read_at_the_end() {
     for &model in Model::with_data() {
-        let mut generator = Generator::new(model, 3, 1, Mix::of(model));
+        let mut generator = Generator::new(model, 3, 1, Mix::for_model(model));
         let mut written = BTreeSet::new();
         for i in 0..5_000 {
             let call = generator.next(i % 5);
@@ -97,18 +97,18 @@ fn every_written_key_is_read_at_the_end() {
 
 #[test]
 fn requests_cover_every_page_and_need_no_final_reads() {
-    let asked = calls(Model::Requests, 3, 1, 100);
+    let requests = calls(Model::Requests, 3, 1, 100);
     for key in 0..3 {
-        assert!(asked.contains(&Call::Read { key }), "{key}");
+        assert!(requests.contains(&Call::Read { key }), "{key}");
     }
-    assert!(asked.iter().all(|call| matches!(call, Call::Read { key: 0..3 })), "{asked:?}");
-    let generator = Generator::new(Model::Requests, 3, 1, Mix::of(Model::Requests));
+    assert!(requests.iter().all(|call| matches!(call, Call::Read { key: 0..3 })), "{requests:?}");
+    let generator = Generator::new(Model::Requests, 3, 1, Mix::for_model(Model::Requests));
     assert_eq!(generator.final_calls(), []);
 }
 
 #[test]
 fn full_sets_and_lists_are_replaced() {
-    for (model, full) in [(Model::Set, set::FULL), (Model::ListAppend, list_append::FULL)] {
+    for (model, full) in [(Model::Set, set::CAPACITY), (Model::ListAppend, list_append::CAPACITY)] {
         let mut sizes = BTreeMap::<Key, u32>::new();
         for (key, _) in calls(model, 2, 1, 20_000).iter().flat_map(writes) {
             *sizes.entry(key).or_default() += 1;
@@ -121,19 +121,19 @@ fn full_sets_and_lists_are_replaced() {
 /// A register that answers at once, to count how often a compare-and-set finds the expected value.
 #[test]
 fn compare_and_set_mostly_succeeds() {
-    let mut generator = Generator::new(Model::Register, 3, 1, Mix::of(Model::Register));
-    let mut held = BTreeMap::<Key, i64>::new();
+    let mut generator = Generator::new(Model::Register, 3, 1, Mix::for_model(Model::Register));
+    let mut stored = BTreeMap::<Key, i64>::new();
     let (mut swapped, mut refused) = (0, 0);
     for _ in 0..5_000 {
         let call = generator.next(0);
         let reply = match call {
-            Call::Read { key } => Reply::Value(held.get(&key).copied()),
+            Call::Read { key } => Reply::Value(stored.get(&key).copied()),
             Call::Write { key, value } => {
-                held.insert(key, value);
+                stored.insert(key, value);
                 Reply::Done
             }
-            Call::Cas { key, from, to } if held.get(&key) == Some(&from) => {
-                held.insert(key, to);
+            Call::Cas { key, from, to } if stored.get(&key) == Some(&from) => {
+                stored.insert(key, to);
                 swapped += 1;
                 Reply::Swapped(true)
             }
@@ -143,7 +143,7 @@ fn compare_and_set_mostly_succeeds() {
             }
             other => panic!("{other:?} asks nothing of a register"),
         };
-        generator.told(&call, &Outcome::Ok(reply));
+        generator.observe(&call, &Outcome::Ok(reply));
     }
     assert!(swapped > 2 * refused, "{swapped} swapped, {refused} refused");
     assert!(refused > 20, "{swapped} swapped, {refused} refused");
@@ -166,9 +166,9 @@ fn messages_are_numbered_without_gaps() {
 /// second.
 #[test]
 fn log_readers_follow_the_tail_and_sometimes_go_back() {
-    let mut generator = Generator::new(Model::Log, 1, 1, Mix::of(Model::Log));
+    let mut generator = Generator::new(Model::Log, 1, 1, Mix::for_model(Model::Log));
     let mut log = vec![];
-    let (mut longest, mut again, mut from_zero) = (0, 0, 0);
+    let (mut longest, mut rereads, mut from_zero) = (0, 0, 0);
     for i in 0..60_000 {
         let call = generator.next(i % 5);
         let reply = match &call {
@@ -179,16 +179,16 @@ fn log_readers_follow_the_tail_and_sometimes_go_back() {
             Call::ReadLog { from, .. } => {
                 let messages = log[*from as usize..].to_vec();
                 longest = longest.max(messages.len());
-                again += usize::from(messages.len() > 100);
+                rereads += usize::from(messages.len() > 100);
                 from_zero += usize::from(*from == 0 && !messages.is_empty());
                 Reply::Messages(messages.into())
             }
             other => panic!("{other:?} asks nothing of a log"),
         };
-        generator.told(&call, &Outcome::Ok(reply));
+        generator.observe(&call, &Outcome::Ok(reply));
     }
-    assert!(longest < 2 * log::BACK as usize, "an answer of {longest} messages");
-    assert!(again > 100, "only {again} reads saw much of the past again");
+    assert!(longest < 2 * log::MAX_REWIND as usize, "an answer of {longest} messages");
+    assert!(rereads > 100, "only {rereads} reads saw much of the past again");
     assert!(from_zero > 0, "no read from the beginning");
 }
 

@@ -24,7 +24,7 @@ struct Scripted {
 
 impl Driver for Scripted {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        Err(ClientError { client: "scripted", why: "nobody works here".into() })
+        Err(ClientError { client: "scripted", error: firedrill_workload::Error::NoWorkload })
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
@@ -35,7 +35,7 @@ impl Driver for Scripted {
     fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async { None })
     }
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async {
             *self.asked.lock().unwrap() += 1;
             sleep(Duration::from_millis(100)).await;

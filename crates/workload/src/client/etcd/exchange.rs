@@ -6,22 +6,22 @@
 
 use serde_json::Value;
 
-use firedrill_http::tls;
+use crate::error::{Error, EtcdError};
 
 /// An error of a request.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Trouble {
-    pub(super) why: String,
+#[derive(Debug)]
+pub(super) struct RequestError {
+    pub(super) error: Error,
     /// The request had no effect, and never will.
-    pub(super) definite: bool,
+    pub(super) is_definite: bool,
 }
 
-impl Trouble {
-    pub(super) fn in_doubt(why: impl Into<String>) -> Trouble {
-        Trouble { why: why.into(), definite: false }
+impl RequestError {
+    pub(super) fn in_doubt(error: impl Into<Error>) -> RequestError {
+        RequestError { error: error.into(), is_definite: false }
     }
-    pub(super) fn definite(why: impl Into<String>) -> Trouble {
-        Trouble { why: why.into(), definite: true }
+    pub(super) fn definite(error: impl Into<Error>) -> RequestError {
+        RequestError { error: error.into(), is_definite: true }
     }
 }
 
@@ -31,45 +31,45 @@ pub(super) async fn send(
     url: String,
     token: Option<&str>,
     body: &Value,
-) -> Result<Value, Trouble> {
+) -> Result<Value, RequestError> {
     let request = http.post(url).json(body);
     let request = match token {
         Some(token) => request.header("authorization", token),
         None => request,
     };
-    let response = request.send().await.map_err(|e| lost(&e))?;
+    let response = request.send().await.map_err(|e| classify_transport_error(&e))?;
     let status = response.status().as_u16();
-    let text = response.bytes().await.map_err(|e| lost(&e))?;
-    answer(status, &text)
+    let text = response.bytes().await.map_err(|e| classify_transport_error(&e))?;
+    parse_response(status, &text)
 }
 
 /// Classifies a failed exchange. Without a connection, no request was sent.
-fn lost(error: &reqwest::Error) -> Trouble {
-    let why = tls::describe(error);
+fn classify_transport_error(error: &reqwest::Error) -> RequestError {
+    let cause = Box::new(Error::from_request(error));
     match error.is_connect() || error.is_builder() {
-        true => Trouble::definite(format!("no connection: {why}")),
-        false => Trouble::in_doubt(format!("connection lost: {why}")),
+        true => RequestError::definite(Error::NoConnection(cause)),
+        false => RequestError::in_doubt(EtcdError::ConnectionLost(cause)),
     }
 }
 
 /// Interprets a response with this status.
-fn answer(status: u16, text: &[u8]) -> Result<Value, Trouble> {
+fn parse_response(status: u16, text: &[u8]) -> Result<Value, RequestError> {
     let body: Option<Value> = serde_json::from_slice(text).ok();
     if status == 200 {
-        return body.ok_or_else(|| Trouble::in_doubt("the response is not valid JSON"));
+        return body.ok_or_else(|| RequestError::in_doubt(EtcdError::InvalidJson));
     }
     let body = body.unwrap_or_default();
-    let said = ["message", "error"].into_iter().find_map(|field| body[field].as_str());
-    let said = said.or_else(|| sentence(text));
-    let why = format!("http {status}: {}", said.unwrap_or("no reason given"));
-    match refused(status, body["code"].as_i64(), said.unwrap_or_default()) {
-        true => Err(Trouble::definite(why)),
-        false => Err(Trouble::in_doubt(why)),
+    let message = ["message", "error"].into_iter().find_map(|field| body[field].as_str());
+    let message = message.or_else(|| plain_text_message(text));
+    let error = EtcdError::Status { status, message: message.map(String::from) };
+    match is_refusal(status, body["code"].as_i64(), message.unwrap_or_default()) {
+        true => Err(RequestError::definite(error)),
+        false => Err(RequestError::in_doubt(error)),
     }
 }
 
 /// The reason in a response that is not JSON, if it is a short text.
-fn sentence(text: &[u8]) -> Option<&str> {
+fn plain_text_message(text: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(text).ok()?.trim();
     let is_short = (1..=200).contains(&text.len()) && !text.starts_with(['<', '{', '"']);
     is_short.then_some(text)
@@ -80,11 +80,12 @@ fn sentence(text: &[u8]) -> Option<&str> {
 /// "No space" is in doubt, because etcd applies a write before it finds the quota exceeded
 /// (server/etcdserver/apply/quota.go). "Unavailable" is in doubt even for `no leader`, because a proposal may have
 /// been sent before the leader was lost.
-fn refused(status: u16, grpc: Option<i64>, said: &str) -> bool {
+fn is_refusal(status: u16, grpc: Option<i64>, message: &str) -> bool {
     match grpc {
         Some(code) => {
             matches!(code, 3 | 5 | 7 | 9 | 11 | 12 | 16)
-                || (code == 8 && said == "etcdserver: too many requests")
+                // etcd has no separate code for this refusal.
+                || (code == 8 && message == "etcdserver: too many requests")
         }
         None => (400..500).contains(&status) && !matches!(status, 408 | 429 | 499),
     }
@@ -97,17 +98,17 @@ mod tests {
     use super::*;
 
     fn definite(status: u16, body: Value) -> bool {
-        answer(status, body.to_string().as_bytes()).unwrap_err().definite
+        parse_response(status, body.to_string().as_bytes()).unwrap_err().is_definite
     }
 
     #[test]
     fn only_refusals_before_proposing_are_definite() {
-        let refused = [
+        let refusals = [
             (400, json!({"error": "etcdserver: key is not provided", "code": 3})),
             (429, json!({"error": "etcdserver: too many requests", "code": 8})),
             (404, json!({})),
         ];
-        for (status, body) in refused {
+        for (status, body) in refusals {
             assert!(definite(status, body.clone()), "{status} {body}");
         }
         let in_doubt = [
@@ -127,6 +128,6 @@ mod tests {
 
     #[test]
     fn truncated_answer_is_in_doubt() {
-        assert!(!answer(200, b"{\"header\":{").unwrap_err().definite);
+        assert!(!parse_response(200, b"{\"header\":{").unwrap_err().is_definite);
     }
 }

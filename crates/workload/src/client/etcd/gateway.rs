@@ -8,14 +8,15 @@ use rustls::ClientConfig;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use super::exchange::{Trouble, send};
+use super::exchange::{RequestError, send};
 use super::login::Login;
 use crate::client::root_cause;
+use crate::error::{Error, EtcdError};
 use firedrill_check::inventory::{AddressBook, NodeId};
 
 /// etcd's refusals of a token: it has expired, the member was restarted, or users or roles have changed since the
 /// login. The request had no effect. etcd's own client sends it again after a new login
-/// (`client/v3/retry_interceptor.go`).
+/// (`client/v3/retry_interceptor.go`). Only the message distinguishes them from other errors with the same code.
 const STALE_TOKEN: [&str; 4] = [
     "invalid auth token",
     "revision of auth store is old",
@@ -24,7 +25,7 @@ const STALE_TOKEN: [&str; 4] = [
 ];
 
 /// How often a request is sent again with a new token.
-const LOGINS: usize = 3;
+const MAX_LOGINS: usize = 3;
 
 /// The members, and the address book with their gateways, each at its endpoint `client`.
 #[derive(Debug)]
@@ -44,7 +45,7 @@ pub(super) struct Access {
 
 /// A key's value, and the revision of its last change: 0 if it was never set.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Cell {
+pub(super) struct VersionedValue {
     pub(super) value: Option<String>,
     pub(super) revision: i64,
 }
@@ -53,7 +54,7 @@ pub(super) struct Cell {
 pub(super) struct Gateway {
     http: reqwest::Client,
     members: Arc<Members>,
-    at: usize,
+    current: usize,
 }
 
 impl Gateway {
@@ -62,7 +63,7 @@ impl Gateway {
         members: Arc<Members>,
         first: usize,
         timeout: Duration,
-    ) -> Result<Gateway, String> {
+    ) -> Result<Gateway, Error> {
         let http = reqwest::Client::builder()
             .no_proxy() // a proxy from the environment could answer instead of the member
             .redirect(reqwest::redirect::Policy::none())
@@ -70,23 +71,23 @@ impl Gateway {
             .connect_timeout(timeout / 2) // fails before the operation's timeout
             .tls_backend_preconfigured(members.access.tls.clone())
             .build()
-            .map_err(|e| format!("cannot create the HTTP client: {}", root_cause(&e)))?;
-        let at = first.checked_rem(members.nodes.len()).unwrap_or(0);
-        Ok(Gateway { http, members, at })
+            .map_err(|e| Error::CreateHttpClient(root_cause(&e)))?;
+        let current = first.checked_rem(members.nodes.len()).unwrap_or(0);
+        Ok(Gateway { http, members, current })
     }
 
     /// Returns the member at this index.
-    pub(super) fn at(&self, place: usize) -> Option<&NodeId> {
-        self.members.nodes.get(place)
+    pub(super) fn node_at(&self, index: usize) -> Option<&NodeId> {
+        self.members.nodes.get(index)
     }
-    /// Whether clients are sent to the member at this place.
-    pub(super) fn is_open(&self, place: usize) -> bool {
-        let at = |node| self.members.book.endpoint(node, "client");
-        self.at(place).and_then(at).is_some()
+    /// Whether clients are sent to the member at this index.
+    pub(super) fn is_open(&self, index: usize) -> bool {
+        let endpoint = |node| self.members.book.endpoint(node, "client");
+        self.node_at(index).and_then(endpoint).is_some()
     }
     /// Sends the next request to this member.
-    pub(super) fn turn_to(&mut self, place: usize) {
-        self.at = place;
+    pub(super) fn switch_to(&mut self, index: usize) {
+        self.current = index;
     }
 
     /// Sends a request, and waits for the answer until the deadline. After an error, the next request goes to the
@@ -96,40 +97,41 @@ impl Gateway {
         path: &str,
         body: &Value,
         deadline: Instant,
-    ) -> Result<Value, Trouble> {
-        let Some(node) = self.members.nodes.get(self.at) else {
-            return Err(Trouble::definite("etcd has no member"));
+    ) -> Result<Value, RequestError> {
+        let Some(node) = self.members.nodes.get(self.current) else {
+            return Err(RequestError::definite(EtcdError::NoMembers));
         };
         // Look up the current address. A connection to a former address is not reused.
         let address = self.members.book.endpoint(node, "client");
         let (access, http) = (&self.members.access, &self.http);
-        let asked = async {
-            let address = address.ok_or_else(|| Trouble::definite("its address is unknown"))?;
+        let exchange = async {
+            let address = address.ok_or_else(|| RequestError::definite(Error::UnknownAddress))?;
             let url = |path| format!("{}://{address}/v3/{path}", access.scheme);
             let Some(login) = &access.login else {
                 return send(http, url(path), None, body).await;
             };
             let login_url = url("auth/authenticate");
-            let is_stale = |e: &Trouble| STALE_TOKEN.iter().any(|words| e.why.contains(words));
+            let is_stale = |e: &RequestError| {
+                STALE_TOKEN.iter().any(|text| e.error.to_string().contains(text))
+            };
             let mut logins = 0;
             loop {
                 let token = login.token(http, &login_url).await?;
-                let answer = send(http, url(path), Some(&token), body).await;
-                if logins == LOGINS || !answer.as_ref().is_err_and(is_stale) {
-                    return answer;
+                let response = send(http, url(path), Some(&token), body).await;
+                if logins == MAX_LOGINS || !response.as_ref().is_err_and(is_stale) {
+                    return response;
                 }
                 login.forget(&login_url, &token).await;
                 logins += 1;
             }
         };
-        let answer = match tokio::time::timeout_at(deadline, asked).await {
-            Ok(answer) => answer,
-            Err(_) => Err(Trouble::in_doubt("time-out")),
+        let response = match tokio::time::timeout_at(deadline, exchange).await {
+            Ok(response) => response,
+            Err(_) => Err(RequestError::in_doubt(Error::Timeout)),
         };
-        answer.map_err(|trouble| {
-            let why = format!("{node}: {}", trouble.why);
-            self.at = (self.at + 1) % self.members.nodes.len();
-            Trouble { why, ..trouble }
+        response.map_err(|failure| {
+            self.current = (self.current + 1) % self.members.nodes.len();
+            RequestError { error: failure.error.at_server(node), ..failure }
         })
     }
 
@@ -140,23 +142,21 @@ impl Gateway {
         keys: &[String],
         serializable: bool,
         deadline: Instant,
-    ) -> Result<Vec<Cell>, Trouble> {
+    ) -> Result<Vec<VersionedValue>, RequestError> {
         let ranges: Vec<_> = keys
             .iter()
             .map(|key| json!({"request_range": {"key": encode(key), "serializable": serializable}}))
             .collect();
-        let answer = self.post("kv/txn", &json!({ "success": ranges }), deadline).await?;
-        let responses = answer["responses"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let response = self.post("kv/txn", &json!({ "success": ranges }), deadline).await?;
+        let responses = response["responses"].as_array().map(Vec::as_slice).unwrap_or_default();
         if responses.len() != keys.len() {
-            return Err(Trouble::in_doubt(format!(
-                "unexpected response to a transaction: {answer}"
-            )));
+            return Err(unexpected_txn_response(&response));
         }
         responses
             .iter()
             .map(|response| match response["response_range"]["kvs"].get(0) {
-                Some(kv) => cell(kv),
-                None => Ok(Cell::default()),
+                Some(kv) => parse_key_value(kv),
+                None => Ok(VersionedValue::default()),
             })
             .collect()
     }
@@ -168,17 +168,21 @@ impl Gateway {
         end: &str,
         serializable: bool,
         deadline: Instant,
-    ) -> Result<Vec<(String, String)>, Trouble> {
+    ) -> Result<Vec<(String, String)>, RequestError> {
         let request = json!({
             "key": encode(first), "range_end": encode(end), "serializable": serializable,
         });
-        let answer = self.post("kv/range", &request, deadline).await?;
-        let kvs = answer["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
+        let response = self.post("kv/range", &request, deadline).await?;
+        let kvs = response["kvs"].as_array().map(Vec::as_slice).unwrap_or_default();
         kvs.iter().map(|kv| Ok((decode(&kv["key"])?, decode(&kv["value"])?))).collect()
     }
 
     /// Deletes all keys that begin with this folder and a slash.
-    pub(super) async fn delete(&mut self, folder: &str, deadline: Instant) -> Result<(), Trouble> {
+    pub(super) async fn delete(
+        &mut self,
+        folder: &str,
+        deadline: Instant,
+    ) -> Result<(), RequestError> {
         let (first, end) = (format!("{folder}/"), format!("{folder}0"));
         let request = json!({"key": encode(&first), "range_end": encode(&end)});
         self.post("kv/deleterange", &request, deadline).await.map(drop)
@@ -190,7 +194,7 @@ impl Gateway {
         compare: Vec<Value>,
         puts: &[(String, String)],
         deadline: Instant,
-    ) -> Result<bool, Trouble> {
+    ) -> Result<bool, RequestError> {
         let puts: Vec<_> = puts
             .iter()
             .map(
@@ -198,40 +202,44 @@ impl Gateway {
             )
             .collect();
         let request = json!({ "compare": compare, "success": puts });
-        let answer = self.post("kv/txn", &request, deadline).await?;
-        match answer.get("header") {
+        let response = self.post("kv/txn", &request, deadline).await?;
+        match response.get("header") {
             // The gateway omits fields that are false.
-            Some(_) => Ok(answer["succeeded"].as_bool().unwrap_or(false)),
-            None => {
-                Err(Trouble::in_doubt(format!("unexpected response to a transaction: {answer}")))
-            }
+            Some(_) => Ok(response["succeeded"].as_bool().unwrap_or(false)),
+            None => Err(unexpected_txn_response(&response)),
         }
     }
 }
 
 /// A comparison that holds if the key was last changed at this revision.
-pub(super) fn unchanged(key: &str, revision: i64) -> Value {
+pub(super) fn revision_equals(key: &str, revision: i64) -> Value {
     let revision = revision.to_string();
     json!({"target": "MOD", "result": "EQUAL", "key": encode(key), "mod_revision": revision})
 }
 
 /// A comparison that holds if the key has this value.
-pub(super) fn holds(key: &str, value: &str) -> Value {
+pub(super) fn value_equals(key: &str, value: &str) -> Value {
     json!({"target": "VALUE", "result": "EQUAL", "key": encode(key), "value": encode(value)})
 }
 
-fn cell(kv: &Value) -> Result<Cell, Trouble> {
+fn unexpected_txn_response(response: &Value) -> RequestError {
+    let detail = response.to_string();
+    RequestError::in_doubt(Error::UnexpectedResponse { request: "a transaction", detail })
+}
+
+fn parse_key_value(kv: &Value) -> Result<VersionedValue, RequestError> {
     let revision = kv["mod_revision"].as_str().and_then(|r| r.parse().ok());
-    let revision = revision.ok_or_else(|| Trouble::in_doubt(format!("no mod_revision: {kv}")))?;
-    Ok(Cell { value: Some(decode(&kv["value"])?), revision })
+    let revision =
+        revision.ok_or_else(|| RequestError::in_doubt(EtcdError::NoRevision(kv.clone())))?;
+    Ok(VersionedValue { value: Some(decode(&kv["value"])?), revision })
 }
 
 fn encode(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }
 
-fn decode(value: &Value) -> Result<String, Trouble> {
+fn decode(value: &Value) -> Result<String, RequestError> {
     let bytes = value.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
     let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
-    text.ok_or_else(|| Trouble::in_doubt(format!("expected base64 text: {value}")))
+    text.ok_or_else(|| RequestError::in_doubt(EtcdError::InvalidBase64(value.clone())))
 }

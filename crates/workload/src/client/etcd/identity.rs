@@ -3,15 +3,17 @@
 //! with its ID.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures::future::join_all;
+use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::super::addresses::node_at;
-use super::super::membership::{Identity, members};
 use super::Etcd;
-use super::members::{STATUS, Status};
+use super::members::{STATUS_TIMEOUT, Status};
+use crate::Error;
+use crate::client::addresses::node_at;
+use crate::client::membership::{Identity, members};
 use firedrill_check::history::Members;
 use firedrill_check::inventory::{AddressBook, NodeId};
 
@@ -19,27 +21,27 @@ use firedrill_check::inventory::{AddressBook, NodeId};
 pub(super) type Owners = Arc<Mutex<BTreeMap<String, Option<NodeId>>>>;
 
 /// The status that each node with a port returned.
-type Statuses = [Result<Status, String>];
+type Statuses = [Result<Status, Error>];
 
 impl Etcd {
     /// Returns the ID and the node of the leader.
     pub(super) async fn leader_of(&self, statuses: &Statuses) -> Option<(String, NodeId)> {
-        let votes = statuses.iter().flatten().map(|own| (&*own.id, own.leader.as_deref()));
+        let votes = statuses.iter().flatten().map(|status| (&*status.id, status.leader.as_deref()));
         let id = elect(votes)?;
         Some((id.into(), self.node_of(id, statuses).await?))
     }
 
     /// Returns the node of a member that has answered.
     pub(super) async fn node_of(&self, id: &str, statuses: &Statuses) -> Option<NodeId> {
-        let has_id = |place: &usize| statuses[*place].as_ref().is_ok_and(|own| own.id == id);
-        let places: Vec<usize> = (0..statuses.len()).filter(has_id).collect();
-        let owners = || self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_id = |index: &usize| statuses[*index].as_ref().is_ok_and(|status| status.id == id);
+        let indexes: Vec<usize> = (0..statuses.len()).filter(has_id).collect();
+        let owners = || self.owners.lock();
         if !owners().contains_key(id) {
-            let listed = self.list(*places.first()?).await?;
+            let listed = self.list_members(*indexes.first()?).await?;
             owners().extend(nodes_of(&self.members.book, &listed));
         }
         let owner = owners().get(id).cloned().flatten();
-        owner.or_else(|| match places[..] {
+        owner.or_else(|| match indexes[..] {
             [only] => self.members.nodes.get(only).cloned(),
             _ => None,
         })
@@ -48,25 +50,26 @@ impl Etcd {
     /// Returns the membership of the nodes.
     pub(super) async fn identify_members(&self) -> Members {
         let nodes = &self.members.nodes;
-        let statuses = join_all((0..nodes.len()).map(|place| self.status(place, STATUS))).await;
-        let mut answers = vec![];
+        let statuses =
+            join_all((0..nodes.len()).map(|index| self.status(index, STATUS_TIMEOUT))).await;
+        let mut identities = vec![];
         for (node, status) in nodes.iter().zip(&statuses) {
             let server = match status {
                 Ok(status) => self.node_of(&status.id, &statuses).await,
                 Err(_) => None,
             };
             let identity = server.map_or(Identity::Unknown, |node| Identity::Server(Some(node)));
-            answers.push((node.clone(), identity));
+            identities.push((node.clone(), identity));
         }
         let listed = match statuses.iter().position(Result::is_ok) {
-            Some(place) => self.list(place).await,
+            Some(index) => self.list_members(index).await,
             None => None,
         };
         // Members that have no port for clients.
         let owners = nodes_of(&self.members.book, listed.as_deref().unwrap_or_default());
         let others = owners.into_values().flatten().filter(|node| !nodes.contains(node));
-        answers.extend(others.map(|node| (node.clone(), Identity::Server(Some(node)))));
-        members(&self.members.book, &answers, listed.map(|listed| listed.len()))
+        identities.extend(others.map(|node| (node.clone(), Identity::Server(Some(node)))));
+        members(&self.members.book, &identities, listed.map(|listed| listed.len()))
     }
 }
 
@@ -94,9 +97,9 @@ pub(super) fn nodes_of(book: &AddressBook, listed: &[Value]) -> BTreeMap<String,
         all.filter_map(|host| node_at(book, &host)).collect()
     };
     let all: Vec<Vec<NodeId>> = listed.iter().map(candidates).collect();
-    let is_unique = |node: &&NodeId| all.iter().filter(|own| own.contains(node)).count() == 1;
-    let owner = |(member, own): (&Value, &Vec<NodeId>)| {
-        Some((member["ID"].as_str()?.to_string(), own.iter().find(is_unique).cloned()))
+    let is_unique = |node: &&NodeId| all.iter().filter(|nodes| nodes.contains(node)).count() == 1;
+    let owner = |(member, nodes): (&Value, &Vec<NodeId>)| {
+        Some((member["ID"].as_str()?.to_string(), nodes.iter().find(is_unique).cloned()))
     };
     listed.iter().zip(&all).filter_map(owner).collect()
 }

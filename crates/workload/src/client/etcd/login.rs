@@ -5,12 +5,14 @@
 //! again after a restart could keep the member busy with logins that no client waits for, and never be served.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 
-use super::exchange::{Trouble, send};
+use super::exchange::{RequestError, send};
+use crate::error::{Error, EtcdError};
 use firedrill_core::runtime;
 use firedrill_core::secret::Secret;
 
@@ -35,7 +37,7 @@ impl Login {
     }
 
     fn slot(&self, url: &str) -> Token {
-        let mut tokens = self.tokens.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tokens = self.tokens.lock();
         Arc::clone(tokens.entry(url.into()).or_default())
     }
 
@@ -44,37 +46,45 @@ impl Login {
         self: &Arc<Self>,
         http: &reqwest::Client,
         url: &str,
-    ) -> Result<String, Trouble> {
+    ) -> Result<String, RequestError> {
         let mut token = self.slot(url).lock_owned().await;
         if let Some(token) = &*token {
             return Ok(token.clone());
         }
         let (login, http, url) = (Arc::clone(self), http.clone(), url.to_string());
         let task = runtime::spawn(async move {
-            let answer = tokio::time::timeout(TIMEOUT, login.authenticate(&http, url)).await;
-            let answer = answer.unwrap_or_else(|_| Err(Trouble::definite("login: time-out")));
-            *token = answer.as_ref().ok().cloned();
-            answer
+            let response = tokio::time::timeout(TIMEOUT, login.authenticate(&http, url)).await;
+            let response = response.unwrap_or_else(|_| Err(login_error(Error::Timeout)));
+            *token = response.as_ref().ok().cloned();
+            response
         });
-        task.await.unwrap_or_else(|e| Err(Trouble::definite(format!("login: {e}"))))
+        task.await.unwrap_or_else(|e| Err(login_error(Error::external(e))))
     }
 
     /// Forgets a token that the member did not accept.
-    pub(super) async fn forget(&self, url: &str, refused: &str) {
+    pub(super) async fn forget(&self, url: &str, refused_token: &str) {
         let slot = self.slot(url);
         let mut token = slot.lock().await;
-        if token.as_deref() == Some(refused) {
+        if token.as_deref() == Some(refused_token) {
             *token = None;
         }
     }
 
     /// Logs in. After an error, the client's own request was not sent.
-    async fn authenticate(&self, http: &reqwest::Client, url: String) -> Result<String, Trouble> {
+    async fn authenticate(
+        &self,
+        http: &reqwest::Client,
+        url: String,
+    ) -> Result<String, RequestError> {
         let password = self.password.reveal().unwrap_or_default();
         let body = json!({"name": self.name, "password": password});
-        let answer = send(http, url, None, &body).await;
-        let answer = answer.map_err(|trouble| Trouble { definite: true, ..trouble })?;
-        let token = answer["token"].as_str();
-        token.map(String::from).ok_or_else(|| Trouble::definite("etcd gave no token for the login"))
+        let response = send(http, url, None, &body).await;
+        let response = response.map_err(|failure| RequestError { is_definite: true, ..failure })?;
+        let token = response["token"].as_str();
+        token.map(String::from).ok_or_else(|| RequestError::definite(EtcdError::NoToken))
     }
+}
+
+fn login_error(error: Error) -> RequestError {
+    RequestError::definite(EtcdError::Login(error.into()))
 }

@@ -5,21 +5,23 @@
 //! without its data has a new ID. It is judged by that ID, and its old ID must not remain in the list.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::Etcd;
 use super::gateway::Gateway;
-use crate::client::progress::keeps_up;
+use crate::Error;
+use crate::client::catch_up::await_catch_up;
 use firedrill_check::history::Standing;
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a member's status. It allows for a busy machine.
-pub(super) const STATUS: Duration = Duration::from_secs(1);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A member's report about itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,115 +34,118 @@ pub(super) struct Status {
     cluster: String,
     /// The index of the last entry that it applied.
     applied: u64,
-    learner: bool,
-    /// The errors that it reports, in its own words.
+    is_learner: bool,
+    /// The errors that it reports, as its own messages.
     errors: Vec<String>,
 }
 
 impl Status {
     /// Parses an answer to `maintenance/status`. Returns `None` if it is not one.
-    pub(super) fn read(answer: &Value) -> Option<Status> {
+    pub(super) fn parse(response: &Value) -> Option<Status> {
         let id = |value: &Value| value.as_str().filter(|id| *id != "0").map(str::to_string);
-        let errors = answer["errors"].as_array().into_iter().flatten();
+        let errors = response["errors"].as_array().into_iter().flatten();
         Some(Status {
-            id: id(&answer["header"]["member_id"])?,
-            leader: id(&answer["leader"]),
-            cluster: id(&answer["header"]["cluster_id"]).unwrap_or_default(),
+            id: id(&response["header"]["member_id"])?,
+            leader: id(&response["leader"]),
+            cluster: id(&response["header"]["cluster_id"]).unwrap_or_default(),
             // The gateway writes 64-bit numbers as strings, and omits zeros.
-            applied: answer["raftAppliedIndex"].as_str().and_then(|n| n.parse().ok()).unwrap_or(0),
-            learner: answer["isLearner"].as_bool().unwrap_or(false),
+            applied: response["raftAppliedIndex"]
+                .as_str()
+                .and_then(|n| n.parse().ok())
+                .unwrap_or(0),
+            is_learner: response["isLearner"].as_bool().unwrap_or(false),
             errors: errors.filter_map(Value::as_str).map(String::from).collect(),
         })
     }
 }
 
 /// The IDs with which the nodes have answered so far.
-pub(super) type Known = Arc<Mutex<BTreeMap<String, NodeId>>>;
+pub(super) type KnownIds = Arc<Mutex<BTreeMap<String, NodeId>>>;
 
 impl Etcd {
     /// Returns a member's status, or why there is none.
-    pub(super) async fn status(&self, place: usize, limit: Duration) -> Result<Status, String> {
-        let mut etcd = self.gateway(place).map_err(|e| e.why)?;
+    pub(super) async fn status(&self, index: usize, limit: Duration) -> Result<Status, Error> {
+        let mut etcd = self.gateway(index).map_err(|e| e.error)?;
         let deadline = Instant::now() + limit;
-        let asked = etcd.post("maintenance/status", &json!({}), deadline).await;
-        let answer = asked.map_err(|trouble| self.unnamed(place, trouble.why))?;
-        Status::read(&answer)
-            .ok_or_else(|| format!("unexpected response to a status request: {answer}"))
-    }
-
-    /// Removes the member's name from the beginning of a gateway error, because the result already names the member.
-    fn unnamed(&self, place: usize, why: String) -> String {
-        let name = self.members.nodes.get(place).map(|node| format!("{node}: "));
-        let bare = name.and_then(|name| why.strip_prefix(&name).map(String::from));
-        bare.unwrap_or(why)
+        let result = etcd.post("maintenance/status", &json!({}), deadline).await;
+        // The caller names the member itself.
+        let response = result.map_err(|failure| match failure.error {
+            Error::AtServer { error, .. } => *error,
+            error => error,
+        })?;
+        Status::parse(&response).ok_or_else(|| Error::UnexpectedResponse {
+            request: "a status request",
+            detail: response.to_string(),
+        })
     }
 
     /// Returns this member's list of members, or `None` if it does not answer.
-    pub(super) async fn list(&self, place: usize) -> Option<Vec<Value>> {
-        let mut etcd: Gateway = self.gateway(place).ok()?;
-        let deadline = Instant::now() + STATUS;
-        let answer = etcd.post("cluster/member/list", &json!({}), deadline).await.ok()?;
-        answer["members"].as_array().cloned()
+    pub(super) async fn list_members(&self, index: usize) -> Option<Vec<Value>> {
+        let mut etcd: Gateway = self.gateway(index).ok()?;
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let response = etcd.post("cluster/member/list", &json!({}), deadline).await.ok()?;
+        response["members"].as_array().cloned()
     }
 
     /// Returns the state of each member.
-    pub(super) async fn ask_members(&self) -> Vec<(NodeId, Standing)> {
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
         let nodes = &self.members.nodes;
         let all = 0..nodes.len();
-        let answers = join_all(all.map(|place| self.status(place, STATUS))).await;
-        let leader = self.leader_of(&answers).await.map(|(id, _)| id);
-        let leads = |own: &Status| Some(&own.id) == leader.as_ref();
-        let place = answers.iter().position(|answer| answer.as_ref().is_ok_and(leads));
-        let listed = match place {
-            Some(place) => self.list(place).await,
+        let responses = join_all(all.map(|index| self.status(index, STATUS_TIMEOUT))).await;
+        let leader = self.leader_of(&responses).await.map(|(id, _)| id);
+        let is_leader = |status: &Status| Some(&status.id) == leader.as_ref();
+        let index = responses.iter().position(|response| response.as_ref().is_ok_and(is_leader));
+        let listed = match index {
+            Some(index) => self.list_members(index).await,
             None => None,
         };
         let id = |member: &Value| member["ID"].as_str().map(String::from);
         let listed: Option<Vec<_>> = listed.map(|listed| listed.iter().filter_map(id).collect());
         let mut proxies = vec![];
-        let mut known = self.known.lock().unwrap_or_else(|p| p.into_inner()).clone();
-        for (node, status) in nodes.iter().zip(&answers) {
+        let mut known_ids = self.known_ids.lock().clone();
+        for (node, status) in nodes.iter().zip(&responses) {
             // A proxy has no ID of its own.
             let Ok(Status { id, .. }) = status else { continue };
-            let owner = self.node_of(id, &answers).await;
+            let owner = self.node_of(id, &responses).await;
             match owner.filter(|owner| owner != node) {
                 Some(_) => proxies.push(node),
-                None => drop(known.insert(id.clone(), node.clone())),
+                None => drop(known_ids.insert(id.clone(), node.clone())),
             }
         }
-        *self.known.lock().unwrap_or_else(|p| p.into_inner()) = known.clone();
-        let goal = place.and_then(|place| answers[place].clone().ok());
-        let round = Round { leader: goal.as_ref(), listed: listed.as_deref(), known: &known };
-        let standings = nodes.iter().enumerate().map(|(place, node)| {
-            let (status, round) = (answers[place].clone(), &round);
+        *self.known_ids.lock() = known_ids.clone();
+        let goal = index.and_then(|index| responses[index].clone().ok());
+        let round =
+            Round { leader: goal.as_ref(), listed: listed.as_deref(), known_ids: &known_ids };
+        let statuses = nodes.iter().enumerate().map(|(index, node)| {
+            let (status, round) = (responses[index].clone(), &round);
             let is_proxy = proxies.contains(&node);
             async move {
-                let standing = match is_proxy {
+                let member_status = match is_proxy {
                     true => Standing::Unknown("another member answers at its port `client`".into()),
-                    false => self.stands(place, node, status, round).await,
+                    false => self.check_member(index, node, status, round).await,
                 };
-                (node.clone(), standing)
+                (node.clone(), member_status)
             }
         });
-        join_all(standings).await
+        join_all(statuses).await
     }
 
-    async fn stands(
+    async fn check_member(
         &self,
-        place: usize,
+        index: usize,
         node: &NodeId,
-        status: Result<Status, String>,
+        status: Result<Status, Error>,
         round: &Round<'_>,
     ) -> Standing {
         let applied = match round.position(node, &status) {
             Ok(applied) => applied,
-            Err(standing) => return standing,
+            Err(member_status) => return member_status,
         };
         let goal = round.leader.map_or(applied, |leader| leader.applied);
-        let again = || -> BoxFuture<'_, Result<u64, Standing>> {
-            Box::pin(async move { round.position(node, &self.status(place, STATUS).await) })
+        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+            Box::pin(async move { round.position(node, &self.status(index, STATUS_TIMEOUT).await) })
         };
-        keeps_up(goal, applied, "log entries", again).await
+        await_catch_up(goal, applied, "log entries", refresh).await
     }
 }
 
@@ -151,63 +156,65 @@ pub(super) struct Round<'a> {
     /// The IDs that the leader lists. `None`: it did not answer.
     listed: Option<&'a [String]>,
     /// All IDs that the nodes have had.
-    known: &'a BTreeMap<String, NodeId>,
+    known_ids: &'a BTreeMap<String, NodeId>,
 }
 
 impl Round<'_> {
     /// Returns how far a member has applied the log, or its state if it has another problem.
-    fn position(&self, node: &NodeId, status: &Result<Status, String>) -> Result<u64, Standing> {
+    fn position(&self, node: &NodeId, status: &Result<Status, Error>) -> Result<u64, Standing> {
         let status = match status {
             Ok(status) => status,
-            Err(why) => return Err(Standing::Absent(self.absent(node, why))),
+            Err(error) => return Err(Standing::Absent(self.explain_absence(node, error))),
         };
-        match self.trouble(node, status) {
-            Some(standing) => Err(standing),
+        match self.find_problem(node, status) {
+            Some(member_status) => Err(member_status),
             None => Ok(status.applied),
         }
     }
 
     /// Explains why a member is absent. A member that does not answer may also have been removed from the list.
-    fn absent(&self, node: &NodeId, why: &str) -> String {
-        let own: Vec<_> = self.known.iter().filter(|(_, of)| *of == node).collect();
-        let gone = |ids: &[String]| !own.is_empty() && own.iter().all(|(id, _)| !ids.contains(id));
-        match self.listed.is_some_and(gone) {
-            true => format!("{why}; it is no longer in the member list"),
-            false => why.to_string(),
+    fn explain_absence(&self, node: &NodeId, error: &Error) -> String {
+        let node_ids: Vec<_> = self.known_ids.iter().filter(|(_, owner)| *owner == node).collect();
+        let is_removed = |ids: &[String]| {
+            !node_ids.is_empty() && node_ids.iter().all(|(id, _)| !ids.contains(id))
+        };
+        match self.listed.is_some_and(is_removed) {
+            true => format!("{error}; it is no longer in the member list"),
+            false => error.to_string(),
         }
     }
 
-    fn trouble(&self, node: &NodeId, status: &Status) -> Option<Standing> {
-        let behind = |why: String| Some(Standing::Behind(why));
+    fn find_problem(&self, node: &NodeId, status: &Status) -> Option<Standing> {
+        let behind = |reason: String| Some(Standing::Behind(reason));
         // Report the member's own errors first, because they also include `etcdserver: no leader`.
         if !status.errors.is_empty() {
             return behind(format!("it reports {}", status.errors.join(", ")));
         }
-        let Some(follows) = &status.leader else { return behind("it has no leader".into()) };
+        let Some(followed) = &status.leader else { return behind("it has no leader".into()) };
         let Some(leader) = self.leader else {
             return behind("the leader of the majority does not answer".into());
         };
         if status.cluster != leader.cluster {
             return Some(Standing::Absent("it is a member of another cluster".into()));
         }
-        if *follows != leader.id {
+        if *followed != leader.id {
             return behind("it follows another leader than the majority".into());
         }
         if let Some(listed) = self.listed {
             if !listed.contains(&status.id) {
-                let why = format!("its ID {} is not in the member list", hex(&status.id));
-                return Some(Standing::Absent(why));
+                let reason = format!("its ID {} is not in the member list", hex(&status.id));
+                return Some(Standing::Absent(reason));
             }
-            let former = |(id, of): &(&String, &NodeId)| {
-                *of == node && **id != status.id && listed.contains(id)
+            let former = |(id, owner): &(&String, &NodeId)| {
+                *owner == node && **id != status.id && listed.contains(id)
             };
-            if let Some((id, _)) = self.known.iter().find(former) {
-                let why =
+            if let Some((id, _)) = self.known_ids.iter().find(former) {
+                let reason =
                     "it returned with a new ID, and its former ID is still in the member list";
-                return behind(format!("{why} ({})", hex(id)));
+                return behind(format!("{reason} ({})", hex(id)));
             }
         }
-        status.learner.then(|| Standing::Behind("it is a learner, which cannot vote".into()))
+        status.is_learner.then(|| Standing::Behind("it is a learner, which cannot vote".into()))
     }
 }
 
@@ -227,21 +234,22 @@ mod tests {
     }
 
     /// Returns the result for n2, whose ID was 2, while member 1 leads and has this list of members.
-    fn stands(says: Result<Status, String>, listed: &[&str]) -> Result<u64, Standing> {
+    fn position(status_result: Result<Status, Error>, listed: &[&str]) -> Result<u64, Standing> {
         let leader = status("1", Some("1"));
         let listed: Vec<String> = listed.iter().map(|id| id.to_string()).collect();
-        let known = [("1".to_string(), "n1".into()), ("2".to_string(), NodeId::new("n2"))].into();
-        let round = Round { leader: Some(&leader), listed: Some(&listed), known: &known };
-        round.position(&"n2".into(), &says)
+        let known_ids =
+            [("1".to_string(), "n1".into()), ("2".to_string(), NodeId::new("n2"))].into();
+        let round = Round { leader: Some(&leader), listed: Some(&listed), known_ids: &known_ids };
+        round.position(&"n2".into(), &status_result)
     }
 
-    fn wrong(says: Result<Status, String>, listed: &[&str]) -> String {
-        stands(says, listed).unwrap_err().words()
+    fn describe_problem(status_result: Result<Status, Error>, listed: &[&str]) -> String {
+        position(status_result, listed).unwrap_err().words()
     }
 
     #[test]
     fn healthy_follower_reports_its_position() {
-        assert_eq!(stands(Ok(status("2", Some("1"))), &["1", "2"]), Ok(40));
+        assert_eq!(position(Ok(status("2", Some("1"))), &["1", "2"]), Ok(40));
     }
 
     #[test]
@@ -249,38 +257,44 @@ mod tests {
         let follower = || status("2", Some("1"));
         let both = ["1", "2"];
         let alarm = Status { errors: vec!["alarm:NOSPACE".into()], ..follower() };
-        assert_eq!(wrong(Ok(alarm), &both), "behind: it reports alarm:NOSPACE");
-        assert_eq!(wrong(Ok(status("2", None)), &both), "behind: it has no leader");
-        let astray = wrong(Ok(status("2", Some("2"))), &both);
-        assert_eq!(astray, "behind: it follows another leader than the majority");
-        let learner = Status { learner: true, ..follower() };
-        assert_eq!(wrong(Ok(learner), &both), "behind: it is a learner, which cannot vote");
+        assert_eq!(describe_problem(Ok(alarm), &both), "behind: it reports alarm:NOSPACE");
+        assert_eq!(describe_problem(Ok(status("2", None)), &both), "behind: it has no leader");
+        let other_leader = describe_problem(Ok(status("2", Some("2"))), &both);
+        assert_eq!(other_leader, "behind: it follows another leader than the majority");
+        let learner = Status { is_learner: true, ..follower() };
+        assert_eq!(
+            describe_problem(Ok(learner), &both),
+            "behind: it is a learner, which cannot vote"
+        );
         let elsewhere = Status { cluster: "8".into(), ..follower() };
-        assert_eq!(wrong(Ok(elsewhere), &both), "absent: it is a member of another cluster");
+        assert_eq!(
+            describe_problem(Ok(elsewhere), &both),
+            "absent: it is a member of another cluster"
+        );
     }
 
     #[test]
     fn member_id_must_match_the_leaders_list() {
         let new = || Ok(status("31", Some("1")));
         let unlisted = "absent: its ID 1f is not in the member list";
-        assert_eq!(wrong(new(), &["1", "2"]), unlisted);
-        let counted = "behind: it returned with a new ID, and its former ID is still in the member \
-                       list (2)";
-        assert_eq!(wrong(new(), &["1", "2", "31"]), counted);
-        assert_eq!(stands(new(), &["1", "31"]), Ok(40));
-        let refused = || Err("no connection".to_string());
-        assert_eq!(wrong(refused(), &["1", "2"]), "absent: no connection");
-        let gone = "absent: no connection; it is no longer in the member list";
-        assert_eq!(wrong(refused(), &["1"]), gone);
+        assert_eq!(describe_problem(new(), &["1", "2"]), unlisted);
+        let still_listed = "behind: it returned with a new ID, and its former ID is still in the \
+                            member list (2)";
+        assert_eq!(describe_problem(new(), &["1", "2", "31"]), still_listed);
+        assert_eq!(position(new(), &["1", "31"]), Ok(40));
+        let refused = || Err(Error::external("no connection"));
+        assert_eq!(describe_problem(refused(), &["1", "2"]), "absent: no connection");
+        let removed = "absent: no connection; it is no longer in the member list";
+        assert_eq!(describe_problem(refused(), &["1"]), removed);
     }
 
     #[test]
     fn status_is_parsed_from_gateway_json() {
-        let answer = json!({
+        let response = json!({
             "header": {"cluster_id": "7", "member_id": "2", "revision": "1", "raft_term": "3"},
             "version": "3.4.23", "leader": "1", "raftIndex": "41", "raftAppliedIndex": "40",
         });
-        assert_eq!(Status::read(&answer), Some(status("2", Some("1"))));
-        assert_eq!(Status::read(&json!({"error": "not found"})), None);
+        assert_eq!(Status::parse(&response), Some(status("2", Some("1"))));
+        assert_eq!(Status::parse(&json!({"error": "not found"})), None);
     }
 }

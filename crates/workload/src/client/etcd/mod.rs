@@ -26,41 +26,38 @@ use super::health::Health;
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::error::{Error, EtcdError, Unready};
 use firedrill_check::history::{self, Call, Outcome, Process, Standing};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
-use gateway::{Access, Gateway, Members, unchanged};
+use gateway::{Access, Gateway, Members, revision_equals};
 use login::Login;
 use objects::Objects;
 
 const NAME: &str = "etcd";
 
 /// How long `prepare` waits for etcd to answer.
-const PREPARE: Duration = Duration::from_secs(30);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Refusals that another attempt does not change, with their remedies.
-const REFUSALS: [(&str, &str); 4] = [
-    ("authentication failed", "check `username` and `password`"),
-    ("user name is empty", "etcd has users: set `username` and `password`"),
-    (
-        "permission denied",
-        "the user must be allowed to read and write keys that begin with `firedrill/`",
-    ),
-    (
-        "CommonName",
-        "etcd with users refuses this client certificate over its JSON gateway: set `username`, \
-         `password`, and a `cert` without a common name",
-    ),
+/// Adds a remedy to an error.
+type Remedy = fn(Box<Error>) -> EtcdError;
+
+/// etcd's messages of refusals that another attempt does not change. Its codes do not distinguish them.
+const REFUSALS: [(&str, Remedy); 4] = [
+    ("authentication failed", EtcdError::WrongCredentials),
+    ("user name is empty", EtcdError::LoginRequired),
+    ("permission denied", EtcdError::PermissionDenied),
+    ("CommonName", EtcdError::CommonName),
 ];
 
 /// The timeout of a health probe.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The timeout for a member to name the leader.
-const STATUS: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The timeout for a member to remove the data of a run.
-const REMOVAL: Duration = Duration::from_secs(5);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The driver for etcd.
 #[derive(Debug, Clone)]
@@ -70,7 +67,7 @@ pub struct Etcd {
     model: Model,
     keys: u32,
     timeout: Duration,
-    known: members::Known,
+    known_ids: members::KnownIds,
     owners: identity::Owners,
     /// The health of the members, shared by all clients.
     health: Arc<Health>,
@@ -88,20 +85,18 @@ impl Etcd {
     ) -> Result<Etcd, ClientError> {
         let nodes = book.serving("client");
         for node in &nodes {
-            let known = book.endpoints(node).into_keys().collect::<Vec<_>>();
-            if !known.iter().any(|name| name == "client") {
-                let known = if known.is_empty() { "none".to_string() } else { known.join(", ") };
-                let what = "has no endpoint `client`";
-                return Err(error(format!("node {node} {what} (it has: {known})")));
+            let endpoints = book.endpoints(node).into_keys().collect::<Vec<_>>();
+            if !endpoints.iter().any(|name| name == "client") {
+                return Err(client_error(Error::MissingEndpoint { node: node.clone(), endpoints }));
             }
         }
         if nodes.is_empty() {
-            return Err(error("no node to connect to".into()));
+            return Err(client_error(Error::NoNodes));
         }
-        let tls = tls::plain().map_err(|e| error(e.to_string()))?;
+        let tls = tls::plain().map_err(client_error)?;
         let access = Access { scheme: "http", tls, login: None };
         let members = Arc::new(Members { nodes, book: book.clone(), access });
-        let (objects, known) = (Objects::new(run), Default::default());
+        let (objects, known_ids) = (Objects::new(run), Default::default());
         let health = health(&members, objects.clone());
         Ok(Etcd {
             members,
@@ -109,7 +104,7 @@ impl Etcd {
             model,
             keys,
             timeout,
-            known,
+            known_ids,
             owners: Default::default(),
             health,
         })
@@ -123,11 +118,10 @@ impl Etcd {
     ) -> Result<Etcd, ClientError> {
         let login = login.map(Login::new);
         let access = match tls {
-            Some(tls) => Access {
-                scheme: "https",
-                tls: tls.config().map_err(|e| error(e.to_string()))?,
-                login,
-            },
+            Some(tls) => {
+                let tls = tls.config().map_err(client_error)?;
+                Access { scheme: "https", tls, login }
+            }
             None => Access { login, ..self.members.access.clone() },
         };
         let Members { nodes, book, .. } = &*self.members;
@@ -137,62 +131,68 @@ impl Etcd {
     }
 
     fn gateway(&self, first: usize) -> Result<Gateway, ClientError> {
-        Gateway::new(Arc::clone(&self.members), first, self.timeout).map_err(error)
+        Gateway::new(Arc::clone(&self.members), first, self.timeout).map_err(client_error)
     }
 
     /// Finds out why a member does not answer as expected.
-    async fn explain(&self, place: usize, why: String) -> Failure {
+    async fn explain(&self, index: usize, error: Error) -> Failure {
         let Members { nodes, book, access } = &*self.members;
-        let address = book.endpoint(&nodes[place], "client");
+        let address = book.endpoint(&nodes[index], "client");
         let url = address.map(|address| format!("{}://{address}/health", access.scheme));
         match tls::wrong_scheme(url.as_deref()).await {
-            Some(why) => Failure::tls(why.into()).at(&nodes[place]),
-            None => classify(why),
+            Some(reason) => {
+                Failure::tls(Error::TlsMismatch(reason.into())).at_server(&nodes[index])
+            }
+            None => classify(error),
         }
     }
 
     /// Opens the bank accounts that do not exist yet. For other models, only reads a key to check that etcd answers.
-    async fn open(&self, etcd: &mut Gateway) -> Result<(), String> {
+    async fn open_accounts(&self, etcd: &mut Gateway) -> Result<(), Error> {
         let deadline = || Instant::now() + self.timeout.max(Duration::from_secs(1));
-        let any = [self.objects.account(0)];
-        etcd.snapshot(&any, false, deadline()).await.map_err(|t| t.why)?;
+        let any_key = [self.objects.account(0)];
+        etcd.snapshot(&any_key, false, deadline()).await.map_err(|e| e.error)?;
         let accounts = if self.model == Model::Bank { self.keys.max(2) } else { 0 };
         for account in 0..accounts {
             let name = self.objects.account(account);
-            let absent = vec![unchanged(&name, 0)];
+            let absent = vec![revision_equals(&name, 0)];
             let put = [(name, Model::OPENING_BALANCE.to_string())];
-            etcd.commit(absent, &put, deadline()).await.map_err(|t| t.why)?;
+            etcd.commit(absent, &put, deadline()).await.map_err(|e| e.error)?;
         }
         Ok(())
     }
 }
 
 /// Adds the remedy for a refusal that another attempt does not change.
-fn classify(why: String) -> Failure {
-    match REFUSALS.iter().find(|(refusal, _)| why.contains(refusal)) {
-        Some((_, remedy)) => Failure::settings(format!("{why}; {remedy}")),
-        None if why.contains(tls::REJECTED) => Failure::tls(why),
-        None if why.contains("authentication is not enabled") => {
-            format!("{why}; remove `username`, or enable authentication").into()
+fn classify(error: Error) -> Failure {
+    let message = error.to_string();
+    match REFUSALS.iter().find(|(refusal, _)| message.contains(refusal)) {
+        Some((_, remedy)) => Failure::settings(remedy(error.into())),
+        None if matches!(error.without_context(), Error::CertificateRejected(_)) => {
+            Failure::tls(error)
         }
-        None => why.into(),
+        // etcd's message, whose code is that of other errors too.
+        None if message.contains("authentication is not enabled") => {
+            EtcdError::AuthenticationDisabled(error.into()).into()
+        }
+        None => error.into(),
     }
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: NAME, why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: NAME, error: error.into() }
 }
 
 /// Probes a member with a linearizable read, which needs a majority, as the clients' own requests do.
 fn health(members: &Arc<Members>, objects: Objects) -> Arc<Health> {
     let nodes = members.nodes.len();
     let members = Arc::clone(members);
-    let probe = move |place| -> BoxFuture<'static, bool> {
-        let gateway = Gateway::new(Arc::clone(&members), place, PROBE);
-        let any = [objects.account(0)];
+    let probe = move |index| -> BoxFuture<'static, bool> {
+        let gateway = Gateway::new(Arc::clone(&members), index, PROBE_TIMEOUT);
+        let any_key = [objects.account(0)];
         Box::pin(async move {
             let Ok(mut etcd) = gateway else { return false };
-            etcd.snapshot(&any, false, Instant::now() + PROBE).await.is_ok()
+            etcd.snapshot(&any_key, false, Instant::now() + PROBE_TIMEOUT).await.is_ok()
         })
     };
     Health::new(nodes, Box::new(probe))
@@ -211,20 +211,21 @@ impl Driver for Etcd {
             let next = AtomicUsize::new(0);
             let attempt = || async {
                 let first = next.fetch_add(1, Ordering::Relaxed) % self.members.nodes.len();
-                let mut etcd = self.gateway(first).map_err(|e| e.why)?;
-                match self.open(&mut etcd).await {
+                let mut etcd = self.gateway(first).map_err(|e| e.error)?;
+                match self.open_accounts(&mut etcd).await {
                     Ok(()) => Ok(()),
-                    Err(why) => Err(self.explain(first, why).await),
+                    Err(error) => Err(self.explain(first, error).await),
                 }
             };
-            retry(PREPARE, "etcd was not ready", attempt).await.map_err(error)
+            retry(PREPARE_TIMEOUT, Unready::Etcd, attempt).await.map_err(client_error)
         })
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async move {
-            let asked = (0..self.members.nodes.len()).map(|place| self.status(place, STATUS));
-            self.leader_of(&join_all(asked).await).await.map(|(_, node)| node)
+            let requests =
+                (0..self.members.nodes.len()).map(|index| self.status(index, STATUS_TIMEOUT));
+            self.leader_of(&join_all(requests).await).await.map(|(_, node)| node)
         })
     }
 
@@ -235,18 +236,18 @@ impl Driver for Etcd {
     ) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async move {
             let deadline = Instant::now() + self.timeout;
-            let place = self.members.nodes.iter().position(|id| id == node)?;
-            let mut etcd = match self.gateway(place) {
+            let index = self.members.nodes.iter().position(|id| id == node)?;
+            let mut etcd = match self.gateway(index) {
                 Ok(etcd) => etcd,
-                Err(e) => return Some(Outcome::Fail(e.why.into())),
+                Err(e) => return Some(Outcome::Fail(e.error.into())),
             };
             let read = self.objects.read(&mut etcd, call, true, deadline).await?;
-            Some(read.map_or_else(|trouble| Outcome::Fail(trouble.why.into()), Outcome::Ok))
+            Some(read.map_or_else(|failure| Outcome::Fail(failure.error.into()), Outcome::Ok))
         })
     }
 
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
-        Box::pin(async { Some(self.ask_members().await) })
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        Box::pin(async { Some(self.check_members().await) })
     }
 
     fn members(&self) -> BoxFuture<'_, Option<history::Members>> {
@@ -257,18 +258,18 @@ impl Driver for Etcd {
         Some(format!("the keys with the prefix `{}/`", self.objects.prefix))
     }
 
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async {
-            let mut etcd = self.gateway(0).map_err(|e| e.why)?;
+            let mut etcd = self.gateway(0).map_err(|e| e.error)?;
             let mut deleted = Ok(());
             // After an error, the gateway continues with the next member.
             for _ in &self.members.nodes {
-                deleted = etcd.delete(&self.objects.prefix, Instant::now() + REMOVAL).await;
+                deleted = etcd.delete(&self.objects.prefix, Instant::now() + REMOVAL_TIMEOUT).await;
                 if deleted.is_ok() {
                     break;
                 }
             }
-            deleted.map_err(|trouble| trouble.why)
+            deleted.map_err(|failure| failure.error)
         })
     }
 }
@@ -284,21 +285,21 @@ struct Connection {
 }
 
 impl Connection {
-    /// The member that it asks next.
-    fn place(&self) -> usize {
-        self.health.choose(self.home, |place| self.etcd.is_open(place))
+    /// Returns the index of the member for the next request.
+    fn next_member(&self) -> usize {
+        self.health.choose(self.home, |index| self.etcd.is_open(index))
     }
 }
 
 impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         let deadline = Instant::now() + self.timeout;
-        let place = self.place();
-        self.etcd.turn_to(place);
-        let answer = self.objects.ask(&mut self.etcd, call, deadline);
-        Box::pin(self.health.observe(place, answer, Outcome::is_ok))
+        let index = self.next_member();
+        self.etcd.switch_to(index);
+        let response = self.objects.execute(&mut self.etcd, call, deadline);
+        Box::pin(self.health.observe(index, response, Outcome::is_ok))
     }
     fn node(&self, _call: &Call) -> Option<NodeId> {
-        self.etcd.at(self.place()).cloned()
+        self.etcd.node_at(self.next_member()).cloned()
     }
 }

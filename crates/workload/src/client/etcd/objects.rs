@@ -12,13 +12,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use super::exchange::Trouble;
-use super::gateway::{Cell, Gateway, holds, unchanged};
+use super::exchange::RequestError;
+use super::gateway::{Gateway, VersionedValue, revision_equals, value_equals};
+use crate::error::EtcdError;
 use firedrill_check::history::{Call, Key, Message, Outcome, Reply, Step};
 
 /// How a call continues after its keys have been read.
 enum Decision {
-    Answer(Reply),
+    Return(Reply),
     Refuse(String),
     Write(Vec<(String, String)>, Reply),
 }
@@ -29,14 +30,14 @@ pub(super) struct Objects {
     pub(super) prefix: Arc<str>,
 }
 
-fn failed(why: impl Into<Arc<str>>) -> Outcome {
-    Outcome::Fail(why.into())
+fn failed(reason: impl Into<Arc<str>>) -> Outcome {
+    Outcome::Fail(reason.into())
 }
 
-fn in_doubt_is_unknown(trouble: Trouble) -> Outcome {
-    match trouble.definite {
-        true => Outcome::Fail(trouble.why.into()),
-        false => Outcome::Unknown(trouble.why.into()),
+fn write_outcome(failure: RequestError) -> Outcome {
+    match failure.is_definite {
+        true => Outcome::Fail(failure.error.into()),
+        false => Outcome::Unknown(failure.error.into()),
     }
 }
 
@@ -57,21 +58,26 @@ impl Objects {
 
     /// Carries out a call. A read that fails has the outcome `Fail`. A change that fails is `Unknown`, unless etcd
     /// refused it.
-    pub(super) async fn ask(&self, etcd: &mut Gateway, call: &Call, deadline: Instant) -> Outcome {
+    pub(super) async fn execute(
+        &self,
+        etcd: &mut Gateway,
+        call: &Call,
+        deadline: Instant,
+    ) -> Outcome {
         if let Some(read) = self.read(etcd, call, false, deadline).await {
-            return read.map_or_else(|trouble| failed(trouble.why), Outcome::Ok);
+            return read.map_or_else(|failure| failed(failure.error), Outcome::Ok);
         }
         match call {
             Call::Write { key, value } => {
                 let put = [(self.name("register", *key), value.to_string())];
                 let written = etcd.commit(vec![], &put, deadline).await;
-                written.map_or_else(in_doubt_is_unknown, |_| Outcome::Ok(Reply::Done))
+                written.map_or_else(write_outcome, |_| Outcome::Ok(Reply::Done))
             }
             Call::Cas { key, from, to } => {
                 let name = self.name("register", *key);
-                let compare = vec![holds(&name, &from.to_string())];
+                let compare = vec![value_equals(&name, &from.to_string())];
                 let swapped = etcd.commit(compare, &[(name, to.to_string())], deadline).await;
-                swapped.map_or_else(in_doubt_is_unknown, |s| Outcome::Ok(Reply::Swapped(s)))
+                swapped.map_or_else(write_outcome, |s| Outcome::Ok(Reply::Swapped(s)))
             }
             _ => self.transact(etcd, call, deadline).await,
         }
@@ -85,60 +91,60 @@ impl Objects {
         call: &Call,
         serializable: bool,
         deadline: Instant,
-    ) -> Option<Result<Reply, Trouble>> {
+    ) -> Option<Result<Reply, RequestError>> {
         if !call.is_read() {
             return None;
         }
         Some(match call {
             Call::ReadLog { key, from } => {
                 let (first, end) = (self.message(*key, *from), self.name("log", *key) + "0");
-                let found = etcd.range(&first, &end, serializable, deadline).await;
-                found.and_then(|found| self.messages(*key, *from, &found))
+                let entries = etcd.range(&first, &end, serializable, deadline).await;
+                entries.and_then(|entries| self.messages(*key, *from, &entries))
             }
             Call::Balances => {
                 let (first, end) = (self.account(0), format!("{}/bank0", self.prefix));
-                let found = etcd.range(&first, &end, serializable, deadline).await;
-                found.and_then(|found| balances(&found))
+                let entries = etcd.range(&first, &end, serializable, deadline).await;
+                entries.and_then(|entries| balances(&entries))
             }
             _ => {
-                let names = self.touched(call);
+                let names = self.keys_of(call);
                 let cells = etcd.snapshot(&names, serializable, deadline).await;
                 cells.and_then(|cells| match self.decide(call, &names, &cells)? {
-                    Decision::Answer(reply) => Ok(reply),
-                    _ => Err(garbled("read", "a change")),
+                    Decision::Return(reply) => Ok(reply),
+                    _ => Err(RequestError::definite(EtcdError::ReadIsChange)),
                 })
             }
         })
     }
 
     async fn transact(&self, etcd: &mut Gateway, call: &Call, deadline: Instant) -> Outcome {
-        let names = self.touched(call);
-        let mut races = 0;
+        let names = self.keys_of(call);
+        let mut conflicts = 0;
         loop {
-            let decided = match etcd.snapshot(&names, false, deadline).await {
+            let decision = match etcd.snapshot(&names, false, deadline).await {
                 Ok(cells) => self.decide(call, &names, &cells).map(|d| (d, cells)),
-                Err(trouble) => Err(trouble),
+                Err(failure) => Err(failure),
             };
-            let (puts, reply, cells) = match decided {
+            let (puts, reply, cells) = match decision {
                 // No change has been sent yet.
-                Err(trouble) => return failed(trouble.why),
-                Ok((Decision::Answer(reply), _)) => return Outcome::Ok(reply),
-                Ok((Decision::Refuse(why), _)) => return failed(why),
+                Err(failure) => return failed(failure.error),
+                Ok((Decision::Return(reply), _)) => return Outcome::Ok(reply),
+                Ok((Decision::Refuse(reason), _)) => return failed(reason),
                 Ok((Decision::Write(puts, reply), cells)) => (puts, reply, cells),
             };
             let all = names.iter().zip(&cells);
-            let compare = all.map(|(name, cell)| unchanged(name, cell.revision)).collect();
+            let compare = all.map(|(name, cell)| revision_equals(name, cell.revision)).collect();
             match etcd.commit(compare, &puts, deadline).await {
                 Ok(true) => return Outcome::Ok(reply),
-                Err(trouble) => return in_doubt_is_unknown(trouble),
-                Ok(false) if Instant::now() < deadline => races += 1,
-                Ok(false) => return failed(format!("lost {} races for the object", races + 1)),
+                Err(failure) => return write_outcome(failure),
+                Ok(false) if Instant::now() < deadline => conflicts += 1,
+                Ok(false) => return failed(format!("lost {} races for the object", conflicts + 1)),
             }
         }
     }
 
     /// Returns the keys that a call reads or changes, without duplicates.
-    fn touched(&self, call: &Call) -> Vec<String> {
+    fn keys_of(&self, call: &Call) -> Vec<String> {
         let mut names = match call {
             Call::Read { key } | Call::Write { key, .. } | Call::Cas { key, .. } => {
                 vec![self.name("register", *key)]
@@ -162,36 +168,42 @@ impl Objects {
     }
 
     /// Computes the result of a call from the values of its keys.
-    fn decide(&self, call: &Call, names: &[String], cells: &[Cell]) -> Result<Decision, Trouble> {
-        let held: BTreeMap<&str, Option<&str>> = names
+    fn decide(
+        &self,
+        call: &Call,
+        names: &[String],
+        cells: &[VersionedValue],
+    ) -> Result<Decision, RequestError> {
+        let stored: BTreeMap<&str, Option<&str>> = names
             .iter()
             .map(String::as_str)
             .zip(cells.iter().map(|c| c.value.as_deref()))
             .collect();
-        let held = |name: &str| held.get(name).copied().flatten();
-        let only = names.first().map(String::as_str).unwrap_or_default();
-        let write = |text: String, reply| Decision::Write(vec![(only.to_string(), text)], reply);
+        let stored = |name: &str| stored.get(name).copied().flatten();
+        let first_key = names.first().map(String::as_str).unwrap_or_default();
+        let write =
+            |text: String, reply| Decision::Write(vec![(first_key.to_string(), text)], reply);
         Ok(match call {
-            Call::Read { .. } => Decision::Answer(Reply::Value(parse(held(only))?)),
+            Call::Read { .. } => Decision::Return(Reply::Value(parse(stored(first_key))?)),
             Call::Total { .. } => {
-                Decision::Answer(Reply::Value(Some(parse(held(only))?.unwrap_or(0))))
+                Decision::Return(Reply::Value(Some(parse(stored(first_key))?.unwrap_or(0))))
             }
             Call::Elements { .. } => {
-                Decision::Answer(Reply::Values(parse(held(only))?.unwrap_or_default()))
+                Decision::Return(Reply::Values(parse(stored(first_key))?.unwrap_or_default()))
             }
             Call::Add { delta, .. } => {
-                let total: i64 = parse(held(only))?.unwrap_or(0);
+                let total: i64 = parse(stored(first_key))?.unwrap_or(0);
                 write(total.saturating_add(*delta).to_string(), Reply::Done)
             }
             Call::Insert { element, .. } | Call::Enqueue { element, .. } => {
-                let mut all: Vec<i64> = parse(held(only))?.unwrap_or_default();
+                let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
                 all.push(*element);
                 write(text(&all), Reply::Done)
             }
             Call::Dequeue { .. } => {
-                let mut all: Vec<i64> = parse(held(only))?.unwrap_or_default();
+                let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
                 match all.is_empty() {
-                    true => Decision::Answer(Reply::Value(None)),
+                    true => Decision::Return(Reply::Value(None)),
                     false => {
                         let head = all.remove(0);
                         write(text(&all), Reply::Value(Some(head)))
@@ -199,20 +211,20 @@ impl Objects {
                 }
             }
             Call::Append { key, message } => {
-                let length: u64 = parse(held(only))?.unwrap_or(0);
+                let length: u64 = parse(stored(first_key))?.unwrap_or(0);
                 let entry = (self.message(*key, length), text(message));
-                let puts = vec![(only.to_string(), (length + 1).to_string()), entry];
+                let puts = vec![(first_key.to_string(), (length + 1).to_string()), entry];
                 Decision::Write(puts, Reply::Offset(length))
             }
             Call::Transfer { from, to, amount } => {
                 let (payer, payee) = (self.account(*from), self.account(*to));
                 transfer(
-                    (payer.clone(), parse(held(&payer))?),
-                    (payee.clone(), parse(held(&payee))?),
+                    (payer.clone(), parse(stored(&payer))?),
+                    (payee.clone(), parse(stored(&payee))?),
                     *amount,
                 )
             }
-            Call::Txn { steps } => self.transaction(steps, held)?,
+            Call::Txn { steps } => self.transaction(steps, stored)?,
             Call::Write { .. } | Call::Cas { .. } | Call::ReadLog { .. } | Call::Balances => {
                 Decision::Refuse(format!("{call:?} is not a transaction"))
             }
@@ -223,85 +235,89 @@ impl Objects {
     fn transaction<'a>(
         &self,
         steps: &[Step],
-        held: impl Fn(&str) -> Option<&'a str>,
-    ) -> Result<Decision, Trouble> {
+        stored: impl Fn(&str) -> Option<&'a str>,
+    ) -> Result<Decision, RequestError> {
         let (mut lists, mut changed) = (BTreeMap::<String, Vec<i64>>::new(), vec![]);
         let mut replies = vec![];
         for step in steps {
             let (Step::Append { key, .. } | Step::Read { key }) = step;
             let name = self.name("list", *key);
             if !lists.contains_key(&name) {
-                lists.insert(name.clone(), parse(held(&name))?.unwrap_or_default());
+                lists.insert(name.clone(), parse(stored(&name))?.unwrap_or_default());
             }
-            let list = lists.entry(name.clone()).or_default();
+            let list_members = lists.entry(name.clone()).or_default();
             replies.push(match step {
-                Step::Read { .. } => Some(list.clone()),
+                Step::Read { .. } => Some(list_members.clone()),
                 Step::Append { value, .. } => {
-                    list.push(*value);
+                    list_members.push(*value);
                     changed.push(name);
                     None
                 }
             });
         }
         lists.retain(|name, _| changed.contains(name));
-        let puts: Vec<_> = lists.into_iter().map(|(name, list)| (name, text(&list))).collect();
+        let puts: Vec<_> =
+            lists.into_iter().map(|(name, list_members)| (name, text(&list_members))).collect();
         let reply = Reply::Txn(replies.into());
         Ok(match puts.is_empty() {
-            true => Decision::Answer(reply),
+            true => Decision::Return(reply),
             false => Decision::Write(puts, reply),
         })
     }
 
     /// Parses the messages, and checks that their offsets have no gaps.
-    fn messages(&self, key: Key, from: u64, found: &[(String, String)]) -> Result<Reply, Trouble> {
+    fn messages(
+        &self,
+        key: Key,
+        from: u64,
+        entries: &[(String, String)],
+    ) -> Result<Reply, RequestError> {
         let mut messages: Vec<Message> = vec![];
-        for (offset, (name, value)) in (from..).zip(found) {
+        for (offset, (name, value)) in (from..).zip(entries) {
             if *name != self.message(key, offset) {
-                return Err(garbled(name, "a gap in the log before it"));
+                return Err(RequestError::definite(EtcdError::GapInLog { key: name.clone() }));
             }
-            messages.push(parse(Some(value))?.ok_or_else(|| garbled(name, "nothing"))?);
+            let missing = || RequestError::definite(EtcdError::NoMessage { key: name.clone() });
+            messages.push(parse(Some(value))?.ok_or_else(missing)?);
         }
         Ok(Reply::Messages(messages.into()))
     }
 }
 
 fn transfer(
-    (payer, has): (String, Option<i64>),
-    (payee, gets): (String, Option<i64>),
+    (payer, payer_balance): (String, Option<i64>),
+    (payee, payee_balance): (String, Option<i64>),
     amount: i64,
 ) -> Decision {
-    match (has, gets) {
-        (Some(has), Some(_)) if has < amount => {
-            Decision::Refuse(format!("the account holds {has}, {amount} would overdraw it"))
-        }
-        (Some(has), Some(gets)) if payer != payee => {
-            let puts =
-                vec![(payer, (has - amount).to_string()), (payee, (gets + amount).to_string())];
+    match (payer_balance, payee_balance) {
+        (Some(payer_balance), Some(_)) if payer_balance < amount => Decision::Refuse(format!(
+            "the account holds {payer_balance}, {amount} would overdraw it"
+        )),
+        (Some(payer_balance), Some(payee_balance)) if payer != payee => {
+            let puts = vec![
+                (payer, (payer_balance - amount).to_string()),
+                (payee, (payee_balance + amount).to_string()),
+            ];
             Decision::Write(puts, Reply::Done)
         }
-        (Some(_), Some(_)) => Decision::Answer(Reply::Done),
+        (Some(_), Some(_)) => Decision::Return(Reply::Done),
         _ => Decision::Refuse("no such account".to_string()),
     }
 }
 
-fn balances(found: &[(String, String)]) -> Result<Reply, Trouble> {
+fn balances(entries: &[(String, String)]) -> Result<Reply, RequestError> {
     let balance = |(name, value): &(String, String)| {
         let account = name.rsplit('/').next().and_then(|n| n.parse().ok());
-        let account: Key = account.ok_or_else(|| garbled(name, "no account number"))?;
+        let invalid = || RequestError::definite(EtcdError::NoAccountNumber { key: name.clone() });
+        let account: Key = account.ok_or_else(invalid)?;
         Ok((account, parse(Some(value))?.unwrap_or(0)))
     };
-    Ok(Reply::Balances(Box::new(found.iter().map(balance).collect::<Result<_, _>>()?)))
+    Ok(Reply::Balances(Box::new(entries.iter().map(balance).collect::<Result<_, _>>()?)))
 }
 
-fn garbled(place: &str, found: &str) -> Trouble {
-    Trouble {
-        why: format!("{place} contains a value that firedrill did not write: {found}"),
-        definite: true,
-    }
-}
-
-fn parse<T: DeserializeOwned>(held: Option<&str>) -> Result<Option<T>, Trouble> {
-    held.map(|text| serde_json::from_str(text).map_err(|_| garbled("a key", text))).transpose()
+fn parse<T: DeserializeOwned>(stored: Option<&str>) -> Result<Option<T>, RequestError> {
+    let invalid = |text: &str| RequestError::definite(EtcdError::InvalidValue(text.into()));
+    stored.map(|text| serde_json::from_str(text).map_err(|_| invalid(text))).transpose()
 }
 
 /// Serializes a value as JSON. This cannot fail for numbers and lists of numbers.

@@ -1,19 +1,18 @@
 //! Tests how the leader is determined from the members' answers, and logins. Tests that need a real etcd are in
 //! `tests/clients/etcd.rs`.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use serde_json::json;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
 
 use super::*;
 use firedrill_check::inventory::{Inventory, Node};
+use firedrill_testkit::mock::{MockServer, Response};
 
 /// Returns the leader. Each word of `votes` is the ID of a member, followed by that of its leader if it has one.
 fn elect(votes: &str) -> Option<&str> {
     let votes = votes.split_whitespace().map(|vote| vote.split_at(1));
-    identity::elect(votes.map(|(own, leader)| (own, Some(leader).filter(|id| !id.is_empty()))))
+    identity::elect(
+        votes.map(|(member, leader)| (member, Some(leader).filter(|id| !id.is_empty()))),
+    )
 }
 
 #[test]
@@ -55,59 +54,46 @@ fn missing_client_endpoint_is_reported() {
         endpoints: [("peer".to_string(), "127.0.0.1:1".to_string())].into(),
     };
     let inventory = Inventory::new(vec![node]);
-    let made = Etcd::new(&(&inventory).into(), Model::Register, 1, Duration::from_secs(1), "run");
-    let said = made.err().map(|e| e.to_string());
+    let result = Etcd::new(&(&inventory).into(), Model::Register, 1, Duration::from_secs(1), "run");
+    let message = result.err().map(|e| e.to_string());
     let expected = "client `etcd`: node n1 has no endpoint `client` (it has: peer)";
-    assert_eq!(said.as_deref(), Some(expected));
+    assert_eq!(message.as_deref(), Some(expected));
 }
 
 /// A member that checks a password for several times as long as an operation may take, one after the other.
-async fn slow_member(logins: Arc<AtomicUsize>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let processor = Arc::new(tokio::sync::Mutex::new(()));
-    tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let (logins, processor) = (Arc::clone(&logins), Arc::clone(&processor));
-            tokio::spawn(async move {
-                let mut received = vec![0; 4096];
-                // Each request arrives whole: it is sent in one piece to the same machine.
-                while let Ok(length @ 1..) = stream.read(&mut received).await {
-                    let request = String::from_utf8_lossy(&received[..length]).into_owned();
-                    let body = match request.contains("/auth/authenticate") {
-                        true => {
-                            let _busy = processor.lock().await;
-                            tokio::time::sleep(5 * OPERATION).await;
-                            logins.fetch_add(1, Ordering::Relaxed);
-                            r#"{"token": "t.1"}"#
-                        }
-                        false => r#"{"header": {}}"#,
-                    };
-                    let answer =
-                        format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-                    stream.write_all(answer.as_bytes()).await.unwrap();
-                }
-            });
+fn slow_member() -> MockServer {
+    let processor = parking_lot::Mutex::new(());
+    MockServer::start(move |request| {
+        if request.path != LOGIN_PATH {
+            return Response::json(json!({"header": {}}));
         }
-    });
-    address
+        let _busy = processor.lock();
+        std::thread::sleep(5 * OPERATION_TIMEOUT);
+        Response::json(json!({"token": "t.1"}))
+    })
 }
 
-const OPERATION: Duration = Duration::from_millis(100);
+const LOGIN_PATH: &str = "/v3/auth/authenticate";
+
+const OPERATION_TIMEOUT: Duration = Duration::from_millis(100);
 
 #[tokio::test]
 async fn login_that_takes_longer_than_an_operation_succeeds() {
-    let logins = Arc::default();
-    let address = slow_member(Arc::clone(&logins)).await;
-    let endpoints = [("client".to_string(), address)].into();
+    let member = slow_member();
+    let endpoints = [("client".to_string(), member.address().to_string())].into();
     let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
-    let etcd = Etcd::new(&(&inventory).into(), Model::Register, 1, OPERATION, "run").unwrap();
+    let etcd =
+        Etcd::new(&(&inventory).into(), Model::Register, 1, OPERATION_TIMEOUT, "run").unwrap();
     let etcd = etcd.with_access(Some(("root".into(), Secret::literal("secret"))), None).unwrap();
     let clients = (0..10).map(|process| {
         let mut gateway = etcd.gateway(process).unwrap();
         async move {
             let mut attempts = 1;
-            while gateway.post("kv/range", &json!({}), Instant::now() + OPERATION).await.is_err() {
+            while gateway
+                .post("kv/range", &json!({}), Instant::now() + OPERATION_TIMEOUT)
+                .await
+                .is_err()
+            {
                 attempts += 1;
             }
             attempts
@@ -115,5 +101,5 @@ async fn login_that_takes_longer_than_an_operation_succeeds() {
     });
     let all = tokio::time::timeout(Duration::from_secs(60), join_all(clients)).await.unwrap();
     assert!(all.iter().all(|attempts| *attempts > 1), "{all:?}");
-    assert_eq!(logins.load(Ordering::Relaxed), 1);
+    assert_eq!(member.requests_to(LOGIN_PATH).len(), 1);
 }

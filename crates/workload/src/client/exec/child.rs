@@ -1,10 +1,11 @@
-//! A child process of the `exec` client. It reads one question per line, and writes one answer per line.
+//! A child process of the `exec` client. It reads one request per line, and writes one answer per line.
 //!
 //! Invariant: dropping this value kills the child and its process group. The child's environment has the run's ID
 //! (`FIREDRILL_RUN`), so that the watchdog finds processes that a killed runner left behind.
 
 use std::collections::BTreeMap;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -17,48 +18,49 @@ use tokio::process::{Child as Process, ChildStderr, ChildStdin, ChildStdout, Com
 use tokio::time::Instant;
 use tokio_util::codec::{FramedRead, LinesCodec};
 
-use super::protocol::{Answer, Question};
+use super::protocol::{Request, Response};
+use crate::error::ExecError;
 use firedrill_check::inventory::AddressBook;
 use firedrill_core::runtime;
 use firedrill_core::secret::Secret;
 
 /// The maximum length of an answer, in bytes.
-const LONGEST_LINE: usize = 64 << 20;
+const MAX_LINE_LENGTH: usize = 64 << 20;
 
 /// How much longer the first answer may take, because the program may prepare itself after it has read the greeting.
-const START: Duration = Duration::from_secs(5);
+const STARTUP_ALLOWANCE: Duration = Duration::from_secs(5);
 
 /// The delay between two checks whether the program has started.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Why a question has no answer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Lost {
-    pub(super) why: String,
-    /// Whether the child may have read the question.
-    pub(super) asked: bool,
+/// Why a request has no response.
+#[derive(Debug)]
+pub(super) struct NoResponse {
+    pub(super) error: ExecError,
+    /// Whether the child may have read the request.
+    pub(super) was_sent: bool,
 }
 
-/// The nodes' addresses. The child receives them in its greeting, and again with the next question after a change.
+/// The nodes' addresses. The child receives them in its greeting, and again with the next request after a change.
 #[derive(Debug)]
-pub(super) struct News {
+pub(super) struct AddressUpdates {
     pub(super) book: AddressBook,
     /// The edition of the address book that the child received last.
-    pub(super) told: u64,
+    pub(super) sent_edition: u64,
 }
 
-impl News {
-    fn question(&mut self, question: &Question<'_>, id: u64) -> String {
-        if self.book.edition() == self.told {
-            return question.line(id, None);
+impl AddressUpdates {
+    fn encode(&mut self, request: &Request<'_>, id: u64) -> String {
+        if self.book.edition() == self.sent_edition {
+            return request.line(id, None);
         }
         let (edition, endpoints) = self.book.read();
-        self.told = edition;
-        question.line(id, Some(&endpoints))
+        self.sent_edition = edition;
+        request.line(id, Some(&endpoints))
     }
 }
 
-/// A child process that answers questions, one at a time.
+/// A child process that answers requests, one at a time.
 #[derive(Debug)]
 pub(super) struct Child {
     process: Process,
@@ -66,10 +68,10 @@ pub(super) struct Child {
     output: FramedRead<ChildStdout, LinesCodec>,
     /// The part of the greeting that did not fit into the pipe.
     greeting: Vec<u8>,
-    news: News,
+    updates: AddressUpdates,
     last_id: u64,
-    /// Why the child can answer no more questions.
-    broken: Option<String>,
+    /// Why the child can answer no more requests.
+    broken: Option<ExecError>,
 }
 
 impl Child {
@@ -78,15 +80,15 @@ impl Child {
         command: &[String],
         env: &BTreeMap<String, Secret>,
         greeting: String,
-        news: News,
+        updates: AddressUpdates,
         run: &str,
         label: &str,
-    ) -> Result<Child, String> {
+    ) -> Result<Child, ExecError> {
         let [program, arguments @ ..] = command else {
-            return Err("the command is empty: give a program and its arguments".to_string());
+            return Err(ExecError::EmptyCommand);
         };
         if tokio::runtime::Handle::try_current().is_err() {
-            return Err("a child process can only be started in the async runtime".to_string());
+            return Err(ExecError::NoRuntime);
         }
         let mut process = Command::new(program)
             .args(arguments)
@@ -98,96 +100,96 @@ impl Child {
             .process_group(0)
             .kill_on_drop(true)
             .spawn()
-            .map_err(|e| cannot_start(program, &e))?;
-        let (Some(input), Some(output), Some(errors)) =
+            .map_err(|e| ExecError::Start { program: program.clone(), error: Arc::new(e) })?;
+        let (Some(input), Some(output), Some(stderr)) =
             (process.stdin.take(), process.stdout.take(), process.stderr.take())
         else {
-            return Err(format!("`{program}` has no standard input, output or error"));
+            return Err(ExecError::NoPipes { program: program.clone() });
         };
-        // The pipe does not block. After an error, the first question reports that the child has ended.
+        // The pipe does not block. After an error, the first request reports that the child has ended.
         let sent = rustix::io::write(&input, greeting.as_bytes()).unwrap_or(0);
         let greeting = greeting.into_bytes().split_off(sent);
-        runtime::spawn(log(errors, label.to_string()));
-        let output = FramedRead::new(output, LinesCodec::new_with_max_length(LONGEST_LINE));
-        Ok(Child { process, input, output, greeting, news, last_id: 0, broken: None })
+        runtime::spawn(forward_stderr(stderr, label.to_string()));
+        let output = FramedRead::new(output, LinesCodec::new_with_max_length(MAX_LINE_LENGTH));
+        Ok(Child { process, input, output, greeting, updates, last_id: 0, broken: None })
     }
 
     /// How much longer the next answer may take, because the program may still be starting.
-    pub(super) fn starting(&self) -> Duration {
+    pub(super) fn startup_allowance(&self) -> Duration {
         match self.last_id {
-            0 => START,
+            0 => STARTUP_ALLOWANCE,
             _ => Duration::ZERO,
         }
     }
 
     /// Returns when the program has read the greeting, because it has then started, or when it has ended.
-    pub(super) async fn started(&mut self) {
+    pub(super) async fn wait_until_started(&mut self) {
         // Data in the pipe has not been read yet. (pipe(7): FIONREAD, at either end)
         while ioctl_fionread(&self.input).is_ok_and(|unread| unread > 0) && self.status().is_none()
         {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Whether the child can answer no more questions.
+    /// Whether the child can answer no more requests.
     pub(super) fn is_broken(&self) -> bool {
         self.broken.is_some()
     }
 
-    /// Asks a question. After a missing answer, the child cannot be used again, because its next answer might belong
-    /// to the earlier question. The same applies if the returned future is dropped before its end.
-    pub(super) async fn ask(
+    /// Sends a request. After a missing answer, the child cannot be used again, because its next answer might belong
+    /// to the earlier request. The same applies if the returned future is dropped before its end.
+    pub(super) async fn send(
         &mut self,
-        question: &Question<'_>,
-        patience: Duration,
-    ) -> Result<Answer, Lost> {
-        if let Some(why) = &self.broken {
-            return Err(Lost { why: why.clone(), asked: false });
+        request: &Request<'_>,
+        limit: Duration,
+    ) -> Result<Response, NoResponse> {
+        if let Some(error) = &self.broken {
+            return Err(NoResponse { error: error.clone(), was_sent: false });
         }
-        let patience = patience + self.starting();
-        self.broken = Some("an earlier request timed out".to_string());
+        let limit = limit + self.startup_allowance();
+        self.broken = Some(ExecError::EarlierTimeout);
         self.last_id += 1;
-        let exchange = self.exchange(question);
-        let answer = match tokio::time::timeout_at(Instant::now() + patience, exchange).await {
-            Ok(answer) => answer,
-            Err(_) => Err(format!("no answer within {}", humantime::format_duration(patience))),
+        let exchange = self.exchange(request);
+        let response = match tokio::time::timeout_at(Instant::now() + limit, exchange).await {
+            Ok(response) => response,
+            Err(_) => Err(ExecError::Timeout(limit)),
         };
-        self.broken = answer.as_ref().err().cloned();
-        answer.map_err(|why| Lost { why, asked: true })
+        self.broken = response.as_ref().err().cloned();
+        response.map_err(|error| NoResponse { error, was_sent: true })
     }
 
-    async fn exchange(&mut self, question: &Question<'_>) -> Result<Answer, String> {
+    async fn exchange(&mut self, request: &Request<'_>) -> Result<Response, ExecError> {
         let mut text = std::mem::take(&mut self.greeting);
-        text.extend(self.news.question(question, self.last_id).bytes());
+        text.extend(self.updates.encode(request, self.last_id).bytes());
         if self.input.write_all(&text).await.is_err() {
-            return Err(self.end().await);
+            return Err(self.exit_reason().await);
         }
         match self.output.next().await {
-            Some(Ok(line)) => Answer::parse(&line, self.last_id, question),
-            Some(Err(e)) => Err(format!("cannot read the response: {e}")),
-            None => Err(self.end().await),
+            Some(Ok(line)) => Response::parse(&line, self.last_id, request),
+            Some(Err(e)) => Err(ExecError::Read(e.to_string())),
+            None => Err(self.exit_reason().await),
         }
     }
 
     /// Returns the status of a child that has ended. Does not reap it, so that its process group's ID is not reused.
     fn status(&self) -> Option<WaitIdStatus> {
-        let look = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        waitid(WaitId::Pid(self.pid()?), look).ok().flatten()
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(self.pid()?), options).ok().flatten()
     }
 
     /// Describes how the child ended.
-    async fn end(&self) -> String {
+    async fn exit_reason(&self) -> ExecError {
         for _ in 0..20 {
             if let Some(status) = self.status() {
                 return match (status.exit_status(), status.terminating_signal()) {
-                    (Some(code), _) => format!("the client exited with code {code}"),
-                    (_, Some(signal)) => format!("the client was killed by signal {signal}"),
-                    _ => "the client ended".to_string(),
+                    (Some(code), _) => ExecError::Exited(code),
+                    (_, Some(signal)) => ExecError::Killed(signal),
+                    _ => ExecError::Ended,
                 };
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        "the client closed its standard output".to_string()
+        ExecError::ClosedOutput
     }
 
     fn pid(&self) -> Option<Pid> {
@@ -204,18 +206,9 @@ impl Drop for Child {
     }
 }
 
-fn cannot_start(program: &str, e: &std::io::Error) -> String {
-    let remedy = match e.kind() {
-        std::io::ErrorKind::NotFound => "; is it installed, and in PATH or given with its path?",
-        std::io::ErrorKind::PermissionDenied => "; is it executable?",
-        _ => "",
-    };
-    format!("cannot start `{program}`: {e}{remedy}")
-}
-
 /// Copies the child's standard error to the log.
-async fn log(errors: ChildStderr, label: String) {
-    let mut lines = FramedRead::new(errors, LinesCodec::new_with_max_length(8 << 10));
+async fn forward_stderr(stderr: ChildStderr, label: String) {
+    let mut lines = FramedRead::new(stderr, LinesCodec::new_with_max_length(8 << 10));
     while let Some(line) = lines.next().await {
         match line {
             Ok(line) => tracing::info!(client = %label, "{line}"),

@@ -18,19 +18,20 @@ use tokio::sync::Mutex;
 
 use super::{Client, ClientError, Driver};
 use crate::Model;
-use child::{Child, Lost, News};
+use crate::error::{Error, ExecError};
+use child::{AddressUpdates, Child, NoResponse};
 use firedrill_check::history::{Call, Members, Membership, Outcome, Process, Reply, Standing};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
-use protocol::{Answer, Hello, Prepared, Question};
+use protocol::{Hello, Prepared, Request, Response};
 
 const NAME: &str = "exec";
 
 /// How long a child may take to prepare the system.
-const PREPARE: Duration = Duration::from_secs(30);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The timeout for a child to report the state of all members.
-const SURVEY: Duration = Duration::from_millis(2_500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// How much longer than the timeout an answer may take, so that the child can detect the timeout itself.
 const GRACE: Duration = Duration::from_millis(100);
@@ -57,18 +58,18 @@ pub struct Options {
 pub struct Exec {
     options: Arc<Options>,
     env: BTreeMap<String, Secret>,
-    /// The child that answers questions about the system. It is started when it is first needed.
-    desk: Mutex<Option<Child>>,
-    knows_no_leader: AtomicBool,
+    /// The child that answers requests about the system. It is started when it is first needed.
+    control: Mutex<Option<Child>>,
+    lacks_leader_support: AtomicBool,
     /// A separate child that reports the state of the members. Unreachable members make it wait, which must not delay
-    /// other questions.
-    survey: Mutex<Option<Child>>,
-    knows_no_standings: AtomicBool,
+    /// other requests.
+    status_reporter: Mutex<Option<Child>>,
+    lacks_status_support: AtomicBool,
     prepared: OnceLock<Prepared>,
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: NAME, why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: NAME, error: error.into() }
 }
 
 impl Exec {
@@ -83,10 +84,10 @@ impl Exec {
         Exec {
             options,
             env: BTreeMap::new(),
-            desk: Mutex::default(),
-            knows_no_leader: AtomicBool::default(),
-            survey: Mutex::default(),
-            knows_no_standings: AtomicBool::default(),
+            control: Mutex::default(),
+            lacks_leader_support: AtomicBool::default(),
+            status_reporter: Mutex::default(),
+            lacks_status_support: AtomicBool::default(),
             prepared: OnceLock::new(),
         }
     }
@@ -97,85 +98,87 @@ impl Exec {
         Exec { env, ..self }
     }
 
-    fn start(&self, process: Option<Process>) -> Result<Child, String> {
+    fn start(&self, process: Option<Process>) -> Result<Child, ExecError> {
         let Options { command, book, model, keys, timeout, run } = &*self.options;
         let (edition, endpoints) = book.read();
         let hello = Hello::line(process, &endpoints, *timeout, *model, *keys);
-        let news = News { book: book.clone(), told: edition };
+        let updates = AddressUpdates { book: book.clone(), sent_edition: edition };
         let label = process.map_or_else(|| "exec".to_string(), |p| format!("exec {p}"));
-        Child::start(command, &self.env, hello, news, run, &label)
+        Child::start(command, &self.env, hello, updates, run, &label)
     }
 
-    async fn ask(&self, question: &Question<'_>, patience: Duration) -> Result<Answer, Lost> {
-        self.ask_at(&self.desk, question, patience).await
+    async fn send(&self, request: &Request<'_>, limit: Duration) -> Result<Response, NoResponse> {
+        self.send_to(&self.control, request, limit).await
     }
 
-    /// Asks the child in `desk`. Replaces a broken child first.
-    async fn ask_at(
+    /// Asks the child in `slot`. Replaces a broken child first.
+    async fn send_to(
         &self,
-        desk: &Mutex<Option<Child>>,
-        question: &Question<'_>,
-        patience: Duration,
-    ) -> Result<Answer, Lost> {
-        let mut desk = desk.lock().await;
-        let child = match desk.take().filter(|child| !child.is_broken()) {
-            Some(child) => desk.insert(child),
-            None => desk.insert(self.start(None).map_err(|why| Lost { why, asked: false })?),
+        slot: &Mutex<Option<Child>>,
+        request: &Request<'_>,
+        limit: Duration,
+    ) -> Result<Response, NoResponse> {
+        let mut slot = slot.lock().await;
+        let child = match slot.take().filter(|child| !child.is_broken()) {
+            Some(child) => slot.insert(child),
+            None => slot
+                .insert(self.start(None).map_err(|error| NoResponse { error, was_sent: false })?),
         };
         // A caller that gives up during the start leaves the child intact for the next one.
-        let _ = tokio::time::timeout(PREPARE, child.started()).await;
-        child.ask(question, patience).await
+        let _ = tokio::time::timeout(PREPARE_TIMEOUT, child.wait_until_started()).await;
+        child.send(request, limit).await
     }
 }
 
 impl Driver for Exec {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
-        let child = self.start(Some(process)).map_err(error)?;
-        Ok(Box::new(Worker { child, patience: self.options.timeout + GRACE }))
+        let child = self.start(Some(process)).map_err(client_error)?;
+        Ok(Box::new(Worker { child, limit: self.options.timeout + GRACE }))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             let command = self.options.command.join(" ");
-            match self.ask(&Question::Prepare { prepare: true }, PREPARE).await {
-                Ok(Answer::Unsupported | Answer::Outcome(Outcome::Ok(Reply::Done))) => Ok(()),
-                Ok(Answer::Prepared(prepared)) => {
+            match self.send(&Request::Prepare { prepare: true }, PREPARE_TIMEOUT).await {
+                Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => Ok(()),
+                Ok(Response::Prepared(prepared)) => {
                     let nodes = self.options.book.nodes();
                     match prepared.members.iter().flatten().find(|node| !nodes.contains(node)) {
-                        Some(name) => Err(error(format!(
-                            "`{command}` names `{name}` in `members`; expected names of `endpoints`"
-                        ))),
+                        Some(member) => Err(client_error(ExecError::UnknownMember {
+                            command,
+                            member: member.clone(),
+                        })),
                         None => {
                             self.prepared.get_or_init(|| prepared);
                             Ok(())
                         }
                     }
                 }
-                Ok(other) => Err(error(format!(
-                    "unexpected response of `{command}` to `prepare`: {other:?}"
-                ))),
-                Err(lost) if lost.asked => {
-                    let why = lost.why;
-                    Err(error(format!("`{command}` failed to prepare: {why} (see its log)")))
+                Ok(other) => {
+                    let response = format!("{other:?}");
+                    Err(client_error(ExecError::UnexpectedPrepareResponse { command, response }))
                 }
-                Err(lost) => Err(error(lost.why)),
+                Err(NoResponse { error, was_sent: true }) => {
+                    Err(client_error(ExecError::Prepare { command, error: error.into() }))
+                }
+                Err(failure) => Err(client_error(failure.error)),
             }
         })
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async {
-            if self.knows_no_leader.load(Ordering::Relaxed) {
+            if self.lacks_leader_support.load(Ordering::Relaxed) {
                 return None;
             }
-            let question = Question::Leader { leader: true };
-            match self.ask(&question, self.options.timeout + GRACE).await.ok()? {
-                Answer::Leader(leader) => leader,
-                Answer::Unsupported => {
-                    self.knows_no_leader.store(true, Ordering::Relaxed);
+            let request = Request::Leader { leader: true };
+            match self.send(&request, self.options.timeout + GRACE).await.ok()? {
+                Response::Leader(leader) => leader,
+                Response::Unsupported => {
+                    self.lacks_leader_support.store(true, Ordering::Relaxed);
                     None
                 }
-                Answer::Outcome(_) | Answer::Standings(_) | Answer::Prepared(_) => None,
+                Response::Outcome(_) | Response::Standings(_) | Response::Prepared(_) => None,
             }
         })
     }
@@ -195,22 +198,27 @@ impl Driver for Exec {
         self.prepared.get()?.cleanup.then(|| format!("the data of the run {}", self.options.run))
     }
 
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async {
             match self
-                .ask(&Question::Cleanup { cleanup: true }, PREPARE)
+                .send(&Request::Cleanup { cleanup: true }, PREPARE_TIMEOUT)
                 .await
-                .map_err(|e| e.why)?
+                .map_err(|e| e.error)?
             {
-                Answer::Outcome(Outcome::Ok(_)) => Ok(()),
-                Answer::Outcome(Outcome::Fail(why) | Outcome::Unknown(why)) => Err(why.to_string()),
-                other => Err(format!("unexpected response to `cleanup`: {other:?}")),
+                Response::Outcome(Outcome::Ok(_)) => Ok(()),
+                Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason)) => {
+                    Err(Error::external(reason))
+                }
+                other => Err(Error::UnexpectedResponse {
+                    request: "`cleanup`",
+                    detail: format!("{other:?}"),
+                }),
             }
         })
     }
 
     fn knows_leader(&self) -> bool {
-        !self.knows_no_leader.load(Ordering::Relaxed)
+        !self.lacks_leader_support.load(Ordering::Relaxed)
     }
 
     fn read_replica<'a>(
@@ -219,36 +227,42 @@ impl Driver for Exec {
         call: &'a Call,
     ) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async move {
-            let question = Question::Replica { replica: node, call };
-            match self.ask(&question, self.options.timeout + GRACE).await {
-                Ok(Answer::Outcome(outcome)) => Some(outcome),
+            let request = Request::Replica { replica: node, call };
+            match self.send(&request, self.options.timeout + GRACE).await {
+                Ok(Response::Outcome(outcome)) => Some(outcome),
                 Ok(_) => None,
-                Err(lost) => Some(Outcome::Fail(lost.why.into())), // reads have no effect
+                // Reads have no effect.
+                Err(failure) => Some(Outcome::Fail(failure.error.to_string().into())),
             }
         })
     }
 
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async {
-            if self.knows_no_standings.load(Ordering::Relaxed) {
+            if self.lacks_status_support.load(Ordering::Relaxed) {
                 return None;
             }
-            let question = Question::Standings { standings: true };
-            let asked = self.ask_at(&self.survey, &question, SURVEY).await;
+            let request = Request::Standings { standings: true };
+            let result = self.send_to(&self.status_reporter, &request, STATUS_TIMEOUT).await;
             let nodes = self.options.book.nodes();
-            match asked {
-                Ok(Answer::Standings(mut said)) => {
-                    let silent = || Standing::Unknown("the client did not report its state".into());
-                    let mut one = |node: &NodeId| said.remove(node).unwrap_or_else(silent);
-                    Some(nodes.into_iter().map(|node| (node.clone(), one(&node))).collect())
+            match result {
+                Ok(Response::Standings(mut reported)) => {
+                    let unreported =
+                        || Standing::Unknown("the client did not report its state".into());
+                    let mut status_of =
+                        |node: &NodeId| reported.remove(node).unwrap_or_else(unreported);
+                    Some(nodes.into_iter().map(|node| (node.clone(), status_of(&node))).collect())
                 }
                 Ok(_) => {
-                    self.knows_no_standings.store(true, Ordering::Relaxed);
+                    self.lacks_status_support.store(true, Ordering::Relaxed);
                     None
                 }
-                Err(lost) => {
+                Err(failure) => {
                     let unknown = || {
-                        Standing::Unknown(format!("cannot read the members' states: {}", lost.why))
+                        Standing::Unknown(format!(
+                            "cannot read the members' states: {}",
+                            failure.error
+                        ))
                     };
                     Some(nodes.into_iter().map(|node| (node.clone(), unknown())).collect())
                 }
@@ -260,27 +274,31 @@ impl Driver for Exec {
 /// The client of one process.
 struct Worker {
     child: Child,
-    patience: Duration,
+    limit: Duration,
 }
 
 impl Client for Worker {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            match self.child.ask(&Question::Call { call }, self.patience).await {
-                Ok(Answer::Outcome(outcome)) => outcome,
+            match self.child.send(&Request::Call { call }, self.limit).await {
+                Ok(Response::Outcome(outcome)) => outcome,
                 Ok(other) => {
                     Outcome::Unknown(format!("expected an outcome, found {other:?}").into())
                 }
-                Err(Lost { why, asked: true }) => Outcome::Unknown(why.into()),
-                Err(Lost { why, asked: false }) => Outcome::Fail(why.into()),
+                Err(NoResponse { error, was_sent: true }) => {
+                    Outcome::Unknown(error.to_string().into())
+                }
+                Err(NoResponse { error, was_sent: false }) => {
+                    Outcome::Fail(error.to_string().into())
+                }
             }
         })
     }
-    fn starting(&self) -> Duration {
-        self.child.starting()
+    fn startup_allowance(&self) -> Duration {
+        self.child.startup_allowance()
     }
-    fn started(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(self.child.started())
+    fn wait_until_started(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(self.child.wait_until_started())
     }
     /// Unknown, because a child does not report which node it uses.
     fn node(&self, _call: &Call) -> Option<NodeId> {

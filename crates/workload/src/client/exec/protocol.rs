@@ -1,12 +1,13 @@
 //! The messages between firedrill and a client program, as documented in `docs/exec-client.md`.
 //!
-//! Pure. An answer that does not exactly match its question is an error, never a guess.
+//! Pure. An answer that does not exactly match its request is an error, never a guess.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Model;
+use crate::error::ExecError;
 use firedrill_check::history::{Call, Outcome, Process, Reply, Standing, Step};
 use firedrill_check::inventory::{Endpoints, NodeId};
 
@@ -17,7 +18,7 @@ const VERSION: u32 = 1;
 #[derive(Debug, Serialize)]
 pub(super) struct Hello<'a> {
     version: u32,
-    /// The process that the child works for. `None`: the child only answers questions about the system.
+    /// The process that the child works for. `None`: the child only answers requests about the system.
     process: Option<Process>,
     endpoints: &'a BTreeMap<NodeId, Endpoints>,
     timeout_ms: u64,
@@ -44,10 +45,10 @@ impl Hello<'_> {
     }
 }
 
-/// A question to a child.
+/// A request to a child.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(untagged)]
-pub(super) enum Question<'a> {
+pub(super) enum Request<'a> {
     /// A call of the load, or a final read.
     Call { call: &'a Call },
     /// Create the initial state for the load.
@@ -62,19 +63,19 @@ pub(super) enum Question<'a> {
     Cleanup { cleanup: bool },
 }
 
-impl Question<'_> {
-    /// Returns the question as a line, including the line break. `endpoints`: the nodes' addresses, if they have
+impl Request<'_> {
+    /// Returns the request as a line, including the line break. `endpoints`: the nodes' addresses, if they have
     /// changed.
     pub(super) fn line(&self, id: u64, endpoints: Option<&BTreeMap<NodeId, Endpoints>>) -> String {
         #[derive(Serialize)]
-        struct Asked<'a> {
+        struct Envelope<'a> {
             id: u64,
             #[serde(flatten)]
-            question: &'a Question<'a>,
+            request: &'a Request<'a>,
             #[serde(skip_serializing_if = "Option::is_none")]
             endpoints: Option<&'a BTreeMap<NodeId, Endpoints>>,
         }
-        line(&Asked { id, question: self, endpoints })
+        line(&Envelope { id, request: self, endpoints })
     }
 }
 
@@ -83,7 +84,7 @@ fn line<T: Serialize>(value: &T) -> String {
     serde_json::to_string(value).unwrap_or_default() + "\n"
 }
 
-/// The optional parts of the answer to `prepare`. A child receives newer questions only if it asks for them here.
+/// The optional parts of the answer to `prepare`. A child receives newer requests only if it asks for them here.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Prepared {
     /// The nodes that are members of the system.
@@ -94,16 +95,17 @@ pub(super) struct Prepared {
 
 /// A child's answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Outcome(Outcome),
     Leader(Option<NodeId>),
     Standings(BTreeMap<NodeId, Standing>),
     /// The data is prepared, and the child reports more about itself.
     Prepared(Prepared),
-    /// The child does not support this kind of question.
+    /// The child does not support this kind of request.
     Unsupported,
 }
 
+/// A response as the child writes it. serde's messages show this type's name to users.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Answered {
@@ -113,7 +115,7 @@ struct Answered {
     unknown: Option<String>,
     #[serde(default)]
     unsupported: bool,
-    #[serde(default, deserialize_with = "even_null")]
+    #[serde(default, deserialize_with = "deserialize_nullable")]
     leader: Option<Option<NodeId>>,
     standings: Option<BTreeMap<NodeId, Standing>>,
     members: Option<Vec<NodeId>>,
@@ -122,64 +124,65 @@ struct Answered {
 }
 
 /// Distinguishes `null`, which is an answer, from a missing field.
-fn even_null<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Option<NodeId>>, D::Error> {
+fn deserialize_nullable<'de, D: Deserializer<'de>>(
+    d: D,
+) -> Result<Option<Option<NodeId>>, D::Error> {
     Option::deserialize(d).map(Some)
 }
 
-impl Answer {
-    /// Parses the answer to a question. The error describes the problem with the line.
-    pub(super) fn parse(line: &str, id: u64, question: &Question) -> Result<Answer, String> {
-        let shown = |line: &str| line.chars().take(200).collect::<String>();
-        let answered: Answered = serde_json::from_str(line)
-            .map_err(|e| format!("invalid response: {e}: `{}`", shown(line)))?;
-        if answered.id != id {
-            return Err(format!("response to request {}, expected {id}", answered.id));
+impl Response {
+    /// Parses the answer to a request. The error describes the problem with the line.
+    pub(super) fn parse(line: &str, id: u64, request: &Request) -> Result<Response, ExecError> {
+        let excerpt = || line.chars().take(200).collect::<String>();
+        let fields: Answered = serde_json::from_str(line)
+            .map_err(|e| ExecError::InvalidResponse { message: e.to_string(), line: excerpt() })?;
+        if fields.id != id {
+            return Err(ExecError::WrongId { found: fields.id, expected: id });
         }
-        let unsupported = answered.unsupported.then_some(Answer::Unsupported);
+        let unsupported = fields.unsupported.then_some(Response::Unsupported);
         let found = [
-            answered.ok.map(|reply| Answer::Outcome(Outcome::Ok(reply))),
-            answered.fail.map(|why| Answer::Outcome(Outcome::Fail(why.into()))),
-            answered.unknown.map(|why| Answer::Outcome(Outcome::Unknown(why.into()))),
-            answered.leader.map(Answer::Leader),
-            answered.standings.map(Answer::Standings),
+            fields.ok.map(|reply| Response::Outcome(Outcome::Ok(reply))),
+            fields.fail.map(|reason| Response::Outcome(Outcome::Fail(reason.into()))),
+            fields.unknown.map(|reason| Response::Outcome(Outcome::Unknown(reason.into()))),
+            fields.leader.map(Response::Leader),
+            fields.standings.map(Response::Standings),
             unsupported,
         ];
         let mut found = found.into_iter().flatten();
-        let (Some(answer), None) = (found.next(), found.next()) else {
-            return Err(format!(
-                "expected exactly one of ok, fail, unknown, leader, standings, unsupported: `{}`",
-                shown(line)
-            ));
+        let (Some(response), None) = (found.next(), found.next()) else {
+            return Err(ExecError::NotOneResult { line: excerpt() });
         };
-        let prepared = Prepared { members: answered.members, cleanup: answered.cleanup };
-        let answer = match answer {
-            Answer::Outcome(Outcome::Ok(Reply::Done)) if prepared != Prepared::default() => {
-                Answer::Prepared(prepared)
+        let prepared = Prepared { members: fields.members, cleanup: fields.cleanup };
+        let response = match response {
+            Response::Outcome(Outcome::Ok(Reply::Done)) if prepared != Prepared::default() => {
+                Response::Prepared(prepared)
             }
-            answer => answer,
+            response => response,
         };
-        match answer.fits(question) {
-            true => Ok(answer),
-            false => Err(format!("the response does not match the request: `{}`", shown(line))),
+        match response.fits(request) {
+            true => Ok(response),
+            false => Err(ExecError::Mismatch { line: excerpt() }),
         }
     }
 
-    fn fits(&self, question: &Question) -> bool {
-        match (question, self) {
-            (question, Answer::Prepared(_)) => matches!(question, Question::Prepare { .. }),
-            (Question::Standings { .. }, answer) => {
-                matches!(answer, Answer::Standings(_) | Answer::Unsupported)
+    fn fits(&self, request: &Request) -> bool {
+        match (request, self) {
+            (request, Response::Prepared(_)) => matches!(request, Request::Prepare { .. }),
+            (Request::Standings { .. }, response) => {
+                matches!(response, Response::Standings(_) | Response::Unsupported)
             }
-            (_, Answer::Standings(_)) => false,
-            (Question::Leader { .. }, answer) => !matches!(answer, Answer::Outcome(Outcome::Ok(_))),
-            (_, Answer::Leader(_)) => false,
-            (Question::Call { .. }, Answer::Unsupported) => false,
-            (Question::Prepare { .. }, Answer::Outcome(Outcome::Ok(reply))) => {
+            (_, Response::Standings(_)) => false,
+            (Request::Leader { .. }, response) => {
+                !matches!(response, Response::Outcome(Outcome::Ok(_)))
+            }
+            (_, Response::Leader(_)) => false,
+            (Request::Call { .. }, Response::Unsupported) => false,
+            (Request::Prepare { .. }, Response::Outcome(Outcome::Ok(reply))) => {
                 *reply == Reply::Done
             }
             (
-                Question::Call { call } | Question::Replica { call, .. },
-                Answer::Outcome(Outcome::Ok(reply)),
+                Request::Call { call } | Request::Replica { call, .. },
+                Response::Outcome(Outcome::Ok(reply)),
             ) => reply_fits(call, reply),
             _ => true,
         }
@@ -214,26 +217,27 @@ fn reply_fits(call: &Call, reply: &Reply) -> bool {
 mod tests {
     use super::*;
 
-    const READ: Question = Question::Call { call: &Call::Read { key: 1 } };
-    const LEADER: Question = Question::Leader { leader: true };
-    const STANDINGS: Question = Question::Standings { standings: true };
+    const READ: Request = Request::Call { call: &Call::Read { key: 1 } };
+    const LEADER: Request = Request::Leader { leader: true };
+    const STATUSES: Request = Request::Standings { standings: true };
 
     #[test]
     fn messages_match_the_documentation() {
-        let at = |address: &str| Endpoints::from([("client".to_string(), address.to_string())]);
-        let nodes = BTreeMap::from([(NodeId::new("n1"), at("127.0.0.1:7"))]);
-        let moved = BTreeMap::from([(NodeId::new("n1"), at("10.0.0.9:7"))]);
+        let endpoints_at =
+            |address: &str| Endpoints::from([("client".to_string(), address.to_string())]);
+        let nodes = BTreeMap::from([(NodeId::new("n1"), endpoints_at("127.0.0.1:7"))]);
+        let moved = BTreeMap::from([(NodeId::new("n1"), endpoints_at("10.0.0.9:7"))]);
         let second = std::time::Duration::from_secs(1);
         let n1 = NodeId::new("n1");
         let lines = [
             Hello::line(Some(3), &nodes, second, Model::Register, 5),
             READ.line(1, None),
             LEADER.line(2, None),
-            Question::Replica { replica: &n1, call: &Call::Balances }.line(3, None),
-            Question::Prepare { prepare: true }.line(4, None),
+            Request::Replica { replica: &n1, call: &Call::Balances }.line(3, None),
+            Request::Prepare { prepare: true }.line(4, None),
             READ.line(5, Some(&moved)),
-            STANDINGS.line(6, None),
-            Question::Cleanup { cleanup: true }.line(7, None),
+            STATUSES.line(6, None),
+            Request::Cleanup { cleanup: true }.line(7, None),
         ];
         let documented = include_str!("../../../../../docs/exec-client.md");
         for line in lines {
@@ -243,23 +247,23 @@ mod tests {
 
     #[test]
     fn each_kind_of_answer_is_parsed() {
-        let ok = Answer::parse(r#"{"id":1,"ok":{"value":null}}"#, 1, &READ);
-        assert_eq!(ok, Ok(Answer::Outcome(Outcome::Ok(Reply::Value(None)))));
-        let fail = Answer::parse(r#"{"id":1,"fail":"no quorum"}"#, 1, &READ);
-        assert_eq!(fail, Ok(Answer::Outcome(Outcome::Fail("no quorum".into()))));
-        let nobody = Answer::parse(r#"{"id":1,"leader":null}"#, 1, &LEADER);
-        assert_eq!(nobody, Ok(Answer::Leader(None)));
-        let not_known = Answer::parse(r#"{"id":1,"unsupported":true}"#, 1, &LEADER);
-        assert_eq!(not_known, Ok(Answer::Unsupported));
+        let parsed = Response::parse(r#"{"id":1,"ok":{"value":null}}"#, 1, &READ);
+        assert_eq!(parsed.unwrap(), Response::Outcome(Outcome::Ok(Reply::Value(None))));
+        let parsed = Response::parse(r#"{"id":1,"fail":"no quorum"}"#, 1, &READ);
+        assert_eq!(parsed.unwrap(), Response::Outcome(Outcome::Fail("no quorum".into())));
+        let parsed = Response::parse(r#"{"id":1,"leader":null}"#, 1, &LEADER);
+        assert_eq!(parsed.unwrap(), Response::Leader(None));
+        let parsed = Response::parse(r#"{"id":1,"unsupported":true}"#, 1, &LEADER);
+        assert_eq!(parsed.unwrap(), Response::Unsupported);
         let line = r#"{"id":5,"standings":{"n1":"full","n2":{"behind":"3 entries to go"}}}"#;
         let n2 = Standing::Behind("3 entries to go".into());
         let all = [("n1".into(), Standing::Full), ("n2".into(), n2)].into();
-        assert_eq!(Answer::parse(line, 5, &STANDINGS), Ok(Answer::Standings(all)));
+        assert_eq!(Response::parse(line, 5, &STATUSES).unwrap(), Response::Standings(all));
     }
 
     #[test]
     fn invalid_answer_is_refused_with_a_reason() {
-        for (line, said) in [
+        for (line, expected) in [
             ("hello", "invalid response"),
             (r#"{"id":1,"okay":"done"}"#, "unknown field `okay`"),
             (r#"{"id":2,"ok":{"value":1}}"#, "response to request 2, expected 1"),
@@ -271,8 +275,8 @@ mod tests {
             (r#"{"id":1,"standings":{"n1":"full"}}"#, "does not match the request"),
             (r#"{"id":1,"standings":{"n1":"fine"}}"#, "unknown variant `fine`"),
         ] {
-            let refused = Answer::parse(line, 1, &READ).unwrap_err();
-            assert!(refused.contains(said), "{line}: {refused}");
+            let message = Response::parse(line, 1, &READ).unwrap_err().to_string();
+            assert!(message.contains(expected), "{line}: {message}");
         }
     }
 
@@ -280,12 +284,12 @@ mod tests {
     fn transaction_reply_must_match_its_steps() {
         let steps = [Step::Append { key: 1, value: 2 }, Step::Read { key: 1 }];
         let call = Call::Txn { steps: steps.into() };
-        let question = Question::Call { call: &call };
+        let request = Request::Call { call: &call };
         for (reply, fits) in
             [("[null,[2]]", true), ("[null]", false), ("[[2],[2]]", false), ("[null,null]", false)]
         {
             let line = format!(r#"{{"id":1,"ok":{{"txn":{reply}}}}}"#);
-            assert_eq!(Answer::parse(&line, 1, &question).is_ok(), fits, "{reply}");
+            assert_eq!(Response::parse(&line, 1, &request).is_ok(), fits, "{reply}");
         }
     }
 }

@@ -17,19 +17,19 @@ impl Alias {
     /// Returns the URL with the name instead of the server's address.
     pub(super) fn new(name: &str, url: &Url) -> Option<(Alias, Url)> {
         let server = format!("{}:{}", url.host_str()?, url.port_or_known_default()?);
-        let mut named = url.clone();
-        named.set_host(Some(name)).ok()?;
+        let mut aliased = url.clone();
+        aliased.set_host(Some(name)).ok()?;
         // Without a port, the resolver's one applies, also after a redirect to the service.
-        named.set_port(None).ok()?;
-        Some((Alias { name: named.host_str()?.to_string(), server }, named))
+        aliased.set_port(None).ok()?;
+        Some((Alias { name: aliased.host_str()?.to_string(), server }, aliased))
     }
 }
 
 impl Resolve for Alias {
-    fn resolve(&self, asked: Name) -> Resolving {
-        let server = match asked.as_str() == self.name {
+    fn resolve(&self, name: Name) -> Resolving {
+        let server = match name.as_str() == self.name {
             true => self.server.clone(),
-            false => format!("{}:0", asked.as_str()),
+            false => format!("{}:0", name.as_str()),
         };
         Box::pin(async move {
             let found: Vec<_> = lookup_host(server).await?.collect();

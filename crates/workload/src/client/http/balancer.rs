@@ -2,7 +2,10 @@
 //!
 //! Invariant: if the platform routes clients ([`AddressBook::backends`](firedrill_check::inventory::AddressBook::backends)),
 //! they use exactly its backends, and a failure does not make them avoid one. A Service has no health check of its
-//! own, so a client that had one would hide the errors that users get.
+//! own, so a client that had one would hide the errors that users get. Clients take turns among the backends.
+//!
+//! Only every n-th operation closes its connection. This limits the new connections per second, because local ports
+//! would run out.
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -101,10 +104,11 @@ fn health(service: Arc<Service>) -> Arc<Health> {
     let probe = move |node| -> BoxFuture<'static, bool> {
         let service = Arc::clone(&service);
         Box::pin(async move {
-            let connection = Connection::new(&service, Arc::new(Session::at(node)));
+            let connection = Connection::new(&service, Arc::new(Session::new(node)));
             let Ok(mut connection) = connection else { return false };
-            let (address, numbers) = (service.node_address(node), service.requests.numbers(0));
-            connection.send(address.as_deref(), &service.probe, numbers).await.is_ok()
+            let (address, placeholders) =
+                (service.node_address(node), service.requests.placeholders(0));
+            connection.send(address.as_deref(), &service.probe, placeholders).await.is_ok()
         })
     };
     Health::new(nodes, Box::new(probe))

@@ -7,7 +7,7 @@ use reqwest::Method;
 
 /// The numbers that replace placeholders.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Numbers {
+pub(super) struct Placeholders {
     /// Unique for each operation, also among several runs.
     pub(super) id: u64,
     /// Below the number of keys.
@@ -30,13 +30,13 @@ impl Template {
     pub fn encoded(mut text: &str, encode: impl Fn(&str) -> String) -> Template {
         let mut parts = vec![];
         let next = |text: &str| {
-            let places = [("{id}", Part::Id), ("{key}", Part::Key)].into_iter();
-            let places = places.filter_map(|(name, part)| Some((text.find(name)?, name, part)));
-            places.min_by_key(|(at, ..)| *at)
+            let matches = [("{id}", Part::Id), ("{key}", Part::Key)].into_iter();
+            let matches = matches.filter_map(|(name, part)| Some((text.find(name)?, name, part)));
+            matches.min_by_key(|(offset, ..)| *offset)
         };
-        while let Some((at, name, part)) = next(text) {
-            parts.extend([Part::Text(encode(&text[..at])), part]);
-            text = &text[at + name.len()..];
+        while let Some((offset, name, part)) = next(text) {
+            parts.extend([Part::Text(encode(&text[..offset])), part]);
+            text = &text[offset + name.len()..];
         }
         parts.push(Part::Text(encode(text)));
         Template(parts)
@@ -54,13 +54,13 @@ impl Template {
         self
     }
 
-    pub(super) fn fill(&self, numbers: Numbers) -> String {
+    pub(super) fn fill(&self, placeholders: Placeholders) -> String {
         let mut filled = String::new();
         for part in &self.0 {
             match part {
                 Part::Text(text) => filled += text,
-                Part::Id => filled += &numbers.id.to_string(),
-                Part::Key => filled += &numbers.key.to_string(),
+                Part::Id => filled += &placeholders.id.to_string(),
+                Part::Key => filled += &placeholders.key.to_string(),
             }
         }
         filled
@@ -151,8 +151,8 @@ impl Requests {
         &self.all
     }
 
-    pub(super) fn numbers(&self, key: u32) -> Numbers {
-        Numbers { id: self.next_id.fetch_add(1, Ordering::Relaxed), key }
+    pub(super) fn placeholders(&self, key: u32) -> Placeholders {
+        Placeholders { id: self.next_id.fetch_add(1, Ordering::Relaxed), key }
     }
 
     /// Returns the index of the next request. Each is sent once at first, so that the record shows even the rarest. At
@@ -200,6 +200,6 @@ mod tests {
         let encode = |text: &str| text.replace('"', "\\\"");
         let text = Template::encoded("{key} \"{id}\" {other} {key}", encode);
         let text = text.then(Template::literal(" {id}"));
-        assert_eq!(text.fill(Numbers { id: 7, key: 3 }), "3 \\\"7\\\" {other} 3 {id}");
+        assert_eq!(text.fill(Placeholders { id: 7, key: 3 }), "3 \\\"7\\\" {other} 3 {id}");
     }
 }

@@ -3,8 +3,8 @@
 //! Nodes share their cookies, because behind a load balancer they are one host.
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use reqwest::Url;
 use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::HeaderValue;
@@ -21,15 +21,15 @@ pub(super) struct Session {
 }
 
 impl Session {
-    pub(super) fn at(home: usize) -> Session {
+    pub(super) fn new(home: usize) -> Session {
         Session { home, ..Session::default() }
     }
 
     /// Declares that the host of this URL is a node.
-    pub(super) fn visit_node(&self, url: &Url) {
-        let mut nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn add_node(&self, url: &Url) {
+        let mut nodes = self.nodes.lock();
         if let Some(host) = url.host_str()
-            && !nodes.iter().any(|own| own == host)
+            && !nodes.iter().any(|node| node == host)
         {
             nodes.push(host.into());
         }
@@ -38,8 +38,8 @@ impl Session {
     /// The URL that a browser would use, if this one is at a node. It has `https`, because load balancers often receive
     /// HTTPS and send HTTP to the nodes, whose cookies are then `Secure`.
     fn behind_balancer(&self, url: &Url) -> Option<Url> {
-        let nodes = self.nodes.lock().unwrap_or_else(PoisonError::into_inner);
-        nodes.iter().find(|own| url.host_str() == Some(own))?;
+        let nodes = self.nodes.lock();
+        nodes.iter().find(|node| url.host_str() == Some(node))?;
         let mut common = Url::parse("https://service.invalid/").ok()?;
         common.set_path(url.path());
         Some(common)
@@ -74,8 +74,8 @@ mod tests {
         let [one, two, other] = ["http://10.0.0.1:80/a/b", "http://10.0.0.2:81/a", "http://idp/a"]
             .map(|url| Url::parse(url).unwrap());
         let session = Session::default();
-        session.visit_node(&one);
-        session.visit_node(&two);
+        session.add_node(&one);
+        session.add_node(&two);
         let set = |text: &'static str, url: &Url| {
             session.set_cookies(&mut std::iter::once(&HeaderValue::from_static(text)), url);
         };

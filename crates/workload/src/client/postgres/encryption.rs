@@ -12,14 +12,15 @@ use tokio::net::TcpStream;
 use tokio_postgres::config::{self, SslNegotiation};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{ChannelBinding, TlsConnect, TlsStream};
-use tokio_postgres::{Config, Error, NoTls};
+use tokio_postgres::{Config, NoTls};
 use tokio_rustls::client::TlsStream as Stream;
 
-use super::super::failure::Failure;
-use super::super::ssl_mode::SslMode;
-use super::super::tls::{self, Tls, Trust};
-use super::super::tls_stream::Encryption;
-use super::connection::{Session, said};
+use super::connection::{Session, error_message};
+use crate::client::failure::Failure;
+use crate::client::ssl_mode::SslMode;
+use crate::client::tls::{self, Tls, Trust};
+use crate::client::tls_stream::Encryption;
+use crate::error::{Error, PostgresError};
 
 /// How to log in to the servers.
 #[derive(Debug)]
@@ -31,7 +32,7 @@ pub(super) struct Access {
 
 /// Whether a connection uses TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Use {
+enum TlsUse {
     Never,
     IfSupported,
     Always,
@@ -39,41 +40,40 @@ enum Use {
 
 /// Why there is no session.
 #[derive(Debug)]
-pub(super) enum Refused {
+pub(super) enum SessionError {
     /// There is no connection, or the server is not ready.
-    Connection(String),
+    Connection(Error),
     /// The TLS options do not fit the server.
-    Tls(String),
+    Tls(Error),
     /// The server does not accept this user, password, database or client address, possibly only with or without TLS.
     Login(SqlState, String),
 }
 
-impl Refused {
-    fn io(error: io::Error) -> Refused {
+impl SessionError {
+    fn io(error: io::Error) -> SessionError {
         match tls::mismatch(&error) {
-            Some(why) => Refused::Tls(why),
-            None => Refused::Connection(error.to_string()),
+            Some(reason) => SessionError::Tls(Error::TlsMismatch(reason)),
+            None => SessionError::Connection(Error::external(error)),
         }
     }
 
-    fn login(error: &Error) -> Refused {
-        if let Some(why) = tls::mismatch(error) {
-            return Refused::Tls(why);
+    fn login(error: &tokio_postgres::Error) -> SessionError {
+        if let Some(reason) = tls::mismatch(error) {
+            return SessionError::Tls(Error::TlsMismatch(reason));
         }
         let is_refusal = |code: &&SqlState| code.code().starts_with("28") || code.code() == "3D000";
         match error.code().filter(is_refusal) {
-            Some(code) => Refused::Login(code.clone(), said(error)),
-            None => Refused::Connection(said(error)),
+            Some(code) => SessionError::Login(code.clone(), error_message(error)),
+            None => SessionError::Connection(Error::External(error_message(error))),
         }
     }
 
-    pub(super) fn failure(self) -> Failure {
+    pub(super) fn into_failure(self) -> Failure {
         match self {
-            Refused::Connection(why) => why.into(),
-            Refused::Tls(why) => Failure::tls(why),
-            Refused::Login(_, why) => {
-                let options = "`user`, `password` and `database`";
-                Failure::settings(format!("login refused: {why}; check {options}"))
+            SessionError::Connection(error) => error.into(),
+            SessionError::Tls(error) => Failure::tls(error),
+            SessionError::Login(_, message) => {
+                Failure::settings(PostgresError::LoginRefused(message))
             }
         }
     }
@@ -81,66 +81,65 @@ impl Refused {
 
 impl Access {
     /// Reads the files of `tls`.
-    pub(super) fn new(mut login: Config, mode: SslMode, tls: &Tls) -> Result<Access, String> {
+    pub(super) fn new(mut login: Config, mode: SslMode, tls: &Tls) -> Result<Access, Error> {
         // `open` negotiates TLS itself, because the crate's errors do not say that a server has none.
         login.ssl_negotiation(SslNegotiation::Direct);
         Ok(Access { login, mode, encryption: Encryption::new(tls, trust(mode, tls))? })
     }
 
     /// Opens a session.
-    pub(super) async fn open(&self, host: &str, port: u16) -> Result<Session, Refused> {
+    pub(super) async fn open(&self, host: &str, port: u16) -> Result<Session, SessionError> {
         let (first, second) = match self.mode {
-            SslMode::Disable => (Use::Never, None),
-            SslMode::Allow => (Use::Never, Some(Use::Always)),
-            SslMode::Prefer => (Use::IfSupported, Some(Use::Never)),
-            SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Use::Always, None),
+            SslMode::Disable => (TlsUse::Never, None),
+            SslMode::Allow => (TlsUse::Never, Some(TlsUse::Always)),
+            SslMode::Prefer => (TlsUse::IfSupported, Some(TlsUse::Never)),
+            SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (TlsUse::Always, None),
         };
-        let refused = match (self.attempt(host, port, first).await, second) {
-            (Err(refused @ (Refused::Login(..) | Refused::Tls(_))), Some(_)) => refused,
-            (ended, _) => return ended,
+        let refusal = match (self.attempt(host, port, first).await, second) {
+            (Err(refusal @ (SessionError::Login(..) | SessionError::Tls(_))), Some(_)) => refusal,
+            (result, _) => return result,
         };
-        let again = self.attempt(host, port, second.unwrap_or(first)).await;
-        again.map_err(|again| match (&refused, &again) {
+        let retried = self.attempt(host, port, second.unwrap_or(first)).await;
+        retried.map_err(|retried| match (&refusal, &retried) {
             // A wrong password says more than a missing entry in pg_hba.conf.
-            (Refused::Login(code, _), _) if *code == SqlState::INVALID_PASSWORD => refused,
-            (_, Refused::Login(code, _)) if *code == SqlState::INVALID_PASSWORD => again,
-            _ if first == Use::Never => again,
-            _ => refused,
+            (SessionError::Login(code, _), _) if *code == SqlState::INVALID_PASSWORD => refusal,
+            (_, SessionError::Login(code, _)) if *code == SqlState::INVALID_PASSWORD => retried,
+            _ if first == TlsUse::Never => retried,
+            _ => refusal,
         })
     }
 
     /// Whether the server refused a login only because it was not encrypted.
     pub(super) async fn needs_tls(&self, host: &str, port: u16) -> bool {
-        let is_missing = |refused: &Refused| {
-            matches!(refused, Refused::Login(code, _)
+        let is_missing = |refusal: &SessionError| {
+            matches!(refusal, SessionError::Login(code, _)
             if *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
         };
         self.mode == SslMode::Disable
-            && self.attempt(host, port, Use::Never).await.is_err_and(|e| is_missing(&e))
-            && match self.attempt(host, port, Use::Always).await {
+            && self.attempt(host, port, TlsUse::Never).await.is_err_and(|e| is_missing(&e))
+            && match self.attempt(host, port, TlsUse::Always).await {
                 Ok(_) => true,
-                Err(refused) => matches!(refused, Refused::Login(..)) && !is_missing(&refused),
+                Err(refusal) => matches!(refusal, SessionError::Login(..)) && !is_missing(&refusal),
             }
     }
 
-    async fn attempt(&self, host: &str, port: u16, tls: Use) -> Result<Session, Refused> {
-        let mut stream = TcpStream::connect((host, port)).await.map_err(Refused::io)?;
-        stream.set_nodelay(true).map_err(Refused::io)?;
+    async fn attempt(&self, host: &str, port: u16, tls: TlsUse) -> Result<Session, SessionError> {
+        let mut stream = TcpStream::connect((host, port)).await.map_err(SessionError::io)?;
+        stream.set_nodelay(true).map_err(SessionError::io)?;
         let mut login = self.login.clone();
-        if tls != Use::Never && supports_tls(&mut stream).await? {
-            let stream = self.encryption.start(host, stream).await.map_err(Refused::io)?;
+        if tls != TlsUse::Never && supports_tls(&mut stream).await? {
+            let stream = self.encryption.handshake(host, stream).await.map_err(SessionError::io)?;
             login.ssl_mode(config::SslMode::Require);
-            let opened = login.connect_raw(Encrypted(stream), Established).await;
-            let (client, connection) = opened.map_err(|e| Refused::login(&e))?;
+            let connected = login.connect_raw(Encrypted(stream), Established).await;
+            let (client, connection) = connected.map_err(|e| SessionError::login(&e))?;
             return Ok(Session::new(client, connection));
         }
-        if tls == Use::Always {
-            let why = "the server does not use TLS; set `sslmode: prefer` or `disable`";
-            return Err(Refused::Tls(why.into()));
+        if tls == TlsUse::Always {
+            return Err(SessionError::Tls(PostgresError::TlsUnsupported.into()));
         }
         login.ssl_mode(config::SslMode::Disable);
-        let opened = login.connect_raw(stream, NoTls).await;
-        let (client, connection) = opened.map_err(|e| Refused::login(&e))?;
+        let connected = login.connect_raw(stream, NoTls).await;
+        let (client, connection) = connected.map_err(|e| SessionError::login(&e))?;
         Ok(Session::new(client, connection))
     }
 }
@@ -157,12 +156,12 @@ fn trust(mode: SslMode, tls: &Tls) -> Trust {
 
 /// Sends an SSLRequest (PostgreSQL, "SSL Session Encryption"). If the answer is no, the connection can be used without
 /// TLS.
-async fn supports_tls(stream: &mut TcpStream) -> Result<bool, Refused> {
-    stream.write_all(&[0, 0, 0, 8, 4, 210, 22, 47]).await.map_err(Refused::io)?;
-    match stream.read_u8().await.map_err(Refused::io)? {
+async fn supports_tls(stream: &mut TcpStream) -> Result<bool, SessionError> {
+    stream.write_all(&[0, 0, 0, 8, 4, 210, 22, 47]).await.map_err(SessionError::io)?;
+    match stream.read_u8().await.map_err(SessionError::io)? {
         b'S' => Ok(true),
         b'N' => Ok(false),
-        _ => Err(Refused::Connection("the server is not ready to negotiate TLS".into())),
+        _ => Err(SessionError::Connection(PostgresError::TlsNotReady.into())),
     }
 }
 
@@ -198,7 +197,7 @@ impl AsyncWrite for Encrypted {
 impl TlsStream for Encrypted {
     fn channel_binding(&self) -> ChannelBinding {
         let certificate = self.0.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let digest = certificate.and_then(|certificate| end_point(certificate));
+        let digest = certificate.and_then(|certificate| end_point_digest(certificate));
         digest.map_or_else(ChannelBinding::none, ChannelBinding::tls_server_end_point)
     }
 }
@@ -218,12 +217,12 @@ impl TlsConnect<Encrypted> for Established {
 
 /// Returns the digest of a certificate with the hash function of its signature, or SHA-256 instead of MD5 and SHA-1
 /// (RFC 5929, section 4.1). `None`: the signature has no single hash function, as with Ed25519.
-fn end_point(certificate: &[u8]) -> Option<Vec<u8>> {
+fn end_point_digest(certificate: &[u8]) -> Option<Vec<u8>> {
     // Certificate ::= SEQUENCE { tbsCertificate, signatureAlgorithm SEQUENCE { OBJECT IDENTIFIER, ... }, ... }
-    let (content, _) = element(certificate)?;
-    let (_, rest) = element(content)?;
-    let (algorithm, _) = element(rest)?;
-    match element(algorithm)?.0 {
+    let (content, _) = split_der_element(certificate)?;
+    let (_, rest) = split_der_element(content)?;
+    let (algorithm, _) = split_der_element(rest)?;
+    match split_der_element(algorithm)?.0 {
         // RSA: 1.2.840.113549.1.1.x
         [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, hash] => match hash {
             4 | 5 | 11 => Some(Sha256::digest(certificate).to_vec()),
@@ -244,7 +243,7 @@ fn end_point(certificate: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Splits DER into the content of the first element and the rest.
-fn element(der: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_der_element(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (&[_, short], rest) = der.split_first_chunk::<2>()?;
     let (length, rest) = match usize::from(short) {
         length @ 0..0x80 => (length, rest),
@@ -280,11 +279,11 @@ mod tests {
         let [sha1, sha512] = [5, 13].map(|hash| {
             signed_with(&[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, hash]) // RSA
         });
-        assert_eq!(end_point(&sha1), Some(Sha256::digest(&sha1).to_vec()));
-        assert_eq!(end_point(&sha512), Some(Sha512::digest(&sha512).to_vec()));
+        assert_eq!(end_point_digest(&sha1), Some(Sha256::digest(&sha1).to_vec()));
+        assert_eq!(end_point_digest(&sha512), Some(Sha512::digest(&sha512).to_vec()));
         let ecdsa = signed_with(&[0x2a, 0x86, 0x48, 0xce, 0x3d, 4, 3, 3]);
-        assert_eq!(end_point(&ecdsa), Some(Sha384::digest(&ecdsa).to_vec()));
-        assert_eq!(end_point(&signed_with(&[0x2b, 0x65, 0x70])), None, "Ed25519");
-        assert_eq!(end_point(&ecdsa[..200]), None);
+        assert_eq!(end_point_digest(&ecdsa), Some(Sha384::digest(&ecdsa).to_vec()));
+        assert_eq!(end_point_digest(&signed_with(&[0x2b, 0x65, 0x70])), None, "Ed25519");
+        assert_eq!(end_point_digest(&ecdsa[..200]), None);
     }
 }

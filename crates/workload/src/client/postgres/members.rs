@@ -10,22 +10,23 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::timeout;
 
-use super::connection::{Session, said};
+use super::connection::{Session, error_message};
 use super::session::Server;
-use super::{Postgres, newest};
+use super::{Postgres, newest_primary};
+use crate::Error;
 use crate::client::addresses::server_behind;
+use crate::client::catch_up::await_catch_up;
 use crate::client::membership::{Identity, members};
-use crate::client::progress::keeps_up;
 use firedrill_check::history::{Members, Standing};
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a server's status, including the login.
-const STATUS: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns the position in the log, the timeline that a primary writes, whether a replica receives the log, and on
 /// which timeline. Any role can see that a WAL receiver exists, but not its state. The last columns are the address at
 /// which the server received the connection, and the number of its standbys.
-const QUESTION: &str = "SELECT pg_is_in_recovery(), \
+const STATUS_QUERY: &str = "SELECT pg_is_in_recovery(), \
     (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END \
         - '0/0'::pg_lsn)::bigint, \
     CASE WHEN pg_is_in_recovery() THEN NULL \
@@ -43,21 +44,25 @@ pub(super) struct Status {
     /// The number of standbys that receive its log.
     standbys: usize,
     /// The position up to which it has written or replayed the log, in bytes.
-    at: u64,
+    lsn: u64,
     /// The timeline that it writes. `None`: it is a replica.
     pub(super) timeline: Option<u32>,
     /// Whether a replica receives the log.
-    receives: bool,
+    is_receiving: bool,
     /// The timeline that a replica receives, if the role may see it.
-    received: Option<u32>,
+    received_timeline: Option<u32>,
 }
 
 impl Server {
     /// Returns the status of the server that answers a session with this node.
-    pub(super) async fn status(&self, session: &Session) -> Result<Status, String> {
-        let row = session.client.query_typed_one(QUESTION, &[]).await.map_err(|e| said(&e))?;
+    pub(super) async fn status(&self, session: &Session) -> Result<Status, Error> {
+        let row = session
+            .client
+            .query_typed_one(STATUS_QUERY, &[])
+            .await
+            .map_err(|e| Error::External(error_message(&e)))?;
         let read = || {
-            let (replica, at): (bool, Option<i64>) = (row.try_get(0)?, row.try_get(1)?);
+            let (replica, lsn): (bool, Option<i64>) = (row.try_get(0)?, row.try_get(1)?);
             let timeline: Option<String> = row.try_get(2)?;
             let timeline = timeline.and_then(|t| u32::from_str_radix(&t, 16).ok());
             let (host, port): (Option<IpAddr>, Option<i32>) = (row.try_get(5)?, row.try_get(6)?);
@@ -65,23 +70,27 @@ impl Server {
             Ok::<_, tokio_postgres::Error>(Status {
                 server: server_behind(&self.book, &self.node, listener.map(SocketAddr::from)),
                 standbys: row.try_get::<_, i64>(7)?.try_into().unwrap_or(0),
-                at: at.and_then(|at| u64::try_from(at).ok()).unwrap_or(0),
+                lsn: lsn.and_then(|lsn| u64::try_from(lsn).ok()).unwrap_or(0),
                 timeline: timeline.filter(|_| !replica),
-                receives: row.try_get(3)?,
-                received: row.try_get::<_, Option<i32>>(4)?.and_then(|t| t.try_into().ok()),
+                is_receiving: row.try_get(3)?,
+                received_timeline: row
+                    .try_get::<_, Option<i32>>(4)?
+                    .and_then(|t| t.try_into().ok()),
             })
         };
-        read().map_err(|e| format!("unexpected response to a status query: {}", said(&e)))
+        read().map_err(|e| Error::UnexpectedResponse {
+            request: "a status query",
+            detail: error_message(&e),
+        })
     }
 }
 
-pub(super) async fn status(server: &Server) -> Result<Status, String> {
-    let asked = async {
-        let session = server.session(false).await.map_err(|failure| failure.why)?;
+pub(super) async fn status(server: &Server) -> Result<Status, Error> {
+    let request = async {
+        let session = server.session(false).await.map_err(|failure| failure.error)?;
         server.status(&session).await
     };
-    let late = || Err(format!("no answer within {} s", STATUS.as_secs()));
-    timeout(STATUS, asked).await.unwrap_or_else(|_| late())
+    timeout(STATUS_TIMEOUT, request).await.unwrap_or(Err(Error::StatusTimeout(STATUS_TIMEOUT)))
 }
 
 impl Postgres {
@@ -90,63 +99,66 @@ impl Postgres {
         let statuses = join_all(self.servers.all().map(status)).await;
         let primaries = statuses.iter().flatten().filter(|status| status.timeline.is_some());
         let size = primaries.map(|primary| 1 + primary.standbys).max();
-        let identify = |(server, status): (&Server, Result<Status, String>)| {
-            let identity = status.map_or(Identity::Unknown, |own| Identity::Server(own.server));
+        let identify = |(server, status): (&Server, Result<Status, Error>)| {
+            let identity =
+                status.map_or(Identity::Unknown, |status| Identity::Server(status.server));
             (server.node.clone(), identity)
         };
-        let answers: Vec<_> = self.servers.all().zip(statuses).map(identify).collect();
-        Some(members(&self.servers.all().next()?.book, &answers, size))
+        let responses: Vec<_> = self.servers.all().zip(statuses).map(identify).collect();
+        Some(members(&self.servers.all().next()?.book, &responses, size))
     }
 
     /// Returns the state of each server.
-    pub(super) async fn ask_members(&self) -> Vec<(NodeId, Standing)> {
-        let answers = join_all(self.servers.all().map(status)).await;
-        let primaries = || answers.iter().flatten().filter(|status| status.timeline.is_some());
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
+        let responses = join_all(self.servers.all().map(status)).await;
+        let primaries = || responses.iter().flatten().filter(|status| status.timeline.is_some());
         let timelines = primaries().filter_map(|status| status.timeline.zip(status.server.clone()));
-        let leader = newest(timelines.collect());
+        let leader = newest_primary(timelines.collect());
         let leader = leader.as_ref().zip(primaries().find(|status| status.server == leader));
-        let goal = leader.map(|(_, status)| status.at);
-        let standings = self.servers.all().zip(&answers).map(|(server, answer)| async move {
-            let at = match position(&server.node, answer, leader) {
-                Ok(at) => at,
-                Err(standing) => return (server.node.clone(), standing),
+        let goal = leader.map(|(_, status)| status.lsn);
+        let statuses = self.servers.all().zip(&responses).map(|(server, response)| async move {
+            let lsn = match position(&server.node, response, leader) {
+                Ok(lsn) => lsn,
+                Err(member_status) => return (server.node.clone(), member_status),
             };
-            let again = || -> BoxFuture<'_, Result<u64, Standing>> {
+            let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
                 Box::pin(async move { position(&server.node, &status(server).await, leader) })
             };
-            let standing = keeps_up(goal.unwrap_or(at), at, "bytes of the log", again).await;
-            (server.node.clone(), standing)
+            let member_status =
+                await_catch_up(goal.unwrap_or(lsn), lsn, "bytes of the log", refresh).await;
+            (server.node.clone(), member_status)
         });
-        join_all(standings).await
+        join_all(statuses).await
     }
 }
 
 /// Returns a server's position in the log, or its state if it has another problem.
 fn position(
     node: &NodeId,
-    answer: &Result<Status, String>,
+    response: &Result<Status, Error>,
     leader: Option<(&NodeId, &Status)>,
 ) -> Result<u64, Standing> {
-    let status = answer.as_ref().map_err(|why| Standing::Absent(why.clone()))?;
+    let status = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
     if status.server.as_ref() != Some(node) {
         return Err(Standing::Unknown("another server answers at its port `client`".into()));
     }
-    let behind = |why: String| Err(Standing::Behind(why));
+    let behind = |reason: String| Err(Standing::Behind(reason));
     let Some((leader, primary)) = leader else {
         return behind("there is no single primary".into());
     };
-    let strays = status.received.zip(primary.timeline).filter(|(own, new)| own < new);
+    let outdated =
+        status.received_timeline.zip(primary.timeline).filter(|(followed, new)| followed < new);
     match status.timeline {
-        Some(_) if leader == node => Ok(status.at),
+        Some(_) if leader == node => Ok(status.lsn),
         Some(_) => behind(format!("it accepts writes like a primary, but the primary is {leader}")),
-        None if !status.receives => {
+        None if !status.is_receiving => {
             behind("it receives no log from the primary: no WAL receiver is running".into())
         }
-        None => match strays {
-            Some((own, new)) => {
-                behind(format!("it follows timeline {own}, but {leader} writes timeline {new}"))
-            }
-            None => Ok(status.at),
+        None => match outdated {
+            Some((followed, new)) => behind(format!(
+                "it follows timeline {followed}, but {leader} writes timeline {new}"
+            )),
+            None => Ok(status.lsn),
         },
     }
 }
@@ -158,22 +170,22 @@ mod tests {
     const PRIMARY: Status = Status {
         server: None,
         standbys: 1,
-        at: 5,
+        lsn: 5,
         timeline: Some(3),
-        receives: false,
-        received: None,
+        is_receiving: false,
+        received_timeline: None,
     };
     const REPLICA: Status = Status {
         server: None,
         standbys: 0,
-        at: 4,
+        lsn: 4,
         timeline: None,
-        receives: true,
-        received: Some(3),
+        is_receiving: true,
+        received_timeline: Some(3),
     };
 
     /// Returns the result for p2.
-    fn of(status: Result<Status, String>, leader: Option<&str>) -> Result<u64, String> {
+    fn position_of(status: Result<Status, Error>, leader: Option<&str>) -> Result<u64, String> {
         let leader = leader.map(NodeId::new);
         let primary = PRIMARY;
         let leader = leader.as_ref().map(|leader| (leader, &primary));
@@ -183,24 +195,31 @@ mod tests {
 
     #[test]
     fn healthy_servers_report_their_position() {
-        assert_eq!(of(Ok(PRIMARY), Some("p2")), Ok(5));
-        assert_eq!(of(Ok(REPLICA), Some("p1")), Ok(4));
-        assert_eq!(of(Ok(Status { received: None, ..REPLICA }), Some("p1")), Ok(4));
+        assert_eq!(position_of(Ok(PRIMARY), Some("p2")), Ok(5));
+        assert_eq!(position_of(Ok(REPLICA), Some("p1")), Ok(4));
+        assert_eq!(
+            position_of(Ok(Status { received_timeline: None, ..REPLICA }), Some("p1")),
+            Ok(4)
+        );
     }
 
     #[test]
     fn problem_of_a_server_is_reported() {
         let second = "behind: it accepts writes like a primary, but the primary is p1";
-        assert_eq!(of(Ok(PRIMARY), Some("p1")), Err(second.into()));
-        let alone = Status { receives: false, received: None, ..REPLICA };
-        let deaf = "behind: it receives no log from the primary: no WAL receiver is running";
-        assert_eq!(of(Ok(alone), Some("p1")), Err(deaf.into()));
-        let old = Status { received: Some(2), ..REPLICA };
-        let strays = "behind: it follows timeline 2, but p1 writes timeline 3";
-        assert_eq!(of(Ok(old), Some("p1")), Err(strays.into()));
-        assert_eq!(of(Ok(REPLICA), None), Err("behind: there is no single primary".into()));
-        let gone = Err("57P03 the database system is starting up".into());
-        let said = "absent: 57P03 the database system is starting up";
-        assert_eq!(of(gone, Some("p1")), Err(said.into()));
+        assert_eq!(position_of(Ok(PRIMARY), Some("p1")), Err(second.into()));
+        let disconnected = Status { is_receiving: false, received_timeline: None, ..REPLICA };
+        let not_receiving =
+            "behind: it receives no log from the primary: no WAL receiver is running";
+        assert_eq!(position_of(Ok(disconnected), Some("p1")), Err(not_receiving.into()));
+        let old = Status { received_timeline: Some(2), ..REPLICA };
+        let old_timeline = "behind: it follows timeline 2, but p1 writes timeline 3";
+        assert_eq!(position_of(Ok(old), Some("p1")), Err(old_timeline.into()));
+        assert_eq!(
+            position_of(Ok(REPLICA), None),
+            Err("behind: there is no single primary".into())
+        );
+        let starting = Err(Error::external("57P03 the database system is starting up"));
+        let expected = "absent: 57P03 the database system is starting up";
+        assert_eq!(position_of(starting, Some("p1")), Err(expected.into()));
     }
 }

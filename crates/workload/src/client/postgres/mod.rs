@@ -25,6 +25,7 @@ use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::error::{Error, PostgresError, Unready};
 use connection::Session;
 use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
 use firedrill_check::inventory::{AddressBook, NodeId};
@@ -35,10 +36,10 @@ use session::{Search, Servers, host_and_port};
 const NAME: &str = "postgres";
 
 /// How long `prepare` waits for a server that accepts writes.
-const PREPARE: Duration = Duration::from_secs(60);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for a server to report whether it is in recovery.
-const STATUS: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The login for PostgreSQL.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,19 +89,18 @@ impl Postgres {
         for node in &nodes {
             let endpoints = book.endpoints(node);
             let Some(address) = endpoints.get("client") else {
-                let known: Vec<_> = endpoints.keys().map(String::as_str).collect();
-                let known = if known.is_empty() { "none".to_string() } else { known.join(", ") };
-                let what = "has no endpoint `client`";
-                return Err(error(format!("node {node} {what} (it has: {known})")));
+                let (node, endpoints) = (node.clone(), endpoints.into_keys().collect());
+                return Err(client_error(Error::MissingEndpoint { node, endpoints }));
             };
             host_and_port(address).ok_or_else(|| {
-                error(format!("node {node}: its endpoint `{address}` is not host:port"))
+                let (node, address) = (node.clone(), address.clone());
+                client_error(PostgresError::InvalidEndpoint { node, address })
             })?;
         }
         if nodes.is_empty() {
-            return Err(error("no node to connect to".into()));
+            return Err(client_error(Error::NoNodes));
         }
-        let servers = Arc::new(Servers::new(nodes, book, &login).map_err(error)?);
+        let servers = Arc::new(Servers::new(nodes, book, &login).map_err(client_error)?);
         Ok(Postgres { servers, objects: Objects::new(run), model, keys, timeout })
     }
 
@@ -109,30 +109,30 @@ impl Postgres {
             servers: Arc::clone(&self.servers),
             objects: self.objects.clone(),
             timeout: self.timeout,
-            at: self.servers.place(process as usize),
+            current: self.servers.wrap_index(process as usize),
             session: None,
             search: None,
         }
     }
 
-    async fn open(&self) -> Result<(), Failure> {
+    async fn create_schema(&self) -> Result<(), Failure> {
         let deadline = Instant::now() + self.timeout.max(Duration::from_secs(5));
         let accounts = if self.model == Model::Bank { self.keys.max(2) } else { 0 };
-        let each = Duration::from_secs(2);
+        let attempt_timeout = Duration::from_secs(2);
         // Check the certificates of all servers, because each may become the primary.
-        let refusal = self.servers.refusal(each).await;
+        let refusal = self.servers.refusal(attempt_timeout).await;
         if let Some(failure) = refusal.clone().filter(|failure| failure.cause == Cause::Tls) {
             return Err(failure);
         }
-        let found = self.servers.writable(0, each).await;
-        let (_, session) = found.map_err(|(_, why)| refusal.unwrap_or(why.into()))?;
+        let found = self.servers.find_writable(0, attempt_timeout).await;
+        let (_, session) = found.map_err(|(_, error)| refusal.unwrap_or(error.into()))?;
         let opened = timeout_at(deadline, self.objects.create(&session, accounts)).await;
-        opened.unwrap_or_else(|_| Err("no answer in time".into()))
+        opened.unwrap_or_else(|_| Err(Error::ResponseTimeout.into()))
     }
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: NAME, why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: NAME, error: error.into() }
 }
 
 impl Driver for Postgres {
@@ -142,18 +142,18 @@ impl Driver for Postgres {
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
-            let ready = retry(PREPARE, "no server accepted writes", || self.open()).await;
-            ready.map_err(error)
+            let ready = retry(PREPARE_TIMEOUT, Unready::Postgres, || self.create_schema()).await;
+            ready.map_err(client_error)
         })
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async {
-            let asked = self.servers.all().map(|server| async {
-                let status = timeout(STATUS, members::status(server)).await.ok()?.ok()?;
+            let requests = self.servers.all().map(|server| async {
+                let status = timeout(STATUS_TIMEOUT, members::status(server)).await.ok()?.ok()?;
                 status.timeline.zip(status.server)
             });
-            newest(join_all(asked).await.into_iter().flatten().collect())
+            newest_primary(join_all(requests).await.into_iter().flatten().collect())
         })
     }
 
@@ -173,21 +173,21 @@ impl Driver for Postgres {
                 // A proxy has no replica.
                 Ok::<_, Failure>(
                     match server.status(&session).await?.server.as_ref() == Some(node) {
-                        true => Some(self.objects.ask(&session, call, deadline).await),
+                        true => Some(self.objects.execute_call(&session, call, deadline).await),
                         false => None,
                     },
                 )
             };
             Some(match timeout_at(deadline, read).await {
-                Ok(Ok(answer)) => answer?.outcome,
-                Ok(Err(failure)) => Outcome::Fail(failure.at(node).why.into()),
+                Ok(Ok(result)) => result?.outcome,
+                Ok(Err(failure)) => Outcome::Fail(failure.at_server(node).error.into()),
                 Err(_) => Outcome::Fail(format!("{node}: time-out").into()),
             })
         })
     }
 
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
-        Box::pin(async { Some(self.ask_members().await) })
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        Box::pin(async { Some(self.check_members().await) })
     }
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
@@ -198,18 +198,18 @@ impl Driver for Postgres {
         Some(format!("the rows with the run `{}` in the schema `firedrill`", self.objects.run))
     }
 
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async {
-            let found = self.servers.writable(0, Duration::from_secs(2)).await;
-            let (_, session) = found.map_err(|(_, why)| why)?;
-            self.objects.remove(&session).await.map_err(|trouble| trouble.why)
+            let found = self.servers.find_writable(0, Duration::from_secs(2)).await;
+            let (_, session) = found.map_err(|(_, error)| error)?;
+            self.objects.remove(&session).await.map_err(|failure| failure.error)
         })
     }
 }
 
 /// Returns the primary with the newest timeline, because an old primary that was cut off still considers itself the
 /// primary. `None`: no server is a primary, or two have the same timeline.
-fn newest(mut primaries: Vec<(u32, NodeId)>) -> Option<NodeId> {
+fn newest_primary(mut primaries: Vec<(u32, NodeId)>) -> Option<NodeId> {
     primaries.sort();
     primaries.dedup(); // a server may have answered through its proxies too
     let (timeline, node) = primaries.pop()?;
@@ -222,7 +222,7 @@ struct Connection {
     objects: Objects,
     timeout: Duration,
     /// The index of the session's server, or of the server to try first.
-    at: usize,
+    current: usize,
     /// A session that accepts writes and has no pending answer.
     session: Option<Session>,
     /// The search for a server, until a session is open.
@@ -232,46 +232,46 @@ struct Connection {
 impl Connection {
     /// Returns a new session that accepts writes. If none is found by the deadline, the search continues for the next
     /// call.
-    async fn found(&mut self, deadline: Instant) -> Result<Session, String> {
-        let (at, each) = (self.at, self.timeout / 2);
-        let begin = || Search::begin(Arc::clone(&self.servers), at, each);
+    async fn find_session(&mut self, deadline: Instant) -> Result<Session, Error> {
+        let (current, attempt_timeout) = (self.current, self.timeout / 2);
+        let begin = || Search::begin(Arc::clone(&self.servers), current, attempt_timeout);
         let search = self.search.get_or_insert_with(begin);
         let Some(found) = search.wait(deadline).await else {
-            return Err("found no server that accepts writes in time".into());
+            return Err(PostgresError::SearchTimeout.into());
         };
         self.search = None;
-        let (at, found) = match found {
-            Ok((at, session)) => (at, Ok(session)),
-            Err((at, why)) => (at, Err(why)),
+        let (current, found) = match found {
+            Ok((current, session)) => (current, Ok(session)),
+            Err((current, error)) => (current, Err(error)),
         };
-        self.at = at;
+        self.current = current;
         found
     }
 
-    async fn ask(&mut self, call: &Call, deadline: Instant) -> Outcome {
+    async fn execute_call(&mut self, call: &Call, deadline: Instant) -> Outcome {
         // Discard a session that broke while it was idle. No call was sent on it.
         let session = match self.session.take().filter(|session| !session.client.is_closed()) {
             Some(session) => session,
-            None => match self.found(deadline).await {
+            None => match self.find_session(deadline).await {
                 Ok(session) => session,
-                Err(why) => return Outcome::Fail(why.into()), // nothing was sent
+                Err(error) => return Outcome::Fail(error.into()), // nothing was sent
             },
         };
-        let name = self.servers.name(self.at);
+        let name = self.servers.name(self.current);
         let (outcome, session) =
-            match timeout_at(deadline, self.objects.ask(&session, call, deadline)).await {
-                Ok(answer) => (answer.outcome, answer.session_is_good.then_some(session)),
+            match timeout_at(deadline, self.objects.execute_call(&session, call, deadline)).await {
+                Ok(result) => (result.outcome, result.is_session_usable.then_some(session)),
                 Err(_) if call.is_read() => (Outcome::Fail("time-out".into()), None),
                 Err(_) => (Outcome::Unknown("time-out".into()), None),
             };
         let outcome = match outcome {
             Outcome::Ok(reply) => Outcome::Ok(reply),
-            Outcome::Fail(why) => Outcome::Fail(format!("{name}: {why}").into()),
-            Outcome::Unknown(why) => Outcome::Unknown(format!("{name}: {why}").into()),
+            Outcome::Fail(reason) => Outcome::Fail(format!("{name}: {reason}").into()),
+            Outcome::Unknown(reason) => Outcome::Unknown(format!("{name}: {reason}").into()),
         };
         self.session = session;
         if self.session.is_none() {
-            self.at = self.servers.place(self.at + 1);
+            self.current = self.servers.wrap_index(self.current + 1);
         }
         outcome
     }
@@ -280,9 +280,9 @@ impl Connection {
 impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         let deadline = Instant::now() + self.timeout;
-        Box::pin(self.ask(call, deadline))
+        Box::pin(self.execute_call(call, deadline))
     }
     fn node(&self, _call: &Call) -> Option<NodeId> {
-        Some(self.servers.name(self.at).clone())
+        Some(self.servers.name(self.current).clone())
     }
 }

@@ -11,9 +11,10 @@ use tokio_postgres::Row;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 
-use super::super::failure::Failure;
-use super::connection::{Session, Trouble, said};
+use super::connection::{Session, StatementError, error_message};
 use crate::Model;
+use crate::client::failure::Failure;
+use crate::error::{Error, PostgresError};
 use firedrill_check::history::{Call, Key, Outcome, Reply, Step};
 
 /// All statements are safe to repeat.
@@ -68,30 +69,30 @@ pub(super) struct Objects {
 }
 
 /// The outcome of a call, and whether its session can be used again.
-pub(super) struct Answer {
+pub(super) struct CallResult {
     pub(super) outcome: Outcome,
-    pub(super) session_is_good: bool,
+    pub(super) is_session_usable: bool,
 }
 
-impl Answer {
-    fn ok(reply: Reply) -> Answer {
-        Answer { outcome: Outcome::Ok(reply), session_is_good: true }
+impl CallResult {
+    fn ok(reply: Reply) -> CallResult {
+        CallResult { outcome: Outcome::Ok(reply), is_session_usable: true }
     }
-    fn of(call: &Call, trouble: Trouble) -> Answer {
-        let why = trouble.why.into();
-        let outcome = match trouble.definite || call.is_read() {
-            true => Outcome::Fail(why),
-            false => Outcome::Unknown(why),
+    fn from_error(call: &Call, failure: StatementError) -> CallResult {
+        let reason = failure.error.into();
+        let outcome = match failure.is_definite || call.is_read() {
+            true => Outcome::Fail(reason),
+            false => Outcome::Unknown(reason),
         };
-        Answer { outcome, session_is_good: trouble.session_is_good }
+        CallResult { outcome, is_session_usable: failure.is_session_usable }
     }
 }
 
 /// How a transaction ended.
-enum Ended {
+enum TransactionEnd {
     Committed(Reply),
     /// It ended without a COMMIT.
-    Refused(String),
+    Refused(PostgresError),
 }
 
 impl Objects {
@@ -102,31 +103,29 @@ impl Objects {
     /// Creates the tables, and the accounts that do not exist yet.
     pub(super) async fn create(&self, session: &Session, accounts: u32) -> Result<(), Failure> {
         let created = async {
-            // `IF NOT EXISTS` needs the right to create a schema, even if it exists.
-            let question = "SELECT to_regnamespace('firedrill') IS NULL";
-            if session.client.query_typed_one(question, &[]).await?.try_get::<_, bool>(0)? {
+            // `IF NOT EXISTS` needs the permission to create a schema, even if it exists.
+            let query = "SELECT to_regnamespace('firedrill') IS NULL";
+            if session.client.query_typed_one(query, &[]).await?.try_get::<_, bool>(0)? {
                 session.client.batch_execute("CREATE SCHEMA IF NOT EXISTS firedrill").await?;
             }
             session.client.batch_execute(TABLES).await
         };
         created.await.map_err(|e| match e.code() {
             Some(&SqlState::INSUFFICIENT_PRIVILEGE) => {
-                let needed = "the role in `user` must be allowed to create the schema `firedrill`, \
-                              or own it and its tables";
-                Failure::settings(format!("{}; {needed}", said(&e)))
+                Failure::settings(PostgresError::PermissionDenied(error_message(&e)))
             }
-            _ => said(&e).into(),
+            _ => Error::External(error_message(&e)).into(),
         })?;
         if accounts > 0 {
             let (accounts, balance) = (i64::from(accounts), Model::OPENING_BALANCE);
             let opened = self.execute(session, OPEN_ACCOUNTS, &[accounts, balance]).await;
-            opened.map_err(|trouble| trouble.why)?;
+            opened.map_err(|failure| failure.error)?;
         }
         Ok(())
     }
 
     /// Deletes the rows of this run. The tables stay, because other runs may use them.
-    pub(super) async fn remove(&self, session: &Session) -> Result<(), Trouble> {
+    pub(super) async fn remove(&self, session: &Session) -> Result<(), StatementError> {
         for table in TABLE_NAMES {
             let statement = format!("DELETE FROM firedrill.{table} WHERE run = $1");
             self.execute(session, &statement, &[]).await?;
@@ -136,7 +135,12 @@ impl Objects {
 
     /// Carries out a call. A read that fails has the outcome `Fail`. A change that fails is `Unknown`, unless the
     /// server rolled it back.
-    pub(super) async fn ask(&self, session: &Session, call: &Call, deadline: Instant) -> Answer {
+    pub(super) async fn execute_call(
+        &self,
+        session: &Session,
+        call: &Call,
+        deadline: Instant,
+    ) -> CallResult {
         let statement = match call {
             Call::Transfer { .. } | Call::Txn { .. } => {
                 return self.transact(session, call, deadline).await;
@@ -144,16 +148,20 @@ impl Objects {
             _ => self.statement(session, call).await,
         };
         match statement {
-            Ok(Some(reply)) => Answer::ok(reply),
+            Ok(Some(reply)) => CallResult::ok(reply),
             Ok(None) => {
-                let why = format!("client `postgres` does not support {call:?}").into();
-                Answer { outcome: Outcome::Fail(why), session_is_good: true }
+                let reason = format!("client `postgres` does not support {call:?}").into();
+                CallResult { outcome: Outcome::Fail(reason), is_session_usable: true }
             }
-            Err(trouble) => Answer::of(call, trouble),
+            Err(failure) => CallResult::from_error(call, failure),
         }
     }
 
-    async fn statement(&self, session: &Session, call: &Call) -> Result<Option<Reply>, Trouble> {
+    async fn statement(
+        &self,
+        session: &Session,
+        call: &Call,
+    ) -> Result<Option<Reply>, StatementError> {
         let number = |key: Key| i64::from(key);
         Ok(Some(match call {
             Call::Read { key } => Reply::Value(self.value(session, READ, *key).await?),
@@ -185,7 +193,10 @@ impl Objects {
                 let rows = self.query(session, BALANCES, &[]).await?;
                 let account = |row: &Row| {
                     let key: i64 = row.try_get(0)?;
-                    Ok::<_, Trouble>((Key::try_from(key).unwrap_or(Key::MAX), row.try_get(1)?))
+                    Ok::<_, StatementError>((
+                        Key::try_from(key).unwrap_or(Key::MAX),
+                        row.try_get(1)?,
+                    ))
                 };
                 Reply::Balances(Box::new(rows.iter().map(account).collect::<Result<_, _>>()?))
             }
@@ -194,26 +205,31 @@ impl Objects {
     }
 
     /// Repeats a transaction until it commits, is refused, or the deadline has passed.
-    async fn transact(&self, session: &Session, call: &Call, deadline: Instant) -> Answer {
-        let mut races = 0;
+    async fn transact(&self, session: &Session, call: &Call, deadline: Instant) -> CallResult {
+        let mut conflicts = 0;
         loop {
-            match self.once(session, call).await {
-                Ok(Ended::Committed(reply)) => return Answer::ok(reply),
-                Ok(Ended::Refused(why)) => {
-                    return Answer { outcome: Outcome::Fail(why.into()), session_is_good: true };
+            match self.try_transaction(session, call).await {
+                Ok(TransactionEnd::Committed(reply)) => return CallResult::ok(reply),
+                Ok(TransactionEnd::Refused(refusal)) => {
+                    let outcome = Outcome::Fail(refusal.to_string().into());
+                    return CallResult { outcome, is_session_usable: true };
                 }
-                Err(trouble) if trouble.lost_a_race && Instant::now() < deadline => races += 1,
-                Err(trouble) if trouble.lost_a_race => {
-                    let why = format!("lost {} races: {}", races + 1, trouble.why).into();
-                    return Answer { outcome: Outcome::Fail(why), session_is_good: true };
+                Err(failure) if failure.is_conflict && Instant::now() < deadline => conflicts += 1,
+                Err(failure) if failure.is_conflict => {
+                    let reason = format!("lost {} races: {}", conflicts + 1, failure.error).into();
+                    return CallResult { outcome: Outcome::Fail(reason), is_session_usable: true };
                 }
-                Err(trouble) => return Answer::of(call, trouble),
+                Err(failure) => return CallResult::from_error(call, failure),
             }
         }
     }
 
-    async fn once(&self, session: &Session, call: &Call) -> Result<Ended, Trouble> {
-        let uncommitted = |trouble: Trouble| Trouble { definite: true, ..trouble };
+    async fn try_transaction(
+        &self,
+        session: &Session,
+        call: &Call,
+    ) -> Result<TransactionEnd, StatementError> {
+        let uncommitted = |failure: StatementError| StatementError { is_definite: true, ..failure };
         let begin = "BEGIN ISOLATION LEVEL SERIALIZABLE";
         session.client.batch_execute(begin).await.map_err(|e| uncommitted(e.into()))?;
         let reply = match call {
@@ -221,27 +237,27 @@ impl Objects {
                 self.transfer(session, *from, *to, *amount).await
             }
             Call::Txn { steps } => self.steps(session, steps).await.map(Ok),
-            _ => Ok(Err(format!("{call:?} is not a transaction"))),
+            _ => Ok(Err(PostgresError::NotATransaction(call.clone().into()))),
         };
         match reply {
             Ok(Ok(reply)) => {
                 session.client.batch_execute("COMMIT").await?;
-                Ok(Ended::Committed(reply))
+                Ok(TransactionEnd::Committed(reply))
             }
-            Ok(Err(why)) => {
+            Ok(Err(refusal)) => {
                 session
                     .client
                     .batch_execute("ROLLBACK")
                     .await
                     .map_err(|e| uncommitted(e.into()))?;
-                Ok(Ended::Refused(why))
+                Ok(TransactionEnd::Refused(refusal))
             }
-            Err(trouble) if trouble.session_is_good => {
-                let undone = session.client.batch_execute("ROLLBACK").await;
-                undone.map_err(|e| uncommitted(e.into()))?;
-                Err(uncommitted(trouble))
+            Err(failure) if failure.is_session_usable => {
+                let rollback = session.client.batch_execute("ROLLBACK").await;
+                rollback.map_err(|e| uncommitted(e.into()))?;
+                Err(uncommitted(failure))
             }
-            Err(trouble) => Err(uncommitted(trouble)),
+            Err(failure) => Err(uncommitted(failure)),
         }
     }
 
@@ -252,17 +268,17 @@ impl Objects {
         from: Key,
         to: Key,
         amount: i64,
-    ) -> Result<Result<Reply, String>, Trouble> {
+    ) -> Result<Result<Reply, PostgresError>, StatementError> {
         if self.execute(session, PAY, &[i64::from(from), amount]).await? != 1 {
-            return Ok(Err(format!("account {from} does not exist, or has less than {amount}")));
+            return Ok(Err(PostgresError::InsufficientFunds { account: from, amount }));
         }
         if self.execute(session, RECEIVE, &[i64::from(to), amount]).await? != 1 {
-            return Ok(Err(format!("account {to} does not exist")));
+            return Ok(Err(PostgresError::NoSuchAccount(to)));
         }
         Ok(Ok(Reply::Done))
     }
 
-    async fn steps(&self, session: &Session, steps: &[Step]) -> Result<Reply, Trouble> {
+    async fn steps(&self, session: &Session, steps: &[Step]) -> Result<Reply, StatementError> {
         let mut replies = vec![];
         for step in steps {
             replies.push(match step {
@@ -286,7 +302,7 @@ impl Objects {
         session: &Session,
         statement: &str,
         key: Key,
-    ) -> Result<Option<i64>, Trouble> {
+    ) -> Result<Option<i64>, StatementError> {
         let rows = self.query(session, statement, &[i64::from(key)]).await?;
         Ok(rows.first().map(|row| row.try_get(0)).transpose()?)
     }
@@ -297,7 +313,7 @@ impl Objects {
         session: &Session,
         statement: &str,
         numbers: &[i64],
-    ) -> Result<u64, Trouble> {
+    ) -> Result<u64, StatementError> {
         let run: &str = &self.run;
         Ok(session.client.execute_typed(statement, &parameters(&run, numbers)).await?)
     }
@@ -307,7 +323,7 @@ impl Objects {
         session: &Session,
         statement: &str,
         numbers: &[i64],
-    ) -> Result<Vec<Row>, Trouble> {
+    ) -> Result<Vec<Row>, StatementError> {
         let run: &str = &self.run;
         Ok(session.client.query_typed(statement, &parameters(&run, numbers)).await?)
     }

@@ -8,10 +8,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
-use super::super::failure::Failure;
-use super::super::tls;
-use super::super::tls_stream::{Encryption, host_of};
 use super::Login;
+use crate::client::failure::Failure;
+use crate::client::tls;
+use crate::client::tls_stream::{Encryption, host_of};
+use crate::error::{Error, RedisClientError};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
 use firedrill_core::secret::Secret;
@@ -37,8 +38,8 @@ impl Link {
         self.node.as_ref().map_or(self.address.as_str(), NodeId::as_str)
     }
     pub(super) async fn role(&mut self) -> Result<Role, Failure> {
-        let answer = self.connection.ask(&cmd("ROLE"), SERVER_LOGIN).await?;
-        Role::read(answer).ok_or_else(|| "an answer to ROLE that names none".into())
+        let response = self.connection.query(&cmd("ROLE"), SERVER_LOGIN).await?;
+        Role::parse(response).ok_or_else(|| RedisClientError::NoRole.into())
     }
 }
 
@@ -52,8 +53,8 @@ pub(super) enum Role {
 }
 
 impl Role {
-    fn read(answer: Value) -> Option<Role> {
-        let Value::Array(parts) = answer else { return None };
+    fn parse(response: Value) -> Option<Role> {
+        let Value::Array(parts) = response else { return None };
         let name: String = from_redis_value(parts.first()?.clone()).ok()?;
         match (name.as_str(), parts.get(2)) {
             ("master", Some(Value::Array(replicas))) => Some(Role::Primary(replicas.len())),
@@ -87,37 +88,37 @@ impl Connection {
         address: &str,
         encryption: Option<&Encryption>,
         login: &Login,
-        options: &str,
+        options: &'static str,
     ) -> Result<Connection, Failure> {
         let no_connection = |e: std::io::Error| match tls::mismatch(&e) {
-            Some(why) => Failure::tls(why),
-            None => format!("no connection: {e}").into(),
+            Some(reason) => Failure::tls(Error::TlsMismatch(reason)),
+            None => Error::NoConnection(Error::external(e).into()).into(),
         };
         let stream = TcpStream::connect(address).await.map_err(no_connection)?;
         stream.set_nodelay(true).map_err(no_connection)?;
         let mut connection = match encryption {
-            None => Connection::over(stream).await?,
+            None => Connection::from_stream(stream).await?,
             Some(encryption) => {
-                let stream = encryption.start(host_of(address), stream).await;
-                Connection::over(stream.map_err(no_connection)?).await?
+                let stream = encryption.handshake(host_of(address), stream).await;
+                Connection::from_stream(stream.map_err(no_connection)?).await?
             }
         };
         let password = login.password.as_ref().and_then(Secret::reveal);
         if login.username.is_some() || password.is_some() {
             let mut auth = cmd("AUTH");
             auth.arg(login.username.as_deref()).arg(password.unwrap_or_default());
-            let answer = connection.send(&auth).await;
-            answer.map_err(|e| match e.code() {
+            let response = connection.send(&auth).await;
+            response.map_err(|e| match e.code() {
                 // The default user has no password.
-                Some("ERR") => refused(&e, options),
-                _ => failure(&e, options),
+                Some("ERR") => login_refused(&e, options),
+                _ => classify(&e, options),
             })?;
         }
         Ok(connection)
     }
 
     /// Whether a server answers without TLS. The answer may be an error.
-    pub(super) async fn answers(address: &str) -> bool {
+    pub(super) async fn responds_without_tls(address: &str) -> bool {
         match Connection::open(address, None, &Login::default(), SERVER_LOGIN).await {
             Ok(mut connection) => {
                 connection.send(&cmd("PING")).await.map_or_else(|e| e.code().is_some(), |_| true)
@@ -126,7 +127,7 @@ impl Connection {
         }
     }
 
-    async fn over<S>(stream: S) -> Result<Connection, Failure>
+    async fn from_stream<S>(stream: S) -> Result<Connection, Failure>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -135,7 +136,8 @@ impl Connection {
             AsyncConnectionConfig::new().set_response_timeout(None).set_connection_timeout(None);
         let login = RedisConnectionInfo::default().set_skip_set_lib_name();
         let opened = MultiplexedConnection::new_with_config(&login, stream, config).await;
-        let (requests, driver) = opened.map_err(|e| format!("no connection: {}", said(&e)))?;
+        let (requests, driver) =
+            opened.map_err(|e| Error::NoConnection(Error::External(error_message(&e)).into()))?;
         Ok(Connection { requests, driver: runtime::spawn(driver) })
     }
 
@@ -144,36 +146,38 @@ impl Connection {
     }
 
     /// Sends a command that is not an operation of the drill. `options` are those of the login.
-    pub(super) async fn ask(&mut self, command: &Cmd, options: &str) -> Result<Value, Failure> {
-        self.send(command).await.map_err(|e| failure(&e, options))
+    pub(super) async fn query(
+        &mut self,
+        command: &Cmd,
+        options: &'static str,
+    ) -> Result<Value, Failure> {
+        self.send(command).await.map_err(|e| classify(&e, options))
     }
 }
 
-fn failure(error: &RedisError, options: &str) -> Failure {
-    if let Some(why) = tls::mismatch(error) {
-        return Failure::tls(why);
+fn classify(error: &RedisError, options: &'static str) -> Failure {
+    if let Some(reason) = tls::mismatch(error) {
+        return Failure::tls(Error::TlsMismatch(reason));
     }
     match error.code() {
-        Some("WRONGPASS" | "NOAUTH") => refused(error, options),
+        Some("WRONGPASS" | "NOAUTH") => login_refused(error, options),
         Some("NOPERM") => {
-            let needed = "the client needs ROLE, INFO and the commands of its model";
-            Failure::settings(format!("{}; {needed}", said(error)))
+            Failure::settings(RedisClientError::PermissionDenied(error_message(error)))
         }
-        // The client knows the nodes of a cluster, unless it lacks this right.
-        Some("MOVED") => Failure::settings(format!(
-            "{}; in a cluster, the client needs CLUSTER, READONLY and ASKING",
-            said(error)
-        )),
-        _ => said(error).into(),
+        // The client knows the nodes of a cluster, unless it lacks this permission.
+        Some("MOVED") => {
+            Failure::settings(RedisClientError::ClusterPermissionDenied(error_message(error)))
+        }
+        _ => Error::External(error_message(error)).into(),
     }
 }
 
-fn refused(error: &RedisError, options: &str) -> Failure {
-    Failure::settings(format!("login refused: {}; check {options}", said(error)))
+fn login_refused(error: &RedisError, options: &'static str) -> Failure {
+    Failure::settings(RedisClientError::LoginRefused { message: error_message(error), options })
 }
 
 /// Returns the message of the server or of the operating system.
-pub(super) fn said(error: &RedisError) -> String {
+pub(super) fn error_message(error: &RedisError) -> String {
     match (error.code(), error.detail()) {
         (Some(code), Some(detail)) => format!("{code} {detail}"),
         _ => error.to_string(),

@@ -8,11 +8,12 @@ use ::redis::{cmd, from_redis_value};
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::super::addresses::server_behind;
-use super::super::failure::Failure;
-use super::super::membership::{Identity, members};
 use super::connect::{Link, Role};
-use super::primary::{Directory, SERVER};
+use super::directory::{Directory, SERVER};
+use crate::client::addresses::server_behind;
+use crate::client::failure::Failure;
+use crate::client::membership::{Identity, members};
+use crate::error::{Error, RedisClientError};
 use firedrill_check::history::{Members, Membership};
 use firedrill_check::inventory::NodeId;
 
@@ -38,16 +39,16 @@ impl Directory {
         let info: String = match link.send(cmd("CLIENT").arg("INFO")).await {
             Ok(info) => from_redis_value(info).unwrap_or_default(),
             Err(refusal) if refusal.code().is_some() => String::new(),
-            Err(e) => return Err(e.to_string().into()),
+            Err(e) => return Err(Error::external(e).into()),
         };
         let listener = info.split_whitespace().find_map(|field| field.strip_prefix("laddr="));
-        Ok(server_behind(&self.book, node, listener.and_then(|at| at.parse().ok())))
+        Ok(server_behind(&self.book, node, listener.and_then(|address| address.parse().ok())))
     }
 
     /// Fails if several servers are primaries, although they are not a cluster. Clients would take one of these
     /// unrelated databases for the replacement of another.
     pub(super) async fn check_single_primary(&self, limit: Duration) -> Result<(), Failure> {
-        let primaries = self.at(SERVER).into_iter().map(async |(node, address)| {
+        let primaries = self.endpoints(SERVER).into_iter().map(async |(node, address)| {
             let (role, server) = timeout(limit, self.identify(node, &address)).await.ok()?.ok()?;
             server.filter(|_| matches!(role, Role::Primary(_))).map(|node| node.to_string())
         });
@@ -55,38 +56,34 @@ impl Directory {
         if primaries.len() < 2 || self.cluster.is_known() {
             return Ok(());
         }
-        Err(Failure::settings(format!(
-            "{} are separate primaries; give the port `client` only to the servers of one \
-             database: `ports: {{client: {{NODE: 6379}}}}`",
-            Vec::from_iter(primaries).join(" and ")
-        )))
+        Err(Failure::settings(RedisClientError::SeparatePrimaries(Vec::from_iter(primaries))))
     }
 
     /// Returns the membership of the nodes. Each has `limit` to answer. `sentinels`: the nodes that run
     /// only a Sentinel.
     pub(super) async fn members(&self, limit: Duration, sentinels: &[NodeId]) -> Members {
-        let questions = self.nodes.iter().map(|node| async move {
+        let requests = self.nodes.iter().map(|node| async move {
             let server =
                 async { self.identify(node, &self.book.endpoint(node, SERVER)?).await.ok() };
-            let answer = timeout(limit, server).await.ok().flatten();
-            (node.clone(), answer)
+            let response = timeout(limit, server).await.ok().flatten();
+            (node.clone(), response)
         });
-        let (mut answers, mut witnesses, mut size) = (vec![], vec![], None);
-        for (node, answer) in join_all(questions).await {
-            match answer {
+        let (mut identities, mut witnesses, mut size) = (vec![], vec![], None);
+        for (node, response) in join_all(requests).await {
+            match response {
                 Some((Role::Sentinel, _)) => witnesses.push(node),
                 Some((role, server)) => {
                     if let Role::Primary(replicas) = role {
                         size = size.max(Some(1 + replicas));
                     }
-                    answers.push((node, Identity::Server(server)));
+                    identities.push((node, Identity::Server(server)));
                 }
                 None if sentinels.contains(&node) => witnesses.push(node),
-                None => answers.push((node, Identity::Unknown)),
+                None => identities.push((node, Identity::Unknown)),
             }
         }
         let size = size.map(|size| size.max(self.cluster.view().members.len()));
-        let mut members = members(&self.book, &answers, size);
+        let mut members = members(&self.book, &identities, size);
         for node in witnesses {
             // Its server may have answered through a proxy.
             if members.get(&node) != Some(&Membership::Replica) {

@@ -15,94 +15,97 @@ use tokio::time::timeout;
 
 use super::Redis;
 use super::connect::SERVER_LOGIN;
-use super::primary::{Directory, SENTINEL, SERVER};
+use super::directory::{Directory, SENTINEL, SERVER};
+use crate::client::catch_up::await_catch_up;
 use crate::client::failure::Failure;
-use crate::client::progress::keeps_up;
+use crate::error::{Error, RedisClientError};
 use firedrill_check::history::Standing;
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a node's status. It allows for a busy machine.
-const STATUS: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The fields of a server's `INFO replication`.
 type Info = BTreeMap<String, String>;
 
 /// The primary that a server should follow, or itself. `Err`: why it is unknown.
-type Primary = Result<(NodeId, Info), String>;
+type Primary = Result<(NodeId, Info), RedisClientError>;
 
 impl Redis {
     /// Returns the state of each node.
-    pub(super) async fn ask_members(&self) -> Vec<(NodeId, Standing)> {
-        let leader = self.directory.leader(STATUS).await;
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
+        let leader = self.directory.leader(STATUS_TIMEOUT).await;
         let nodes = &self.directory.nodes;
         let holds_data =
             |node: &NodeId| self.servers.get().is_none_or(|servers| servers.contains(node));
-        let answers = join_all(nodes.iter().map(|node| async {
+        let responses = join_all(nodes.iter().map(|node| async {
             let address = self.directory.book.endpoint(node, SERVER);
             let address = address.filter(|_| holds_data(node))?;
-            let answer = self.directory.info(&address).await;
-            Some((address, answer))
+            let response = self.directory.info(&address).await;
+            Some((address, response))
         }));
-        let answers = answers.await;
+        let responses = responses.await;
         let info_of = |primary: &NodeId| {
-            let answer = nodes.iter().zip(&answers).find(|(node, _)| *node == primary)?.1;
-            let info = answer.as_ref()?.1.as_ref().ok()?;
+            let response = nodes.iter().zip(&responses).find(|(node, _)| *node == primary)?.1;
+            let info = response.as_ref()?.1.as_ref().ok()?;
             (info.get("role")? == "master").then(|| (primary.clone(), info.clone()))
         };
         let cluster = match self.directory.cluster.is_known() {
-            true => Some(self.directory.survey_cluster(STATUS).await),
+            true => Some(self.directory.fetch_cluster_view(STATUS_TIMEOUT).await),
             false => None,
         };
         let single = leader.as_ref().and_then(info_of);
-        let single = single.ok_or("the Sentinels do not agree on a reachable primary".to_string());
+        let single = single.ok_or(RedisClientError::SentinelsDisagree);
         let primary = |node: &NodeId| match &cluster {
             None => single.clone(),
             Some(view) => {
                 let primary = view.primary_of(node)?;
-                info_of(&primary).ok_or_else(|| format!("its primary {primary} does not answer"))
+                info_of(&primary).ok_or(RedisClientError::UnreachablePrimary(primary))
             }
         };
         let leader = leader.as_ref();
-        let standings = nodes.iter().zip(&answers).map(|(node, answer)| {
+        let statuses = nodes.iter().zip(&responses).map(|(node, response)| {
             let primary = primary(node);
             async move {
-                let standing = match answer {
-                    Some((address, answer)) => self.server_stands(address, answer, &primary).await,
-                    None => self.sentinel_stands(node, leader).await,
+                let member_status = match response {
+                    Some((address, response)) => {
+                        self.check_server(address, response, &primary).await
+                    }
+                    None => self.check_sentinel(node, leader).await,
                 };
-                (node.clone(), standing)
+                (node.clone(), member_status)
             }
         });
-        join_all(standings).await
+        join_all(statuses).await
     }
 
-    async fn server_stands(
+    async fn check_server(
         &self,
         address: &str,
-        answer: &Result<Info, String>,
+        response: &Result<Info, Error>,
         primary: &Primary,
     ) -> Standing {
-        let offset = match position(answer, primary) {
+        let offset = match position(response, primary) {
             Ok(offset) => offset,
-            Err(standing) => return standing,
+            Err(member_status) => return member_status,
         };
         let goal = primary.as_ref().ok().and_then(|(_, info)| number(info, "master_repl_offset"));
-        let again = || -> BoxFuture<'_, Result<u64, Standing>> {
+        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
             Box::pin(async move { position(&self.directory.info(address).await, primary) })
         };
-        keeps_up(goal.unwrap_or(0), offset, "bytes of the replication stream", again).await
+        await_catch_up(goal.unwrap_or(0), offset, "bytes of the replication stream", refresh).await
     }
 
-    async fn sentinel_stands(&self, node: &NodeId, leader: Option<&NodeId>) -> Standing {
+    async fn check_sentinel(&self, node: &NodeId, leader: Option<&NodeId>) -> Standing {
         let Some(address) = self.directory.book.endpoint(node, SENTINEL) else {
             return Standing::Absent("it is neither a server nor a Sentinel".into());
         };
-        match timeout(STATUS, self.directory.ask_sentinel(&address)).await {
+        match timeout(STATUS_TIMEOUT, self.directory.query_sentinel(&address)).await {
             Err(_) => Standing::Absent("its Sentinel did not answer in time".into()),
-            Ok(Err(failure)) => Standing::Absent(failure.why),
+            Ok(Err(failure)) => Standing::Absent(failure.error.to_string()),
             Ok(Ok(named)) => match (named.node(), leader) {
                 (_, None) => Standing::Behind("the Sentinels do not agree on a primary".into()),
-                (own, most) if own == most => Standing::Full,
+                (node, _) if node == leader => Standing::Full,
                 _ => {
                     Standing::Behind(format!("its Sentinel names {} as the primary", named.name()))
                 }
@@ -112,22 +115,24 @@ impl Redis {
 }
 
 impl Directory {
-    async fn info(&self, address: &str) -> Result<Info, String> {
-        let asked = async {
-            let mut question = cmd("INFO");
-            question.arg("replication");
+    async fn info(&self, address: &str) -> Result<Info, Error> {
+        let request = async {
+            let mut command = cmd("INFO");
+            command.arg("replication");
             let mut link = self.dial(address).await?;
-            let answer = link.connection.ask(&question, SERVER_LOGIN).await?;
-            from_redis_value::<String>(answer)
-                .map_err(|e| format!("unexpected response to INFO: {e}").into())
+            let response = link.connection.query(&command, SERVER_LOGIN).await?;
+            from_redis_value::<String>(response).map_err(|e| {
+                Error::UnexpectedResponse { request: "INFO", detail: e.to_string() }.into()
+            })
         };
-        let late = || Err(format!("no answer within {} s", STATUS.as_secs()).into());
-        let answer: Result<_, Failure> = timeout(STATUS, asked).await.unwrap_or_else(|_| late());
-        answer.map(|text| read(&text)).map_err(|failure| failure.why)
+        let timed_out = || Err(Error::StatusTimeout(STATUS_TIMEOUT).into());
+        let response: Result<_, Failure> =
+            timeout(STATUS_TIMEOUT, request).await.unwrap_or_else(|_| timed_out());
+        response.map(|text| parse_info(&text)).map_err(|failure| failure.error)
     }
 }
 
-fn read(text: &str) -> Info {
+fn parse_info(text: &str) -> Info {
     let pairs = text.lines().filter_map(|line| line.trim().split_once(':'));
     pairs.map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
@@ -137,11 +142,11 @@ fn number(info: &Info, name: &str) -> Option<u64> {
 }
 
 /// Returns the offset up to which a server has the primary's stream, or its state if it has another problem.
-fn position(answer: &Result<Info, String>, primary: &Primary) -> Result<u64, Standing> {
-    let info = answer.as_ref().map_err(|why| Standing::Absent(why.clone()))?;
+fn position(response: &Result<Info, Error>, primary: &Primary) -> Result<u64, Standing> {
+    let info = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
     let get = |name: &str| info.get(name).map_or("", String::as_str);
-    let behind = |why: String| Err(Standing::Behind(why));
-    let (leader, primary) = primary.as_ref().map_err(|why| Standing::Behind(why.clone()))?;
+    let behind = |reason: String| Err(Standing::Behind(reason));
+    let (leader, primary) = primary.as_ref().map_err(|e| Standing::Behind(e.to_string()))?;
     if get("role") == "master" {
         return match get("master_replid") == primary.get("master_replid").map_or("", |id| id) {
             true => Ok(number(info, "master_repl_offset").unwrap_or(0)),
@@ -170,32 +175,33 @@ mod tests {
         master_link_status:up\r\nmaster_sync_in_progress:0\r\nslave_repl_offset:88\r\n\
         master_replid:aa\r\n";
 
-    fn of(text: &str) -> Result<u64, String> {
-        let primary = Ok((NodeId::new("r1"), read(PRIMARY)));
-        position(&Ok(read(text)), &primary).map_err(|s| s.words())
+    fn position_of(text: &str) -> Result<u64, String> {
+        let primary = Ok((NodeId::new("r1"), parse_info(PRIMARY)));
+        position(&Ok(parse_info(text)), &primary).map_err(|s| s.words())
     }
 
     #[test]
     fn healthy_servers_report_their_offset() {
-        assert_eq!(of(PRIMARY), Ok(90));
-        assert_eq!(of(REPLICA), Ok(88));
+        assert_eq!(position_of(PRIMARY), Ok(90));
+        assert_eq!(position_of(REPLICA), Ok(88));
     }
 
     #[test]
     fn problem_of_a_server_is_reported() {
-        let wrong = |from: &str, to: &str| of(&REPLICA.replace(from, to)).unwrap_err();
-        let down = wrong("link_status:up", "link_status:down");
+        let problem_with =
+            |from: &str, to: &str| position_of(&REPLICA.replace(from, to)).unwrap_err();
+        let down = problem_with("link_status:up", "link_status:down");
         assert_eq!(down, "behind: its link to the primary is down");
-        let copying = wrong("in_progress:0", "in_progress:1");
+        let copying = problem_with("in_progress:0", "in_progress:1");
         assert_eq!(copying, "behind: it is receiving a full copy of the primary's data");
-        let astray = wrong("replid:aa", "replid:bb");
-        assert_eq!(astray, "behind: it does not replicate r1, but another primary");
-        let second = of(&PRIMARY.replace("replid:aa", "replid:bb")).unwrap_err();
+        let other_primary = problem_with("replid:aa", "replid:bb");
+        assert_eq!(other_primary, "behind: it does not replicate r1, but another primary");
+        let second = position_of(&PRIMARY.replace("replid:aa", "replid:bb")).unwrap_err();
         assert_eq!(second, "behind: it acts as a primary, but the primary is r1");
-        let unknown = Err("the primary is unknown".to_string());
-        let alone = position(&Ok(read(REPLICA)), &unknown).unwrap_err();
-        assert_eq!(alone, Standing::Behind("the primary is unknown".into()));
-        let gone = position(&Err("no connection".into()), &unknown).unwrap_err();
-        assert_eq!(gone, Standing::Absent("no connection".into()));
+        let unknown = Err(RedisClientError::UnknownPrimary);
+        let without_primary = position(&Ok(parse_info(REPLICA)), &unknown).unwrap_err();
+        assert_eq!(without_primary, Standing::Behind("its primary does not answer".into()));
+        let absent = position(&Err(Error::external("no connection")), &unknown).unwrap_err();
+        assert_eq!(absent, Standing::Absent("no connection".into()));
     }
 }

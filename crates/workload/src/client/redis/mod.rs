@@ -11,10 +11,10 @@
 
 mod cluster;
 mod connect;
+mod directory;
 mod identity;
 mod members;
 mod objects;
-mod primary;
 mod slots;
 #[cfg(test)]
 mod tests;
@@ -32,25 +32,26 @@ use super::failure::{Cause, Failure, retry};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
+use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
+use directory::{Directory, SENTINEL, SERVER};
 use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use objects::Objects;
-use primary::{Directory, SENTINEL, SERVER};
 use slots::{Cluster, slot};
 
 const NAME: &str = "redis";
 
 /// How long `prepare` waits for a primary, and for every node to report its role.
-const PREPARE: Duration = Duration::from_secs(30);
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The timeout for a node to report its role.
-const STATUS: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The maximum number of keys that one command removes.
-const BATCH: usize = 500;
+const DELETE_BATCH: usize = 500;
 
 /// The settings to connect to servers and Sentinels.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,22 +112,19 @@ impl Redis {
         for node in &nodes {
             let endpoints = book.endpoints(node);
             if ![SERVER, SENTINEL].iter().any(|port| endpoints.contains_key(*port)) {
-                let known: Vec<_> = endpoints.keys().map(String::as_str).collect();
-                let known = if known.is_empty() { "none".into() } else { known.join(", ") };
-                let what = "has no endpoint `client` or `sentinel`";
-                return Err(error(format!("node {node} {what} (it has: {known})")));
+                let (node, endpoints) = (node.clone(), endpoints.into_keys().collect());
+                return Err(client_error(RedisClientError::MissingEndpoint { node, endpoints }));
             }
         }
         if nodes.iter().all(|node| book.endpoint(node, SERVER).is_none()) {
-            return Err(error("no node has an endpoint `client`".into()));
+            return Err(client_error(RedisClientError::NoServers));
         }
         let has_sentinel = nodes.iter().any(|node| book.endpoint(node, SENTINEL).is_some());
         if options.sentinel != Login::default() && !has_sentinel {
-            let why = "`sentinel` has a login, but no node has an endpoint `sentinel`";
-            return Err(error(why.into()));
+            return Err(client_error(RedisClientError::UnusedSentinelLogin));
         }
         let tls = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
-        let encryption = tls.transpose().map_err(error)?;
+        let encryption = tls.transpose().map_err(client_error)?;
         let (book, cluster) = (book.clone(), Cluster::default());
         let directory = Directory { nodes, book, options, encryption, cluster };
         Ok(Redis {
@@ -143,7 +141,7 @@ impl Redis {
             objects: self.objects.clone(),
             timeout: self.timeout,
             turn: process as usize,
-            last: None,
+            last_primary: None,
             link: None,
             links: Links::default(),
         }
@@ -151,18 +149,19 @@ impl Redis {
 
     /// Finds out which nodes are servers, and whether they form a cluster. Fails if a node does not report its role, or
     /// if no primary answers.
-    async fn survey(&self) -> Result<(), Failure> {
+    async fn discover(&self) -> Result<(), Failure> {
         let kinds = self.directory.nodes.iter().map(|node| async move {
-            let kind = timeout(2 * STATUS, self.directory.holds_data(node)).await;
-            let failure = match kind.unwrap_or_else(|_| Err("no answer in time".into())) {
+            let kind = timeout(2 * STATUS_TIMEOUT, self.directory.holds_data(node)).await;
+            let failure = match kind.unwrap_or_else(|_| Err(Error::ResponseTimeout.into())) {
                 Ok(holds_data) => return Ok((node.clone(), holds_data)),
                 Err(failure) => self.directory.explain(node, failure).await,
             };
             Err(match failure.cause {
                 Cause::Server => {
-                    format!("{node} did not answer PING or ROLE: {}", failure.why).into()
+                    let (node, error) = (node.clone(), failure.error.into());
+                    RedisClientError::RoleUnavailable { node, error }.into()
                 }
-                _ => failure.at(node),
+                _ => failure.at_server(node),
             })
         });
         let (kinds, failures): (Vec<_>, Vec<_>) =
@@ -172,20 +171,20 @@ impl Redis {
         if let Some(failure) = worst {
             return Err(failure);
         }
-        if self.directory.at(SENTINEL).is_empty() {
+        if self.directory.endpoints(SENTINEL).is_empty() {
             match self.directory.update_cluster().await {
                 0 => {}
-                slots => return Err(format!("no node serves {slots} slots of the cluster").into()),
+                slots => return Err(RedisClientError::UnservedSlots(slots).into()),
             }
             self.directory.check_primaries().await?;
-            self.directory.check_single_primary(2 * STATUS).await?;
+            self.directory.check_single_primary(2 * STATUS_TIMEOUT).await?;
         }
         let read = async {
             let mut link = self.primary(slot(0)).await?;
-            let read = link.connection.ask(&self.objects.read(0), SERVER_LOGIN).await;
-            read.map_err(|failure| failure.at(link.name()))
+            let read = link.connection.query(&self.objects.read(0), SERVER_LOGIN).await;
+            read.map_err(|failure| failure.at_server(link.name()))
         };
-        timeout(self.timeout, read).await.unwrap_or_else(|_| Err("no answer in time".into()))?;
+        timeout(self.timeout, read).await.unwrap_or_else(|_| Err(Error::ResponseTimeout.into()))?;
         let servers = kinds.into_iter().flatten().filter(|(_, holds_data)| *holds_data);
         // Already set if `prepare` has run before. The nodes' roles have not changed since.
         let _ = self.servers.set(servers.map(|(node, _)| node).collect());
@@ -209,9 +208,11 @@ impl Redis {
                 Entry::Occupied(link) => link.into_mut(),
                 Entry::Vacant(link) => link.insert(self.primary(slot).await?),
             };
-            for names in names.chunks(BATCH) {
+            for names in names.chunks(DELETE_BATCH) {
                 let deleted = link.send(cmd("DEL").arg(names)).await;
-                deleted.map_err(|e| Failure::from(connect::said(&e)).at(link.name()))?;
+                deleted.map_err(|e| {
+                    Error::External(connect::error_message(&e)).at_server(link.name())
+                })?;
             }
         }
         Ok(())
@@ -226,8 +227,8 @@ impl Redis {
     }
 }
 
-fn error(why: String) -> ClientError {
-    ClientError { client: NAME, why }
+fn client_error(error: impl Into<Error>) -> ClientError {
+    ClientError { client: NAME, error: error.into() }
 }
 
 impl Driver for Redis {
@@ -237,12 +238,12 @@ impl Driver for Redis {
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
-            retry(PREPARE, "Redis was not ready", || self.survey()).await.map_err(error)
+            retry(PREPARE_TIMEOUT, Unready::Redis, || self.discover()).await.map_err(client_error)
         })
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(self.directory.leader(STATUS))
+        Box::pin(self.directory.leader(STATUS_TIMEOUT))
     }
 
     fn read_replica<'a>(
@@ -259,32 +260,33 @@ impl Driver for Redis {
                 let mut link = self.directory.dial(&address).await?;
                 if self.directory.cluster.is_known() {
                     // Otherwise replicas redirect all commands to their primary.
-                    link.connection.ask(&cmd("READONLY"), SERVER_LOGIN).await?;
+                    link.connection.query(&cmd("READONLY"), SERVER_LOGIN).await?;
                 }
-                Ok::<_, Failure>(self.objects.ask(&mut link, call).await)
+                Ok::<_, Failure>(self.objects.execute(&mut link, call).await)
             };
             Some(match timeout(self.timeout, read).await {
                 // A node of a cluster that does not store the key sends clients to its primary.
-                Ok(Ok(answer)) if answer.redirection.is_some() => {
+                Ok(Ok(result)) if result.redirection.is_some() => {
                     self.connection(0).invoke(call).await
                 }
-                Ok(Ok(answer)) => answer.outcome,
-                Ok(Err(failure)) => Outcome::Fail(failure.at(node).why.into()),
+                Ok(Ok(result)) => result.outcome,
+                Ok(Err(failure)) => Outcome::Fail(failure.at_server(node).error.into()),
                 Err(_) => Outcome::Fail(format!("{node}: time-out").into()),
             })
         })
     }
 
-    fn standings(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
-        Box::pin(async { Some(self.ask_members().await) })
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+        Box::pin(async { Some(self.check_members().await) })
     }
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(async {
             let servers = self.servers.get()?;
-            let sentinels = self.directory.at(SENTINEL).into_iter().map(|(node, _)| node.clone());
+            let sentinels =
+                self.directory.endpoints(SENTINEL).into_iter().map(|(node, _)| node.clone());
             let sentinels: Vec<_> = sentinels.filter(|node| !servers.contains(node)).collect();
-            Some(self.directory.members(2 * STATUS, &sentinels).await)
+            Some(self.directory.members(2 * STATUS_TIMEOUT, &sentinels).await)
         })
     }
 
@@ -292,8 +294,8 @@ impl Driver for Redis {
         Some(format!("the keys `{}:*`", self.objects.prefix))
     }
 
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.why) })
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.error) })
     }
 }
 
@@ -305,7 +307,7 @@ struct Connection {
     /// Selects the node to ask first for the primary, modulo the number of nodes.
     turn: usize,
     /// The primary that was used last.
-    last: Option<NodeId>,
+    last_primary: Option<NodeId>,
     /// A connection to the primary without a pending answer.
     link: Option<Link>,
     /// The connections to the primaries of a cluster.
@@ -313,9 +315,9 @@ struct Connection {
 }
 
 impl Connection {
-    async fn ask(&mut self, call: &Call, deadline: Instant) -> Outcome {
+    async fn execute(&mut self, call: &Call, deadline: Instant) -> Outcome {
         if self.directory.cluster.is_known() {
-            return self.links.ask(&self.directory, &self.objects, call, deadline).await;
+            return self.links.execute(&self.directory, &self.objects, call, deadline).await;
         }
         // A command that is written to a closed connection would have an unknown outcome, although no server received
         // it.
@@ -323,30 +325,30 @@ impl Connection {
             Some(link) => link,
             None => {
                 let found = self.directory.primary(self.turn, deadline);
-                let silent = |_| Err("found no primary in time".into());
-                match timeout_at(deadline, found).await.unwrap_or_else(silent) {
+                let timed_out = |_| Err(RedisClientError::SearchTimeout.into());
+                match timeout_at(deadline, found).await.unwrap_or_else(timed_out) {
                     Ok(link) => link,
                     Err(failure) => {
                         self.turn += 1; // nothing was sent
-                        return Outcome::Fail(failure.why.into());
+                        return Outcome::Fail(failure.error.into());
                     }
                 }
             }
         };
-        self.last.clone_from(&link.node);
-        match timeout_at(deadline, self.objects.ask(&mut link, call)).await {
-            Ok(answer) => {
-                if answer.link_is_good {
+        self.last_primary.clone_from(&link.node);
+        match timeout_at(deadline, self.objects.execute(&mut link, call)).await {
+            Ok(result) => {
+                if result.is_link_usable {
                     self.link = Some(link);
                 } else {
                     self.turn += 1;
                 }
-                answer.outcome
+                result.outcome
             }
             Err(_) => {
                 self.turn += 1;
-                let why = format!("{}: time-out", link.name()).into();
-                if call.is_read() { Outcome::Fail(why) } else { Outcome::Unknown(why) }
+                let reason = format!("{}: time-out", link.name()).into();
+                if call.is_read() { Outcome::Fail(reason) } else { Outcome::Unknown(reason) }
             }
         }
     }
@@ -355,12 +357,12 @@ impl Connection {
 impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         let deadline = Instant::now() + self.timeout;
-        Box::pin(self.ask(call, deadline))
+        Box::pin(self.execute(call, deadline))
     }
     fn node(&self, call: &Call) -> Option<NodeId> {
         match self.directory.cluster.is_known() {
             true => self.directory.cluster.node(Objects::key(call)),
-            false => self.last.clone(),
+            false => self.last_primary.clone(),
         }
     }
 }

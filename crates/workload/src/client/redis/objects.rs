@@ -7,12 +7,14 @@
 //! before it runs a command.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ::redis::{Cmd, FromRedisValue, RedisError, Value, cmd, from_redis_value};
+use parking_lot::Mutex;
 
-use super::connect::{Link, said};
+use super::connect::{Link, error_message};
 use super::slots::Redirection;
+use crate::error::RedisClientError;
 use firedrill_check::history::{Call, Key, Message, Outcome, Reply};
 
 /// Compare-and-set. Returns 1 if the register had the expected value.
@@ -20,7 +22,7 @@ const CAS: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \
                    redis.call('SET', KEYS[1], ARGV[2]) return 1 else return 0 end";
 
 /// Errors that the server raises before it runs a command. Other errors, for example from a proxy, are in doubt.
-const REFUSED: &[&str] = &[
+const REFUSAL_CODES: &[&str] = &[
     "READONLY",
     "LOADING",
     "MASTERDOWN",
@@ -48,9 +50,9 @@ pub(super) struct Objects {
 }
 
 /// The outcome of a call, and whether its connection can be used again.
-pub(super) struct Answer {
+pub(super) struct CallResult {
     pub(super) outcome: Outcome,
-    pub(super) link_is_good: bool,
+    pub(super) is_link_usable: bool,
     /// The server did not execute the call, because another node of the cluster has the key.
     pub(super) redirection: Option<Redirection>,
 }
@@ -62,17 +64,17 @@ impl Objects {
 
     /// Returns the key and the name of each object that may exist.
     pub(super) fn written(&self) -> Vec<(Key, String)> {
-        let written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let written = self.written.lock();
         written.iter().map(|(key, kind)| (*key, self.name(kind, *key))).collect()
     }
 
     /// Returns a command that may create an object.
     fn change(&self, command: &str, kind: &'static str, key: Key) -> Cmd {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner).insert((key, kind));
-        self.on(command, kind, key)
+        self.written.lock().insert((key, kind));
+        self.command_for(command, kind, key)
     }
 
-    fn on(&self, command: &str, kind: &str, key: Key) -> Cmd {
+    fn command_for(&self, command: &str, kind: &str, key: Key) -> Cmd {
         let mut command = cmd(command);
         command.arg(self.name(kind, key));
         command
@@ -85,7 +87,7 @@ impl Objects {
 
     /// Returns the command that reads a register.
     pub(super) fn read(&self, key: Key) -> Cmd {
-        self.on("GET", "register", key)
+        self.command_for("GET", "register", key)
     }
 
     /// Returns the key of a call. Calls with several keys are not supported.
@@ -108,29 +110,29 @@ impl Objects {
 
     /// Carries out a call. A read that fails has the outcome `Fail`. A change that fails is `Unknown`, unless the
     /// server refused it.
-    pub(super) async fn ask(&self, link: &mut Link, call: &Call) -> Answer {
+    pub(super) async fn execute(&self, link: &mut Link, call: &Call) -> CallResult {
         let Some(command) = self.command(call) else {
-            let why = format!("client `redis` does not support {call:?}").into();
-            let outcome = Outcome::Fail(why);
-            return Answer { outcome, link_is_good: true, redirection: None };
+            let reason = format!("client `redis` does not support {call:?}").into();
+            let outcome = Outcome::Fail(reason);
+            return CallResult { outcome, is_link_usable: true, redirection: None };
         };
-        let answer = link.send(&command).await;
-        let redirection = answer.as_ref().err().and_then(Redirection::of);
-        let trouble = match answer.map(|value| reply(call, value)) {
+        let response = link.send(&command).await;
+        let redirection = response.as_ref().err().and_then(Redirection::from_error);
+        let (message, is_definite) = match response.map(|value| reply(call, value)) {
             Ok(Ok(reply)) => {
                 let outcome = Outcome::Ok(reply);
-                return Answer { outcome, link_is_good: true, redirection };
+                return CallResult { outcome, is_link_usable: true, redirection };
             }
-            Ok(Err(garbled)) => Trouble { why: garbled, definite: false },
-            Err(error) => Trouble { why: said(&error), definite: refused(&error) },
+            Ok(Err(invalid)) => (invalid.to_string(), false),
+            Err(error) => (error_message(&error), is_refusal(&error)),
         };
-        let why = format!("{}: {}", link.name(), trouble.why).into();
-        let outcome = match trouble.definite || call.is_read() {
-            true => Outcome::Fail(why),
-            false => Outcome::Unknown(why),
+        let reason = format!("{}: {message}", link.name()).into();
+        let outcome = match is_definite || call.is_read() {
+            true => Outcome::Fail(reason),
+            false => Outcome::Unknown(reason),
         };
         // Drop the connection after a refusal too, because the server may not be the primary any more.
-        Answer { outcome, link_is_good: false, redirection }
+        CallResult { outcome, is_link_usable: false, redirection }
     }
 
     fn command(&self, call: &Call) -> Option<Cmd> {
@@ -142,64 +144,60 @@ impl Objects {
                 cmd("EVAL").arg(CAS).arg(1).arg(name).arg(from).arg(to).take()
             }
             Call::Add { key, delta } => self.change("INCRBY", "counter", *key).arg(delta).take(),
-            Call::Total { key } => self.on("GET", "counter", *key),
+            Call::Total { key } => self.command_for("GET", "counter", *key),
             Call::Insert { key, element } => self.change("SADD", "set", *key).arg(element).take(),
-            Call::Elements { key } => self.on("SMEMBERS", "set", *key),
+            Call::Elements { key } => self.command_for("SMEMBERS", "set", *key),
             Call::Enqueue { key, element } => {
                 self.change("RPUSH", "queue", *key).arg(element).take()
             }
-            Call::Dequeue { key } => self.on("LPOP", "queue", *key),
+            Call::Dequeue { key } => self.command_for("LPOP", "queue", *key),
             Call::Append { key, message } => {
                 let text = format!("{}/{}", message.sender, message.sequence);
                 self.change("RPUSH", "log", *key).arg(text).take()
             }
-            Call::ReadLog { key, from } => self.on("LRANGE", "log", *key).arg(from).arg(-1).take(),
+            Call::ReadLog { key, from } => {
+                self.command_for("LRANGE", "log", *key).arg(from).arg(-1).take()
+            }
             Call::Transfer { .. } | Call::Balances | Call::Txn { .. } => return None,
         })
     }
 }
 
-struct Trouble {
-    why: String,
-    /// The command had no effect, and never will.
-    definite: bool,
-}
-
 /// Whether the server refused a command before it ran.
-pub(super) fn refused(error: &RedisError) -> bool {
-    error.code().is_some_and(|code| REFUSED.contains(&code))
+pub(super) fn is_refusal(error: &RedisError) -> bool {
+    error.code().is_some_and(|code| REFUSAL_CODES.contains(&code))
 }
 
 /// Converts the answer to a call.
-fn reply(call: &Call, answer: Value) -> Result<Reply, String> {
+fn reply(call: &Call, response: Value) -> Result<Reply, RedisClientError> {
     Ok(match call {
-        Call::Read { .. } | Call::Dequeue { .. } => Reply::Value(read(answer)?),
-        Call::Total { .. } => Reply::Value(Some(read::<Option<i64>>(answer)?.unwrap_or(0))),
-        Call::Cas { .. } => Reply::Swapped(read::<i64>(answer)? == 1),
+        Call::Read { .. } | Call::Dequeue { .. } => Reply::Value(read(response)?),
+        Call::Total { .. } => Reply::Value(Some(read::<Option<i64>>(response)?.unwrap_or(0))),
+        Call::Cas { .. } => Reply::Swapped(read::<i64>(response)? == 1),
         Call::Elements { .. } => {
-            let mut elements: Vec<i64> = read(answer)?;
+            let mut elements: Vec<i64> = read(response)?;
             elements.sort_unstable();
             Reply::Values(elements)
         }
         Call::Append { .. } => {
-            let length: u64 = read(answer)?;
-            Reply::Offset(length.checked_sub(1).ok_or("the length 0 of a log that has grown")?)
+            let length: u64 = read(response)?;
+            Reply::Offset(length.checked_sub(1).ok_or(RedisClientError::EmptyLogAfterAppend)?)
         }
         Call::ReadLog { .. } => {
-            let texts: Vec<String> = read(answer)?;
+            let texts: Vec<String> = read(response)?;
             Reply::Messages(texts.iter().map(|text| message(text)).collect::<Result<_, _>>()?)
         }
         _ => Reply::Done,
     })
 }
 
-fn read<T: FromRedisValue>(answer: Value) -> Result<T, String> {
-    from_redis_value(answer).map_err(|e| format!("not a value that firedrill wrote: {e}"))
+fn read<T: FromRedisValue>(response: Value) -> Result<T, RedisClientError> {
+    from_redis_value(response).map_err(|e| RedisClientError::InvalidValue(e.to_string()))
 }
 
-fn message(text: &str) -> Result<Message, String> {
+fn message(text: &str) -> Result<Message, RedisClientError> {
     let parts = text.split_once('/').and_then(|(sender, sequence)| {
         Some(Message { sender: sender.parse().ok()?, sequence: sequence.parse().ok()? })
     });
-    parts.ok_or_else(|| format!("not a value that firedrill wrote: `{text}`"))
+    parts.ok_or_else(|| RedisClientError::InvalidMessage(text.into()))
 }

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use ::redis::{RedisError, ServerErrorKind};
+use parking_lot::RwLock;
 
+use crate::error::RedisClientError;
 use firedrill_check::history::Key;
 use firedrill_check::inventory::NodeId;
 
@@ -34,7 +36,7 @@ pub(super) struct Member {
     /// The ID of its primary, if it is a replica.
     pub(super) primary: Option<String>,
     /// The number of members that consider it failed.
-    pub(super) failed: usize,
+    pub(super) failure_reports: usize,
 }
 
 /// Slots that a member serves. If several claim a slot, the one with the highest epoch serves it.
@@ -51,22 +53,22 @@ pub(super) struct View {
     pub(super) members: BTreeMap<String, Member>,
     claims: Vec<Claim>,
     /// The number of nodes that answered.
-    answers: usize,
+    reports: usize,
 }
 
 impl View {
     /// Adds a node's answer to `CLUSTER NODES`: one line for each member, with its ID, address, flags, primary, times
     /// of the last ping and pong, epoch, state of the connection, and slots.
-    pub(super) fn add(&mut self, node: &NodeId, answer: &str) {
-        self.answers += 1;
-        for line in answer.lines() {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            let [id, address, flags, primary, _, _, epoch, _, slots @ ..] = &words[..] else {
+    pub(super) fn add(&mut self, node: &NodeId, response: &str) {
+        self.reports += 1;
+        for line in response.lines() {
+            let fields: Vec<&str> = line.split_whitespace().collect();
+            let [id, address, flags, primary, _, _, epoch, _, slots @ ..] = &fields[..] else {
                 continue;
             };
             let flags: Vec<&str> = flags.split(',').collect();
             let member = self.members.entry(id.to_string()).or_default();
-            member.failed += usize::from(flags.contains(&"fail"));
+            member.failure_reports += usize::from(flags.contains(&"fail"));
             for name in names(address) {
                 if !member.names.contains(&name) {
                     member.names.push(name);
@@ -107,29 +109,29 @@ impl View {
     }
 
     /// Returns the primary of a node: the node itself if it serves slots. `Err`: why it has none.
-    pub(super) fn primary_of(&self, node: &NodeId) -> Result<NodeId, String> {
-        let own = self.members.iter().find(|(_, member)| member.node.as_ref() == Some(node));
-        let (id, own) = own.ok_or("it did not report its role in the cluster")?;
-        if 2 * own.failed > self.answers {
-            return Err("most members of the cluster consider it failed".into());
+    pub(super) fn primary_of(&self, node: &NodeId) -> Result<NodeId, RedisClientError> {
+        let entry = self.members.iter().find(|(_, member)| member.node.as_ref() == Some(node));
+        let (id, member) = entry.ok_or(RedisClientError::NoClusterRole)?;
+        if 2 * member.failure_reports > self.reports {
+            return Err(RedisClientError::ConsideredFailed);
         }
-        let Some(primary) = &own.primary else {
-            let none = || "it serves no slots and has no primary".to_string();
-            return self.serves(id).then(|| node.clone()).ok_or_else(none);
+        let Some(primary) = &member.primary else {
+            return self.serves(id).then(|| node.clone()).ok_or(RedisClientError::NoSlotsOrPrimary);
         };
-        let lost = || "its primary does not answer".to_string();
         let followed = self.members.get(primary).and_then(|member| member.node.clone());
-        let followed = followed.ok_or_else(lost)?;
-        let stale = || format!("its primary {followed} serves no slots");
-        self.serves(primary).then(|| followed.clone()).ok_or_else(stale)
+        let followed = followed.ok_or(RedisClientError::UnknownPrimary)?;
+        match self.serves(primary) {
+            true => Ok(followed),
+            false => Err(RedisClientError::PrimaryWithoutSlots(followed)),
+        }
     }
 
     /// Corrects a slot after a redirection.
-    pub(super) fn moved(&mut self, slot: u16, address: &str) {
-        let known = self.members.iter().find(|(_, member)| member.is_called(address));
+    pub(super) fn move_slot(&mut self, slot: u16, address: &str) {
+        let known = self.members.iter().find(|(_, member)| member.has_address(address));
         let id = known.map_or(address, |(id, _)| id).to_string();
         let member = self.members.entry(id.clone()).or_default();
-        if !member.is_called(address) {
+        if !member.has_address(address) {
             member.names.push(address.into());
         }
         self.claims.retain(|claim| claim.slots != (slot..=slot));
@@ -137,13 +139,13 @@ impl View {
         self.claims.push(Claim { epoch: newest + 1, slots: slot..=slot, id });
     }
 
-    pub(super) fn called(&self, address: &str) -> Option<&Member> {
-        self.members.values().find(|member| member.is_called(address))
+    pub(super) fn member_at(&self, address: &str) -> Option<&Member> {
+        self.members.values().find(|member| member.has_address(address))
     }
 }
 
 impl Member {
-    pub(super) fn is_called(&self, address: &str) -> bool {
+    pub(super) fn has_address(&self, address: &str) -> bool {
         self.names.iter().any(|name| name == address)
     }
 }
@@ -171,14 +173,14 @@ pub(super) struct Redirection {
     pub(super) address: String,
     pub(super) slot: u16,
     /// Whether only this command is to be sent there, after `ASKING`.
-    pub(super) once: bool,
+    pub(super) is_temporary: bool,
 }
 
 impl Redirection {
-    pub(super) fn of(error: &RedisError) -> Option<Redirection> {
+    pub(super) fn from_error(error: &RedisError) -> Option<Redirection> {
         let (address, slot) = error.redirect_node()?;
-        let once = error.kind() == ServerErrorKind::Ask.into();
-        Some(Redirection { address: address.into(), slot, once })
+        let is_temporary = error.kind() == ServerErrorKind::Ask.into();
+        Some(Redirection { address: address.into(), slot, is_temporary })
     }
 }
 
@@ -186,19 +188,19 @@ impl Redirection {
 #[derive(Debug, Default)]
 pub(super) struct Cluster {
     view: RwLock<Arc<View>>,
-    pub(super) reading: tokio::sync::Mutex<()>,
+    pub(super) refresh_lock: tokio::sync::Mutex<()>,
 }
 
 impl Cluster {
     pub(super) fn view(&self) -> Arc<View> {
-        Arc::clone(&self.view.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.view.read())
     }
     /// Whether the system is a cluster.
     pub(super) fn is_known(&self) -> bool {
         !self.view().members.is_empty()
     }
     pub(super) fn change(&self, change: impl FnOnce(&mut View)) {
-        change(Arc::make_mut(&mut self.view.write().unwrap_or_else(PoisonError::into_inner)));
+        change(Arc::make_mut(&mut self.view.write()));
     }
     /// Returns the node that serves a key.
     pub(super) fn node(&self, key: Key) -> Option<NodeId> {
@@ -216,20 +218,24 @@ mod tests {
         bb 10.0.0.2:6379@16379 master - 0 0 2 connected 8001 8003-16383\n\
         cc :6379@16379,,shard-id=1 slave aa 0 0 1 connected\n";
 
-    fn view(answers: &[(&str, &str, &str)]) -> View {
+    fn view(reports: &[(&str, &str, &str)]) -> View {
         let mut view = View::default();
-        for (node, id, answer) in answers {
-            let own = answer.lines().map(|line| match line.starts_with(id) {
+        for (node, id, response) in reports {
+            let lines = response.lines().map(|line| match line.starts_with(id) {
                 true => line.replace("master", "myself,master").replace("slave", "myself,slave"),
                 false => line.to_string(),
             });
-            view.add(&NodeId::new(*node), &own.collect::<Vec<_>>().join("\n"));
+            view.add(&NodeId::new(*node), &lines.collect::<Vec<_>>().join("\n"));
         }
         view
     }
 
     fn owner(view: &View, slot: u16) -> &str {
         view.owner(slot).and_then(|member| member.node.as_ref()).map_or("none", NodeId::as_str)
+    }
+
+    fn primary(view: &View, node: &str) -> Result<NodeId, String> {
+        view.primary_of(&node.into()).map_err(|e| e.to_string())
     }
 
     #[test]
@@ -243,23 +249,24 @@ mod tests {
         let old = view(&[("n1", "aa", NODES), ("n2", "bb", NODES), ("n3", "cc", NODES)]);
         assert_eq!([0, 8001, 8002, 16383].map(|slot| owner(&old, slot)), ["n1", "n2", "n1", "n2"]);
         assert_eq!(old.unserved(), 0);
-        assert!(old.called("one.example:6379").is_some() && old.called("10.0.0.2:6379").is_some());
+        assert!(
+            old.member_at("one.example:6379").is_some() && old.member_at("10.0.0.2:6379").is_some()
+        );
         // n3 was promoted, but n1 was cut off and does not know it.
         let promoted = NODES
             .replace("master - 0 0 1 connected 0-8000 8002 [8002->-bb]", "master,fail - 0 0 1 x")
             .replace("slave aa 0 0 1 connected", "master - 0 0 3 connected 0-8000 8002");
         let new = view(&[("n1", "aa", NODES), ("n2", "bb", &promoted), ("n3", "cc", &promoted)]);
         assert_eq!([0, 8001, 8002].map(|slot| owner(&new, slot)), ["n3", "n2", "n3"]);
-        assert_eq!(new.primary_of(&"n3".into()), Ok("n3".into()));
+        assert_eq!(primary(&new, "n3"), Ok("n3".into()));
         let failed = Err("most members of the cluster consider it failed".into());
-        assert_eq!(new.primary_of(&"n1".into()), failed);
+        assert_eq!(primary(&new, "n1"), failed);
     }
 
     #[test]
     fn primary_of_each_member_is_known() {
         let all = view(&[("n1", "aa", NODES), ("n2", "bb", NODES), ("n3", "cc", NODES)]);
-        let primary =
-            |view: &View, node: &str| view.primary_of(&node.into()).map(|n| n.to_string());
+
         assert_eq!(primary(&all, "n1"), Ok("n1".into()));
         assert_eq!(primary(&all, "n3"), Ok("n1".into()));
         let lost = view(&[("n2", "bb", NODES), ("n3", "cc", NODES)]);
@@ -273,10 +280,10 @@ mod tests {
     #[test]
     fn redirection_corrects_a_slot() {
         let mut view = view(&[("n1", "aa", NODES), ("n2", "bb", NODES)]);
-        view.moved(5, "10.0.0.2:6379");
-        view.moved(6, "10.0.0.9:6379");
+        view.move_slot(5, "10.0.0.2:6379");
+        view.move_slot(6, "10.0.0.9:6379");
         assert_eq!([4, 5, 6].map(|slot| owner(&view, slot)), ["n1", "n2", "none"]);
-        view.moved(5, "one.example:6379");
+        view.move_slot(5, "one.example:6379");
         assert_eq!(owner(&view, 5), "n1");
     }
 }

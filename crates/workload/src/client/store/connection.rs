@@ -1,9 +1,9 @@
 //! Connections to the nodes of the embedded store, shared by all clients of a drill.
 
 use std::io::ErrorKind;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -12,19 +12,19 @@ use tokio::time::Instant;
 
 /// The maximum number of connections to one node. With more of them, clients would not get their answers sooner, and
 /// each connection uses resources of the runner's machine.
-const MOST: usize = 100;
+const MAX_CONNECTIONS: usize = 100;
 /// The initial buffer size for an answer, in bytes. Most answers are short.
-const ANSWER: usize = 256;
+const RESPONSE_CAPACITY: usize = 256;
 
 /// How often a node that could not help is tried again. One client tries it for all.
-const PROBE: Duration = Duration::from_millis(50);
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The state of one node that clients share: its idle connections, and whether it can help.
 #[derive(Debug)]
 pub(super) struct Pool {
     idle: Mutex<Vec<Connection>>,
     /// One permit for each connection that may be in use.
-    turns: Semaphore,
+    permits: Semaphore,
     /// When to try the node again after it gave no answer or knew no leader, for writes and for reads. A node that
     /// knows no leader may still answer reads, correctly or not.
     probes: [Mutex<Option<Instant>>; 2],
@@ -32,28 +32,28 @@ pub(super) struct Pool {
 
 impl Default for Pool {
     fn default() -> Pool {
-        let turns = Semaphore::new(MOST);
-        Pool { idle: Mutex::default(), turns, probes: Default::default() }
+        let permits = Semaphore::new(MAX_CONNECTIONS);
+        Pool { idle: Mutex::default(), permits, probes: Default::default() }
     }
 }
 
 impl Pool {
     fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        self.idle.lock()
     }
 
     fn probe(&self, route: usize) -> MutexGuard<'_, Option<Instant>> {
-        self.probes[route].lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        self.probes[route].lock()
     }
 
     /// Whether the caller may use the node now.
     pub(super) fn admits(&self, route: usize) -> bool {
         let (mut probe, now) = (self.probe(route), Instant::now());
-        let due = probe.is_none_or(|at| at <= now);
-        if due && probe.is_some() {
-            *probe = Some(now + PROBE);
+        let is_due = probe.is_none_or(|at| at <= now);
+        if is_due && probe.is_some() {
+            *probe = Some(now + PROBE_INTERVAL);
         }
-        due
+        is_due
     }
 
     /// Whether the node helped with the last request.
@@ -62,8 +62,8 @@ impl Pool {
     }
 
     /// Records whether the node helped with a request.
-    pub(super) fn found(&self, route: usize, helpful: bool) {
-        *self.probe(route) = (!helpful).then(|| Instant::now() + PROBE);
+    pub(super) fn record_result(&self, route: usize, is_helpful: bool) {
+        *self.probe(route) = (!is_helpful).then(|| Instant::now() + PROBE_INTERVAL);
     }
 
     /// Returns the most recently used idle connection that the node has not closed.
@@ -84,8 +84,8 @@ impl Pool {
 
     /// Returns a permit to use one connection, or `None` if all are in use. Clients do not queue for permits, because
     /// the first in the queue would be those with the least time left.
-    pub(super) fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.turns.try_acquire().ok()
+    pub(super) fn try_acquire(&self) -> Option<SemaphorePermit<'_>> {
+        self.permits.try_acquire().ok()
     }
 }
 
@@ -111,12 +111,12 @@ impl Connection {
         line: &[u8],
     ) -> std::io::Result<T> {
         self.0.write_all(line).await?;
-        let mut answer = Vec::with_capacity(ANSWER);
-        while !answer.ends_with(b"\n") {
-            if self.0.read_buf(&mut answer).await? == 0 {
+        let mut response = Vec::with_capacity(RESPONSE_CAPACITY);
+        while !response.ends_with(b"\n") {
+            if self.0.read_buf(&mut response).await? == 0 {
                 return Err(ErrorKind::UnexpectedEof.into());
             }
         }
-        Ok(serde_json::from_slice(&answer)?)
+        Ok(serde_json::from_slice(&response)?)
     }
 }

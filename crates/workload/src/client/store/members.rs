@@ -9,61 +9,62 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::timeout;
 
-use super::{Cluster, named_leader};
-use crate::client::progress::keeps_up;
+use super::{Cluster, elected_leader};
+use crate::client::catch_up::await_catch_up;
+use crate::error::{Error, StoreError};
 use firedrill_check::history::Standing;
 use firedrill_check::inventory::NodeId;
 use firedrill_store::protocol::{Request, Status};
 
 /// The timeout for a node's status. It allows for a busy machine.
-const LIMIT: Duration = Duration::from_secs(1);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the state of each node.
-pub(super) async fn ask(cluster: &Cluster) -> Vec<(NodeId, Standing)> {
-    let answers = join_all(cluster.nodes.iter().map(|node| status(cluster, node))).await;
-    let said: Vec<Status> = answers.iter().flatten().cloned().collect();
-    let leads = named_leader(&said).and_then(|leader| {
-        said.iter().find(|s| s.name == leader.as_str() && s.leader.as_deref() == Some(&s.name))
+pub(super) async fn check_members(cluster: &Cluster) -> Vec<(NodeId, Standing)> {
+    let responses = join_all(cluster.nodes.iter().map(|node| status(cluster, node))).await;
+    let reports: Vec<Status> = responses.iter().flatten().cloned().collect();
+    let leader_status = elected_leader(&reports).and_then(|leader| {
+        reports.iter().find(|s| s.name == leader.as_str() && s.leader.as_deref() == Some(&s.name))
     });
-    let standings = cluster.nodes.iter().zip(answers).map(|(node, answer)| async move {
-        let applied = match position(leads, &answer) {
+    let statuses = cluster.nodes.iter().zip(responses).map(|(node, response)| async move {
+        let applied = match position(leader_status, &response) {
             Ok(applied) => applied,
-            Err(standing) => return (node.clone(), standing),
+            Err(member_status) => return (node.clone(), member_status),
         };
-        let goal = leads.and_then(|leader| leader.applied).unwrap_or(0);
-        let again = || -> BoxFuture<'_, Result<u64, Standing>> {
-            Box::pin(async move { position(leads, &status(cluster, node).await) })
+        let goal = leader_status.and_then(|leader| leader.applied).unwrap_or(0);
+        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+            Box::pin(async move { position(leader_status, &status(cluster, node).await) })
         };
-        (node.clone(), keeps_up(goal, applied, "log entries", again).await)
+        (node.clone(), await_catch_up(goal, applied, "log entries", refresh).await)
     });
-    join_all(standings).await
+    join_all(statuses).await
 }
 
-async fn status(cluster: &Cluster, node: &NodeId) -> Result<Status, String> {
+async fn status(cluster: &Cluster, node: &NodeId) -> Result<Status, Error> {
     let request = Request::Status { status: true };
-    match timeout(LIMIT, cluster.once::<Status>(node, &request)).await {
+    match timeout(STATUS_TIMEOUT, cluster.request_once::<Status>(node, &request)).await {
         Ok(Ok(status)) => Ok(status),
         Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => {
-            Err("it closed the connection without an answer".into())
+            Err(StoreError::ConnectionClosed.into())
         }
-        Ok(Err(error)) => Err(format!("no connection: {error}")),
-        Err(_) => Err(format!("no answer within {} s", LIMIT.as_secs())),
+        Ok(Err(error)) => Err(Error::NoConnection(Error::external(error).into())),
+        Err(_) => Err(Error::StatusTimeout(STATUS_TIMEOUT)),
     }
 }
 
 /// Returns how far a node has applied the log, or its state if it has another problem.
-fn position(leader: Option<&Status>, answer: &Result<Status, String>) -> Result<u64, Standing> {
-    let status = answer.as_ref().map_err(|why| Standing::Absent(why.clone()))?;
-    let behind = |why: String| Err(Standing::Behind(why));
-    let Some(follows) = &status.leader else {
+fn position(leader: Option<&Status>, response: &Result<Status, Error>) -> Result<u64, Standing> {
+    let status = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
+    let behind = |reason: String| Err(Standing::Behind(reason));
+    let Some(followed) = &status.leader else {
         return behind(format!("it has no leader, and is a {}", status.role));
     };
     let Some(leader) = leader else { return behind("no node is the leader".into()) };
-    if status.term < leader.term || *follows != leader.name {
-        let (own, new) = (status.term, leader.term);
+    if status.term < leader.term || *followed != leader.name {
+        let (term, new) = (status.term, leader.term);
         let name = &leader.name;
         return behind(format!(
-            "it follows {follows} in term {own}, but {name} leads in term {new}"
+            "it follows {followed} in term {term}, but {name} leads in term {new}"
         ));
     }
     match status.role.as_str() {
@@ -82,9 +83,9 @@ mod tests {
         Status { name, role, leader, term, applied: Some(9), last_log: Some(9) }
     }
 
-    fn wrong(answer: Result<Status, String>) -> String {
+    fn describe_problem(response: Result<Status, Error>) -> String {
         let leader = status("n1", "leader", Some("n1"), 4);
-        position(Some(&leader), &answer).unwrap_err().words()
+        position(Some(&leader), &response).unwrap_err().words()
     }
 
     #[test]
@@ -97,15 +98,18 @@ mod tests {
 
     #[test]
     fn problem_of_a_node_is_reported() {
-        let lost = status("n2", "candidate", None, 4);
-        assert_eq!(wrong(Ok(lost)), "behind: it has no leader, and is a candidate");
+        let candidate = status("n2", "candidate", None, 4);
+        assert_eq!(describe_problem(Ok(candidate)), "behind: it has no leader, and is a candidate");
         let old = status("n2", "follower", Some("n3"), 3);
-        let why = "behind: it follows n3 in term 3, but n1 leads in term 4";
-        assert_eq!(wrong(Ok(old)), why);
+        let reason = "behind: it follows n3 in term 3, but n1 leads in term 4";
+        assert_eq!(describe_problem(Ok(old)), reason);
         let learner = status("n2", "learner", Some("n1"), 4);
-        assert_eq!(wrong(Ok(learner)), "behind: it is a learner");
-        assert_eq!(wrong(Err("no connection".into())), "absent: no connection");
-        let alone = position(None, &Ok(status("n2", "follower", Some("n1"), 4)));
-        assert_eq!(alone, Err(Standing::Behind("no node is the leader".into())));
+        assert_eq!(describe_problem(Ok(learner)), "behind: it is a learner");
+        assert_eq!(
+            describe_problem(Err(Error::external("no connection"))),
+            "absent: no connection"
+        );
+        let leaderless = position(None, &Ok(status("n2", "follower", Some("n1"), 4)));
+        assert_eq!(leaderless, Err(Standing::Behind("no node is the leader".into())));
     }
 }

@@ -15,14 +15,14 @@ fn leader_of_the_highest_term_is_chosen() {
     let cut_off = status("n1", Some("n1"), 3);
     let others = [status("n2", Some("n2"), 4), status("n3", Some("n2"), 4)];
     let all = [&others[..], &[cut_off.clone(), cut_off]].concat();
-    assert_eq!(named_leader(&all), Some("n2".into()));
+    assert_eq!(elected_leader(&all), Some("n2".into()));
 }
 
 #[test]
 fn candidate_of_a_higher_term_does_not_hide_the_leader() {
     let statuses = [status("n1", Some("n1"), 3), status("n2", None, 9)];
-    assert_eq!(named_leader(&statuses), Some("n1".into()));
-    assert_eq!(named_leader(&[status("n1", None, 1)]), None);
+    assert_eq!(elected_leader(&statuses), Some("n1".into()));
+    assert_eq!(elected_leader(&[status("n1", None, 1)]), None);
 }
 
 /// A node that answers requests according to `script`, and returns the requests that it received. `None`: the
@@ -30,17 +30,17 @@ fn candidate_of_a_higher_term_does_not_hide_the_leader() {
 async fn node(script: Vec<Option<&'static str>>) -> (String, tokio::task::JoinHandle<Vec<String>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let served = tokio::spawn(async move {
-        let (mut asked, mut script, mut held) = (vec![], script.into_iter(), vec![]);
+    let server = tokio::spawn(async move {
+        let (mut requests, mut script, mut open_streams) = (vec![], script.into_iter(), vec![]);
         while script.len() > 0 {
             let (stream, _) = listener.accept().await.unwrap();
             let (mut stream, mut line) = (BufReader::new(stream), String::new());
             while stream.read_line(&mut line).await.unwrap_or(0) > 0 {
-                asked.push(std::mem::take(&mut line));
+                requests.push(std::mem::take(&mut line));
                 match script.next().flatten() {
-                    Some(answer) => {
-                        let answer = format!("{answer}\n");
-                        stream.get_mut().write_all(answer.as_bytes()).await.unwrap();
+                    Some(response) => {
+                        let response = format!("{response}\n");
+                        stream.get_mut().write_all(response.as_bytes()).await.unwrap();
                     }
                     None => break,
                 }
@@ -48,11 +48,11 @@ async fn node(script: Vec<Option<&'static str>>) -> (String, tokio::task::JoinHa
                     break;
                 }
             }
-            held.push(stream); // keeps the connection open, without an answer
+            open_streams.push(stream); // keeps the connection open, without an answer
         }
-        asked
+        requests
     });
-    (address, served)
+    (address, server)
 }
 
 fn driver(addresses: &[String], timeout: u64) -> StoreDriver {
@@ -65,8 +65,8 @@ const WRITE: Call = Call::Write { key: 1, value: 1 };
 #[tokio::test]
 async fn unanswered_request_is_repeated_elsewhere_with_its_sequence() {
     let (silent, first) = node(vec![None]).await;
-    let (lively, second) = node(vec![Some(r#"{"ok":"done"}"#)]).await;
-    let mut client = driver(&[silent, lively], 6000).client(0).unwrap();
+    let (responsive, second) = node(vec![Some(r#"{"ok":"done"}"#)]).await;
+    let mut client = driver(&[silent, responsive], 6000).client(0).unwrap();
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
     let (first, second) = (first.await.unwrap(), second.await.unwrap());
     assert_eq!(first, second);
@@ -77,43 +77,43 @@ async fn unanswered_request_is_repeated_elsewhere_with_its_sequence() {
 #[tokio::test]
 async fn redirect_is_followed_and_remembered() {
     let (follower, _) = node(vec![Some(r#"{"not-leader":{"leader":"n2"}}"#)]).await;
-    let (leader, asked) = node(vec![Some(r#"{"ok":"done"}"#), Some(r#"{"ok":"done"}"#)]).await;
+    let (leader, requests) = node(vec![Some(r#"{"ok":"done"}"#), Some(r#"{"ok":"done"}"#)]).await;
     let mut client = driver(&[follower, leader], 6000).client(0).unwrap();
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
-    assert_eq!(asked.await.unwrap().len(), 2);
+    assert_eq!(requests.await.unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn redirected_writes_do_not_move_the_reads() {
     let redirect = r#"{"not-leader":{"leader":"n2"}}"#;
-    let (own, asked) = node(vec![Some(redirect), Some(r#"{"ok":{"value":7}}"#)]).await;
+    let (home, requests) = node(vec![Some(redirect), Some(r#"{"ok":{"value":7}}"#)]).await;
     let (leader, _) = node(vec![Some(r#"{"ok":"done"}"#)]).await;
-    let mut client = driver(&[own, leader], 6000).client(0).unwrap();
+    let mut client = driver(&[home, leader], 6000).client(0).unwrap();
     let read = Call::Read { key: 1 };
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
     assert_eq!(client.invoke(&read).await, Outcome::Ok(Reply::Value(Some(7))));
     let at = [&WRITE, &read].map(|call| client.node(call).unwrap().to_string());
     assert_eq!(at, ["n2", "n1"]);
-    assert_eq!(asked.await.unwrap().len(), 2);
+    assert_eq!(requests.await.unwrap().len(), 2);
 }
 
 #[tokio::test]
 async fn sent_request_without_an_answer_is_unknown() {
     let (silent, _) = node(vec![None]).await;
     let mut client = driver(&[silent], 300).client(0).unwrap();
-    let Outcome::Unknown(why) = client.invoke(&WRITE).await else { panic!("it was sent") };
-    assert!(why.starts_with("time-out after 300ms; sent to n1"), "{why}");
+    let Outcome::Unknown(reason) = client.invoke(&WRITE).await else { panic!("it was sent") };
+    assert!(reason.starts_with("time-out after 300ms; sent to n1"), "{reason}");
 }
 
 #[tokio::test]
 async fn unsent_request_has_failed() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let nobody = listener.local_addr().unwrap().to_string();
+    let closed_port = listener.local_addr().unwrap().to_string();
     drop(listener);
-    let mut client = driver(&[nobody], 200).client(5).unwrap();
-    let Outcome::Fail(why) = client.invoke(&WRITE).await else { panic!("it was never sent") };
-    assert!(why.starts_with("never sent within 200ms: n1: "), "{why}");
+    let mut client = driver(&[closed_port], 200).client(5).unwrap();
+    let Outcome::Fail(reason) = client.invoke(&WRITE).await else { panic!("it was never sent") };
+    assert!(reason.starts_with("never sent within 200ms: n1: "), "{reason}");
 }
 
 #[tokio::test]
@@ -135,27 +135,30 @@ async fn request_refused_for_overload_has_failed() {
 #[tokio::test]
 async fn lost_request_does_not_fail_on_overload() {
     let (silent, _) = node(vec![None]).await;
-    let (busy, asked) = node(vec![Some(OVERLOADED), Some(r#"{"ok":"done"}"#)]).await;
+    let (busy, requests) = node(vec![Some(OVERLOADED), Some(r#"{"ok":"done"}"#)]).await;
     let mut client = driver(&[silent, busy], 3000).client(0).unwrap();
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
-    let asked = asked.await.unwrap();
-    assert_eq!(asked.len(), 2);
-    assert!(asked[0].contains(r#""timeout_ms":1000"#), "a third of the time-out: {asked:?}");
+    let requests = requests.await.unwrap();
+    assert_eq!(requests.len(), 2);
+    assert!(requests[0].contains(r#""timeout_ms":1000"#), "a third of the time-out: {requests:?}");
 }
 
 #[tokio::test]
 async fn clients_share_connections_and_drop_closed_ones() {
     let done = Some(r#"{"ok":"done"}"#);
-    let (address, asked) = node(vec![done; 3]).await;
+    let (address, requests) = node(vec![done; 3]).await;
     let driver = driver(&[address], 3000);
     // The scripted node serves one connection at a time, and would not answer on a second one.
     for process in 0..3 {
         assert_eq!(driver.client(process).unwrap().invoke(&WRITE).await, Outcome::Ok(Reply::Done));
     }
-    assert_eq!(asked.await.unwrap().len(), 3);
+    assert_eq!(requests.await.unwrap().len(), 3);
     tokio::time::sleep(Duration::from_millis(20)).await; // the client notices the closed connection
     let outcome = driver.client(3).unwrap().invoke(&WRITE).await;
-    assert!(matches!(&outcome, Outcome::Fail(why) if why.starts_with("never sent")), "{outcome:?}");
+    assert!(
+        matches!(&outcome, Outcome::Fail(reason) if reason.starts_with("never sent")),
+        "{outcome:?}"
+    );
 }
 
 #[test]
@@ -166,21 +169,21 @@ fn driver_without_nodes_is_refused() {
 #[tokio::test]
 async fn moved_node_is_found_at_its_new_address() {
     let done = Some(r#"{"ok":"done"}"#);
-    let (first, asked) = node(vec![done]).await;
+    let (first, requests) = node(vec![done]).await;
     let book = AddressBook::from_iter([("n1".into(), first)]);
     let driver = StoreDriver::new(&book, Duration::from_secs(6), 7, None);
     let mut client = driver.client(0).unwrap();
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
-    asked.await.unwrap(); // the first node has stopped
+    requests.await.unwrap(); // the first node has stopped
     let local = Some(r#"{"ok":{"value":7}}"#);
-    let (second, asked) = node(vec![done, local]).await;
+    let (second, requests) = node(vec![done, local]).await;
     book.write(&"n1".into(), [("client".to_string(), second)].into());
     assert_eq!(client.invoke(&WRITE).await, Outcome::Ok(Reply::Done));
     drop((client, driver)); // closes the connection, because the scripted node serves only one
     let driver = StoreDriver::new(&book, Duration::from_secs(6), 7, None);
     let replica = driver.read_replica(&"n1".into(), &Call::Read { key: 1 }).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
-    assert_eq!(asked.await.unwrap().len(), 2);
+    assert_eq!(requests.await.unwrap().len(), 2);
 }
 
 #[tokio::test]
@@ -191,7 +194,7 @@ async fn address_that_belongs_to_another_node_is_not_used() {
     book.write(&"n2".into(), [("client".to_string(), address)].into());
     let outcome = driver.client(0).unwrap().invoke(&WRITE).await;
     assert!(
-        matches!(&outcome, Outcome::Fail(why) if why.contains("its address is unknown")),
+        matches!(&outcome, Outcome::Fail(reason) if reason.contains("its address is unknown")),
         "{outcome:?}"
     );
 }

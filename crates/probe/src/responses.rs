@@ -14,7 +14,7 @@ pub type Labels = BTreeMap<String, String>;
 /// The result of a query.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "resultType", content = "result", rename_all = "lowercase")]
-pub(super) enum Data {
+pub(super) enum QueryResult {
     Scalar(Value),
     Vector(Vec<Series>),
     Matrix(serde::de::IgnoredAny),
@@ -104,7 +104,7 @@ impl Api {
     ) -> Result<Option<T>, Failure> {
         match self.get(endpoint, parameters).await {
             Err(failure @ Failure::Unavailable(_)) => Err(failure),
-            answer => Ok(answer.ok()),
+            response => Ok(response.ok()),
         }
     }
 
@@ -122,9 +122,8 @@ impl Api {
             rules.into_iter().flatten().map(move |rule| Rule { interval, ..rule })
         };
         // Not every server filters by type.
-        let is_wanted = |rule: &Rule| rule.kind.is_empty() || rule.kind.starts_with(kind);
-        Ok(groups.map(|all| {
-            all.groups.into_iter().flatten().flat_map(rules).filter(is_wanted).collect()
-        }))
+        let has_kind = |rule: &Rule| rule.kind.is_empty() || rule.kind.starts_with(kind);
+        Ok(groups
+            .map(|all| all.groups.into_iter().flatten().flat_map(rules).filter(has_kind).collect()))
     }
 }

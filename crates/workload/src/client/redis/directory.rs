@@ -7,14 +7,15 @@ use ::redis::{cmd, from_redis_value};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::super::addresses::{self, Destination};
-use super::super::attempts::{all_answers, first_success};
-use super::super::failure::{Cause, Failure};
-use super::super::tls;
-use super::super::tls_stream::{self, Encryption};
 use super::Options;
 use super::connect::{Connection, Link, Role, SENTINEL_LOGIN, SERVER_LOGIN};
 use super::slots::{Cluster, slot};
+use crate::client::addresses::{self, Destination};
+use crate::client::failure::{Cause, Failure};
+use crate::client::hedging::{collect_responses, first_success};
+use crate::client::tls;
+use crate::client::tls_stream::{self, Encryption};
+use crate::error::{Error, RedisClientError};
 use firedrill_check::inventory::{AddressBook, NodeId};
 
 /// The name of a server's endpoint.
@@ -23,7 +24,7 @@ pub(super) const SERVER: &str = "client";
 pub(super) const SENTINEL: &str = "sentinel";
 
 /// The timeout for a node to show whether it uses TLS.
-const PROBE: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A server that a Sentinel or a member of a cluster announces.
 #[derive(Debug)]
@@ -42,17 +43,12 @@ impl Announced {
         self.node().map_or(self.address.as_str(), NodeId::as_str)
     }
     /// Returns the address for clients. Fails for a server that is not a node, because it may be another system.
-    pub(super) fn reach(self) -> Result<String, Failure> {
+    pub(super) fn client_address(self) -> Result<String, Failure> {
         match self.server {
             Some(Destination { node, address }) => {
-                address.ok_or_else(|| format!("{node} has no address for clients").into())
+                address.ok_or_else(|| RedisClientError::NoClientAddress(node).into())
             }
-            None => Err(Failure::settings(format!(
-                "the announced primary {} is neither an address nor a published port of a node, \
-                 so firedrill sends nothing to it; announce a node's name or address, or add \
-                 that server to the target",
-                self.address
-            ))),
+            None => Err(Failure::settings(RedisClientError::PrimaryIsNoNode(self.address))),
         }
     }
 }
@@ -70,16 +66,16 @@ pub(super) struct Directory {
 
 impl Directory {
     /// Returns the nodes that have this port, with their current addresses.
-    pub(super) fn at(&self, port: &str) -> Vec<(&NodeId, String)> {
-        let now = |node| Some((node, self.book.endpoint(node, port)?));
-        self.nodes.iter().filter_map(now).collect()
+    pub(super) fn endpoints(&self, port: &str) -> Vec<(&NodeId, String)> {
+        let current_address = |node| Some((node, self.book.endpoint(node, port)?));
+        self.nodes.iter().filter_map(current_address).collect()
     }
     pub(super) fn server_at(&self, address: &str) -> Option<NodeId> {
         self.book.owner(SERVER, address)
     }
     /// Finds the server that other nodes call `host:port`.
-    pub(super) async fn named(&self, host: &str, port: u16) -> Announced {
-        let server = addresses::announced(&self.book, host, port).await;
+    pub(super) async fn resolve(&self, host: &str, port: u16) -> Announced {
+        let server = addresses::resolve_announced(&self.book, host, port).await;
         Announced { address: format!("{host}:{port}"), server }
     }
 
@@ -94,103 +90,96 @@ impl Directory {
     /// Connects to the primary. `turn` selects the node to ask for it first. On an error, only queries have been
     /// sent.
     pub(super) async fn primary(&self, turn: usize, deadline: Instant) -> Result<Link, Failure> {
-        let named = match self.at(SENTINEL).is_empty() {
-            false => self.named_by_a_sentinel(turn, deadline).await?.reach()?,
-            true => self.found_by_its_role(turn, deadline).await?,
+        let named = match self.endpoints(SENTINEL).is_empty() {
+            false => self.find_by_sentinel(turn, deadline).await?.client_address()?,
+            true => self.find_by_role(turn, deadline).await?,
         };
         let name = || self.server_at(&named).map_or(named.clone(), |node| node.to_string());
-        let mut link = self.dial(&named).await.map_err(|failure| failure.at(name()))?;
+        let mut link = self.dial(&named).await.map_err(|failure| failure.at_server(name()))?;
         // Sentinel or the server may not know about a failover yet (Redis, "Guidelines for Redis clients with support
         // for Sentinel", step 3).
-        match link.role().await.map_err(|failure| failure.at(name()))? {
+        match link.role().await.map_err(|failure| failure.at_server(name()))? {
             Role::Primary(_) => Ok(link),
             role => {
-                let what = format!("Sentinel names it as the primary, but its role is {role:?}");
-                Err(Failure::from(what).at(name()))
+                let error = RedisClientError::SentinelIsOutdated { role: format!("{role:?}") };
+                Err(Failure::from(error).at_server(name()))
             }
         }
     }
 
-    async fn named_by_a_sentinel(
-        &self,
-        turn: usize,
-        deadline: Instant,
-    ) -> Result<Announced, Failure> {
-        let asked =
-            in_turn(self.at(SENTINEL).into_iter(), turn).map(
-                async |(node, address)| match timeout(share(deadline), self.ask_sentinel(&address))
-                    .await
-                {
-                    Ok(Ok(primary)) => Ok(primary),
-                    Ok(Err(failure)) => Err(failure.at(node)),
-                    Err(_) => Err(format!("{node}: no Sentinel answered").into()),
-                },
-            );
-        let named = first_success(asked, "no Sentinel".into()).await;
+    async fn find_by_sentinel(&self, turn: usize, deadline: Instant) -> Result<Announced, Failure> {
+        let sentinels = rotate(self.endpoints(SENTINEL).into_iter(), turn);
+        let requests = sentinels.map(async |(node, address)| {
+            let primary = timeout(attempt_timeout(deadline), self.query_sentinel(&address)).await;
+            let primary = primary.unwrap_or_else(|_| Err(RedisClientError::SentinelTimeout.into()));
+            primary.map_err(|failure| failure.at_server(node))
+        });
+        let named = first_success(requests, RedisClientError::NoSentinels.into()).await;
         named.map_err(|last: Failure| {
-            let why = format!("no Sentinel names a primary; the last error: {}", last.why);
-            Failure { why, ..last }
+            let error = RedisClientError::NoPrimaryFromSentinels(last.error.into()).into();
+            Failure { error, ..last }
         })
     }
 
-    async fn found_by_its_role(&self, turn: usize, deadline: Instant) -> Result<String, Failure> {
-        let servers = self.at(SERVER);
-        let asked = servers.iter().map(async |(_, address)| {
+    async fn find_by_role(&self, turn: usize, deadline: Instant) -> Result<String, Failure> {
+        let servers = self.endpoints(SERVER);
+        let requests = servers.iter().map(async |(_, address)| {
             let role = async { self.dial(address).await?.role().await };
-            timeout(share(deadline), role).await.unwrap_or_else(|_| Err("no answer".into()))
+            timeout(attempt_timeout(deadline), role)
+                .await
+                .unwrap_or_else(|_| Err(RedisClientError::NoResponse.into()))
         });
         // Collect all primaries instead of using the first to answer, because an application prefers servers by their
         // order in its list.
         let is_primary = |role: &Result<Role, Failure>| matches!(role, Ok(Role::Primary(_)));
-        let roles = all_answers(asked, is_primary).await;
-        let answers = servers.into_iter().zip(roles);
-        let mut last = Failure::from("none");
-        for ((node, address), role) in in_turn(answers, turn) {
-            match role.unwrap_or_else(|| Err("no answer".into())) {
+        let roles = collect_responses(requests, is_primary).await;
+        let responses = servers.into_iter().zip(roles);
+        let mut last = Failure::from(RedisClientError::NoAttempt);
+        for ((node, address), role) in rotate(responses, turn) {
+            match role.unwrap_or_else(|| Err(RedisClientError::NoResponse.into())) {
                 Ok(Role::Primary(_)) => return Ok(address),
-                Ok(role) => last = format!("{node} has the role {role:?}").into(),
-                Err(failure) => last = failure.at(node),
+                Ok(role) => {
+                    let (node, role) = (node.clone(), format!("{role:?}"));
+                    last = RedisClientError::NotPrimary { node, role }.into();
+                }
+                Err(failure) => last = failure.at_server(node),
             }
         }
-        let why = format!("no server is a primary; the last error: {}", last.why);
-        Err(Failure { why, ..last })
+        Err(Failure { error: RedisClientError::NoPrimary(last.error.into()).into(), ..last })
     }
 
     /// Returns the primary according to this Sentinel.
-    pub(super) async fn ask_sentinel(&self, address: &str) -> Result<Announced, Failure> {
+    pub(super) async fn query_sentinel(&self, address: &str) -> Result<Announced, Failure> {
         let (tls, login) = (self.encryption.as_ref(), &self.options.sentinel);
         let mut connection = Connection::open(address, tls, login, SENTINEL_LOGIN).await?;
-        let mut question = cmd("SENTINEL");
-        question.arg("get-master-addr-by-name").arg(&self.options.master);
-        let answer = connection.ask(&question, SENTINEL_LOGIN).await?;
-        let answer: Option<(String, u16)> = from_redis_value(answer)
-            .map_err(|e| format!("unexpected response to get-master-addr-by-name: {e}"))?;
-        let (host, port) = answer.ok_or_else(|| {
-            Failure::settings(format!(
-                "Sentinel does not monitor `{}`: set `client: {{redis: {{master: NAME}}}}` to a \
-                 name that it monitors",
-                self.options.master
-            ))
+        let mut command = cmd("SENTINEL");
+        command.arg("get-master-addr-by-name").arg(&self.options.master);
+        let response = connection.query(&command, SENTINEL_LOGIN).await?;
+        let response: Option<(String, u16)> = from_redis_value(response).map_err(|e| {
+            Error::UnexpectedResponse { request: "get-master-addr-by-name", detail: e.to_string() }
         })?;
-        Ok(self.named(&host, port).await)
+        let (host, port) = response.ok_or_else(|| {
+            Failure::settings(RedisClientError::NotMonitored(self.options.master.clone()))
+        })?;
+        Ok(self.resolve(&host, port).await)
     }
 
     /// Whether a node stores data. If not, it is only a Sentinel or a proxy.
     pub(super) async fn holds_data(&self, node: &NodeId) -> Result<bool, Failure> {
-        let mut why = Failure::from("no endpoint");
+        let mut last = Failure::from(RedisClientError::NoEndpoint);
         if let Some(address) = self.book.endpoint(node, SERVER) {
             match self.identify(node, &address).await {
                 Ok((role, server)) => {
                     return Ok(role != Role::Sentinel && server.as_ref() == Some(node));
                 }
-                Err(failure) => why = failure,
+                Err(failure) => last = failure,
             }
         }
         match self.book.endpoint(node, SENTINEL) {
-            Some(address) if why.cause == Cause::Server => {
-                self.ask_sentinel(&address).await.map(|_| false)
+            Some(address) if last.cause == Cause::Server => {
+                self.query_sentinel(&address).await.map(|_| false)
             }
-            _ => Err(why),
+            _ => Err(last),
         }
     }
 
@@ -198,15 +187,18 @@ impl Directory {
     pub(super) async fn explain(&self, node: &NodeId, failure: Failure) -> Failure {
         let addresses = [SERVER, SENTINEL].map(|port| self.book.endpoint(node, port));
         for address in addresses.iter().flatten().filter(|_| failure.cause == Cause::Server) {
-            let (asked, why) = match self.encryption {
+            let (result, reason) = match self.encryption {
                 None => {
-                    let why = tls::EXPECTED;
-                    (timeout(PROBE, tls_stream::is_expected(address)).await, why)
+                    let reason = tls::EXPECTED;
+                    (timeout(PROBE_TIMEOUT, tls_stream::is_tls_expected(address)).await, reason)
                 }
-                Some(_) => (timeout(PROBE, Connection::answers(address)).await, tls::NOT_USED),
+                Some(_) => (
+                    timeout(PROBE_TIMEOUT, Connection::responds_without_tls(address)).await,
+                    tls::NOT_USED,
+                ),
             };
-            if asked == Ok(true) {
-                return Failure::tls(why.into());
+            if result == Ok(true) {
+                return Failure::tls(Error::TlsMismatch(reason.into()));
             }
         }
         failure
@@ -214,10 +206,10 @@ impl Directory {
 
     /// Returns the server that most of the answering Sentinels name. In a cluster, returns the primary that stores key
     /// 0. In other systems without Sentinels, returns the primary with the most replicas.
-    pub(super) async fn leader(&self, patience: Duration) -> Option<NodeId> {
-        let deadline = Instant::now() + patience;
-        let named = self.at(SENTINEL).into_iter().map(|(_, address)| async move {
-            timeout_at(deadline, self.ask_sentinel(&address)).await.ok()?.ok()
+    pub(super) async fn leader(&self, limit: Duration) -> Option<NodeId> {
+        let deadline = Instant::now() + limit;
+        let named = self.endpoints(SENTINEL).into_iter().map(|(_, address)| async move {
+            timeout_at(deadline, self.query_sentinel(&address)).await.ok()?.ok()
         });
         let named: Vec<Announced> = join_all(named).await.into_iter().flatten().collect();
         if !named.is_empty() {
@@ -226,17 +218,17 @@ impl Directory {
             return named.iter().find(|named| named.name() == name)?.node().cloned();
         }
         if self.cluster.is_known() {
-            return self.survey_cluster(patience).await.owner(slot(0))?.node.clone();
+            return self.fetch_cluster_view(limit).await.owner(slot(0))?.node.clone();
         }
-        let deadline = Instant::now() + patience;
-        let roles = self.at(SERVER).into_iter().map(|(node, address)| async move {
+        let deadline = Instant::now() + limit;
+        let roles = self.endpoints(SERVER).into_iter().map(|(node, address)| async move {
             let identity = timeout_at(deadline, self.identify(node, &address)).await;
             let (role, server) = identity.ok()?.ok()?;
             Some((server?, role))
         });
         // A server may have answered through its proxies too.
         let roles: BTreeMap<_, _> = join_all(roles).await.into_iter().flatten().collect();
-        most_followed(&roles.into_iter().collect::<Vec<_>>())
+        primary_with_most_replicas(&roles.into_iter().collect::<Vec<_>>())
     }
 }
 
@@ -248,7 +240,7 @@ pub(super) fn majority(named: &[String]) -> Option<&str> {
 }
 
 /// Returns the primary with the most replicas. `None`: no server is a primary, or two have the same number.
-pub(super) fn most_followed(roles: &[(NodeId, Role)]) -> Option<NodeId> {
+pub(super) fn primary_with_most_replicas(roles: &[(NodeId, Role)]) -> Option<NodeId> {
     let followed = |(node, role): &(NodeId, Role)| match role {
         Role::Primary(replicas) => Some((*replicas, node.clone())),
         _ => None,
@@ -260,13 +252,13 @@ pub(super) fn most_followed(roles: &[(NodeId, Role)]) -> Option<NodeId> {
 }
 
 /// Returns all elements, beginning with the one at index `turn`, modulo their number.
-fn in_turn<T>(all: impl Iterator<Item = T> + Clone, turn: usize) -> impl Iterator<Item = T> {
+fn rotate<T>(all: impl Iterator<Item = T> + Clone, turn: usize) -> impl Iterator<Item = T> {
     let count = all.clone().count();
     let first = turn.checked_rem(count).unwrap_or(0);
     all.cycle().skip(first).take(count)
 }
 
 /// The timeout of one of several attempts: half of the remaining time, so that some is left for the next attempt.
-fn share(deadline: Instant) -> Duration {
+fn attempt_timeout(deadline: Instant) -> Duration {
     deadline.saturating_duration_since(Instant::now()) / 2
 }

@@ -1,0 +1,72 @@
+//! The errors of probes, and their messages.
+
+use std::io;
+
+use firedrill_agent::command::CommandError;
+
+/// Why a probe has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The options for HTTP requests cannot be used.
+    #[error(transparent)]
+    Access(#[from] firedrill_http::Error),
+    /// The secret with the URL was not resolved.
+    #[error("the URL is unknown")]
+    UnknownUrl,
+    /// The URL cannot be parsed, with the parser's message.
+    #[error("the URL is invalid: {0}")]
+    InvalidUrl(String),
+    /// A request got no response.
+    #[error("{}", firedrill_http::tls::describe(.0))]
+    Request(reqwest::Error),
+    /// The client or the server rejected a certificate, as [`firedrill_http::tls`] explains it.
+    #[error("{0}")]
+    CertificateRejected(String),
+    /// The response did not arrive within the probe's timeout.
+    #[error("time-out")]
+    Timeout,
+    /// The response exceeds the size limit.
+    #[error("{}", firedrill_http::client::too_long())]
+    TooLong,
+    /// The server refused the login with this status.
+    #[error("Prometheus refused the login: status {0}; see `auth`, `headers`")]
+    LoginRefused(u16),
+    /// The server has no such endpoint.
+    #[error("the URL is not that of a Prometheus API: status 404")]
+    NotFound,
+    /// The response with this status is not in the format of the Prometheus API.
+    #[error("status {0}, and no answer of the Prometheus API")]
+    InvalidResponse(u16),
+    /// The query is invalid, with the server's message.
+    #[error("Prometheus refused the query: {0}")]
+    QueryRefused(String),
+    /// The server has no result, with its message.
+    #[error("Prometheus: {0}")]
+    Server(String),
+    /// The result is incomplete, with the server's warning.
+    #[error("a partial answer: {0}")]
+    Warning(String),
+    /// The server marked the result as incomplete.
+    #[error("a partial answer (isPartial)")]
+    Partial,
+    /// The query's result has the wrong type.
+    #[error("the query has no number as its result: a range or a text")]
+    NotANumber,
+    /// The server's list of alerts is always empty.
+    #[error(
+        "the server evaluates no alerting rules; name the one that does, such as vmalert or Thanos \
+         Ruler"
+    )]
+    NoRules,
+    /// The user's program cannot run.
+    #[error(transparent)]
+    Command(CommandError),
+    /// The receiver of notifications cannot open its port.
+    #[error("cannot listen on {address}: {error}")]
+    Listen {
+        /// The address, as HOST:PORT.
+        address: String,
+        /// The error of the operating system.
+        error: io::Error,
+    },
+}
