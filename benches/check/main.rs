@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use firedrill::check::isolation::{self, Level, Model, Options, Wanted, Workload};
+use firedrill::check::isolation::{self, IsolationRequirement, Level, Model, Options, Workload};
 use firedrill::check::{Budget, Check, Fifo, Linearizable, Verdict, objects};
 use firedrill::history::transactions::Transactions;
 use firedrill::history::{Operation, Record, foreign};
@@ -162,7 +162,7 @@ fn row(what: &What, folder: &Path) {
             let text = others::transactions(&mut rng, *on, *n);
             let workload =
                 if *on == On::Lists { Workload::ListAppend } else { Workload::RwRegister };
-            let wanted = Wanted::Models(workload, Options::model(*model));
+            let wanted = IsolationRequirement::Models(workload, Options::model(*model));
             timed(|| {
                 let history = Transactions::read(text.as_bytes(), None).unwrap();
                 assert_eq!(isolation::finding(&history, &wanted).verdict, Verdict::Pass);
@@ -173,7 +173,7 @@ fn row(what: &What, folder: &Path) {
             let text = others::transactions(&mut rng, On::Registers, *n);
             let history = Transactions::read(text.as_bytes(), None).unwrap();
             drop(text);
-            let wanted = Wanted::Level(*level, Budget::default());
+            let wanted = IsolationRequirement::Level(*level, Budget::default());
             timed(|| assert_eq!(isolation::finding(&history, &wanted).verdict, Verdict::Pass));
             println!();
         }

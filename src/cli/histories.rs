@@ -9,7 +9,7 @@ use super::check_args::{CheckArgs, HistoryFormat, HistoryModel};
 use super::inputs::Refused;
 use super::requirements::wanted;
 use super::terminal;
-use firedrill_check::check::isolation::{self, Wanted};
+use firedrill_check::check::isolation::{self, IsolationRequirement};
 use firedrill_check::check::messages;
 use firedrill_check::check::objects::recorded::Recorded;
 use firedrill_check::check::objects::{self, Kind};
@@ -92,7 +92,7 @@ fn drill(path: &Path, model: HistoryModel, args: &CheckArgs) -> Result<Judged, R
 fn transactions(
     path: &Path,
     source: Source,
-    wanted: &[Wanted],
+    wanted: &[IsolationRequirement],
     args: &CheckArgs,
 ) -> Result<Judged, Refused> {
     let format = match args.format {
@@ -274,7 +274,8 @@ fn operations(
                            initial value: leave out --initial, and writes of nil";
                 return Err(Refused::of(path, why));
             }
-            let guarantees = args.consistency_model.iter().filter_map(|name| Guarantee::of(name));
+            let guarantees =
+                args.consistency_model.iter().filter_map(|name| Guarantee::from_name(name));
             (Box::new(Sessions(guarantees.collect())), "register", None)
         }
         _ => {

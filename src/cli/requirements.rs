@@ -7,7 +7,7 @@ use std::path::Path;
 use super::check_args::{Assumption, CheckArgs, HistoryModel};
 use super::inputs::Refused;
 use firedrill_check::check::isolation::{
-    Anomalies, Anomaly, Assumptions, Level, Model, Models, Options, Wanted, Workload,
+    Anomalies, Anomaly, Assumptions, IsolationRequirement, Level, Model, Models, Options, Workload,
 };
 use firedrill_check::check::sessions::Guarantee;
 
@@ -16,23 +16,23 @@ pub(super) fn wanted(
     path: &Path,
     model: HistoryModel,
     args: &CheckArgs,
-) -> Result<Option<Vec<Wanted>>, Refused> {
+) -> Result<Option<Vec<IsolationRequirement>>, Refused> {
     let refused = |why: String| Err(Refused::of(path, &why));
     let (named, anomalies) = (args.consistency_model.as_slice(), args.anomaly.as_slice());
     let workload = match model {
         HistoryModel::ListAppend => Workload::ListAppend,
         HistoryModel::RwRegister => Workload::RwRegister,
         HistoryModel::LongFork if named.is_empty() && anomalies.is_empty() => {
-            return Ok(Some(vec![Wanted::NoLongFork]));
+            return Ok(Some(vec![IsolationRequirement::NoLongFork]));
         }
         HistoryModel::Txn => {
             let (level, none) = match named {
                 [] => (Some(Level::Causal), anomalies.is_empty()),
-                [name] => (Level::of(name), anomalies.is_empty()),
+                [name] => (Level::from_name(name), anomalies.is_empty()),
                 _ => (None, false),
             };
             return match level.filter(|_| none) {
-                Some(level) => Ok(Some(vec![Wanted::Level(level, args.budget())])),
+                Some(level) => Ok(Some(vec![IsolationRequirement::Level(level, args.budget())])),
                 None => {
                     let levels =
                         "read-committed, read-atomic, causal, snapshot-isolation, serializable";
@@ -58,21 +58,21 @@ pub(super) fn wanted(
     let mut all = vec![];
     for name in named {
         // `causal` means the same as for `txn`. Elle's causal-cerone is a different model, which ignores sessions.
-        match (Level::of(name), workload) {
+        match (Level::from_name(name), workload) {
             (Some(level @ Level::Causal), Workload::RwRegister) => {
-                all.push(Wanted::Level(level, args.budget()));
+                all.push(IsolationRequirement::Level(level, args.budget()));
                 continue;
             }
             (Some(Level::Causal), Workload::ListAppend) => unwanted.add(Anomaly::G1cProcess),
             _ => {}
         }
-        let Some(model) = Model::of(name) else {
+        let Some(model) = Model::from_name(name) else {
             return unknown("consistency-model", name, Model::names().collect());
         };
         models.add(model);
     }
     for name in anomalies {
-        let Some(anomaly) = Anomaly::of(name) else {
+        let Some(anomaly) = Anomaly::from_name(name) else {
             return unknown("anomaly", name, Anomaly::names().collect());
         };
         unwanted.add(anomaly);
@@ -99,7 +99,7 @@ pub(super) fn wanted(
         thin_air: false,
         budget: args.budget(),
     };
-    all.push(Wanted::Models(workload, options));
+    all.push(IsolationRequirement::Models(workload, options));
     Ok(Some(all))
 }
 
@@ -108,7 +108,7 @@ fn names_fit(model: HistoryModel, named: &[String]) -> bool {
     match model {
         _ if named.is_empty() => true,
         HistoryModel::Register | HistoryModel::CasRegister => {
-            named.iter().all(|name| Guarantee::of(name).is_some())
+            named.iter().all(|name| Guarantee::from_name(name).is_some())
         }
         HistoryModel::Log => named == ["linearizable"],
         HistoryModel::Set | HistoryModel::Counter => {

@@ -15,7 +15,7 @@ use super::budget::Limit;
 use super::linearized::Linearized;
 use super::names::Scene;
 use super::objects::models::{ContainerCall, Found, Queue, judge_queue};
-use super::objects::monitor::queue::{self, Judged, Used, Wrong};
+use super::objects::monitor::queue::{self, QueueOperation, QueueVerdict, QueueViolation};
 use super::objects::{Answer, Op, STEPS, evidence, proof};
 use super::view::{counted, settled};
 use super::{Budget, Check, Code, Finding, Names, describe};
@@ -101,8 +101,8 @@ impl Check for Fifo {
 }
 
 /// Returns the enqueue of an element that was dequeued, if it was reported as failed.
-fn denied<'a>(record: &'a Record, key: Key, why: Option<&Wrong>) -> Option<&'a Operation> {
-    let Some(Wrong::Invented(element)) = why else { return None };
+fn denied<'a>(record: &'a Record, key: Key, why: Option<&QueueViolation>) -> Option<&'a Operation> {
+    let Some(QueueViolation::Invented(element)) = why else { return None };
     let call = Call::Enqueue { key, element: *element };
     counted(record).find(|o| o.call == call && matches!(o.outcome, Outcome::Fail(_)))
 }
@@ -116,7 +116,7 @@ enum One<'a> {
     Linearizable,
     Unproven(&'static str),
     /// The reason, if it is a simple one, and a set of operations that is sufficient evidence.
-    Broken(Option<Wrong>, Vec<&'a Operation>),
+    Broken(Option<QueueViolation>, Vec<&'a Operation>),
     /// An element is enqueued more than once, and the search reached this limit.
     Undecided(Limit),
 }
@@ -125,21 +125,21 @@ impl Fifo {
     fn one<'a>(&self, all: &[&'a Operation]) -> One<'a> {
         let (judged, budget) = (queue::judge(all), self.budget.usually(STEPS));
         match judged {
-            Judged::Linearizable(_) if budget.proves() => {
+            QueueVerdict::Linearizable(_) if budget.proves() => {
                 let ops = ops(all);
                 match proof::confirm(&Queue, &ops, queue::order(&ops)) {
                     Ok(()) => One::Linearizable,
                     Err(why) => One::Unproven(why),
                 }
             }
-            Judged::Linearizable(_) => One::Linearizable,
-            Judged::Broken(why, culprits) => One::Broken(Some(why), culprits),
-            Judged::Unexplained | Judged::Undecided => searched(all, budget),
+            QueueVerdict::Linearizable(_) => One::Linearizable,
+            QueueVerdict::Broken(why, culprits) => One::Broken(Some(why), culprits),
+            QueueVerdict::Unexplained | QueueVerdict::Undecided => searched(all, budget),
         }
     }
 }
 
-/// Searches for a linearization. Used where the monitor cannot decide.
+/// Searches for a linearization. QueueOperation where the monitor cannot decide.
 fn searched<'a>(queue: &[&'a Operation], budget: Budget) -> One<'a> {
     let (ops, mut left) = (ops(queue), budget);
     match judge_queue(&ops, &mut left) {
@@ -157,14 +157,14 @@ fn searched<'a>(queue: &[&'a Operation], budget: Budget) -> One<'a> {
 /// Converts operations to calls of the queue model.
 fn ops(operations: &[&Operation]) -> Vec<Op<ContainerCall>> {
     let one = |o: &&Operation| Op {
-        call: Used::call(*o),
+        call: QueueOperation::call(*o),
         invoked: o.invoked.0,
         returned: o.returned.filter(|_| o.outcome.is_ok()).map(|t| t.0),
     };
     operations.iter().map(one).collect()
 }
 
-impl Used for Operation {
+impl QueueOperation for Operation {
     fn call(&self) -> ContainerCall {
         match (&self.call, &self.outcome) {
             (Call::Enqueue { element, .. }, _) => ContainerCall::Put(*element),

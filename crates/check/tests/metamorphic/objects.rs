@@ -64,14 +64,14 @@ fn container_spoiled(call: &ContainerCall) -> Option<ContainerCall> {
 }
 
 fn container_renamed(call: &ContainerCall, value: Rename) -> Option<ContainerCall> {
-    let of = |found: &Found| match found {
+    let rename = |found: &Found| match found {
         Found::Value(v) => Found::Value(value(*v)),
         other => *other,
     };
     Some(match call {
         ContainerCall::Put(v) => ContainerCall::Put(value(*v)),
-        ContainerCall::Take(found) => ContainerCall::Take(of(found)),
-        ContainerCall::Peek(found) => ContainerCall::Peek(of(found)),
+        ContainerCall::Take(found) => ContainerCall::Take(rename(found)),
+        ContainerCall::Peek(found) => ContainerCall::Peek(rename(found)),
     })
 }
 
@@ -301,69 +301,71 @@ type Texts = BTreeMap<i64, Vec<i64>>;
 
 /// A call on the text of a key. Words are numbers.
 #[derive(Debug, Clone)]
-pub enum Words {
+pub enum TextOp {
     Get(Vec<i64>),
     Put(i64),
     Append(i64),
 }
 
-fn text(words: &[i64]) -> Arc<str> {
-    words.iter().map(|word| format!("{word}.")).collect::<String>().into()
+fn text(segments: &[i64]) -> Arc<str> {
+    segments.iter().map(|segment| format!("{segment}.")).collect::<String>().into()
 }
 
 impl Subject for Store {
-    type Call = (i64, Words);
+    type Call = (i64, TextOp);
     type State = Texts;
 
-    fn call(&self, chance: &mut Chance, state: &mut Texts, n: i64) -> (i64, Words) {
+    fn call(&self, chance: &mut Chance, state: &mut Texts, n: i64) -> (i64, TextOp) {
         let key = chance.below(2) as i64;
-        let own = state.entry(key).or_default();
+        let values = state.entry(key).or_default();
         let call = match chance.below(5) {
-            0 | 1 => Words::Get(own.clone()),
+            0 | 1 => TextOp::Get(values.clone()),
             2 => {
-                *own = vec![n];
-                Words::Put(n)
+                *values = vec![n];
+                TextOp::Put(n)
             }
             _ => {
-                own.push(n);
-                Words::Append(n)
+                values.push(n);
+                TextOp::Append(n)
             }
         };
         (key, call)
     }
-    fn judge(&self, history: &[Event<(i64, Words)>]) -> Verdict {
-        let own = ops(history, |call| Some(call.clone()).filter(|call| !self.reads(call)));
+    fn judge(&self, history: &[Event<(i64, TextOp)>]) -> Verdict {
+        let text_ops = ops(history, |call| Some(call.clone()).filter(|call| !self.reads(call)));
         let mut texts: BTreeMap<i64, Vec<Op<TextCall>>> = BTreeMap::new();
-        for op in own {
+        for op in text_ops {
             let call = match &op.call.1 {
-                Words::Get(words) => TextCall::Get(text(words)),
-                Words::Put(word) => TextCall::Put(text(&[*word])),
-                Words::Append(word) => TextCall::Append(text(&[*word])),
+                TextOp::Get(segments) => TextCall::Get(text(segments)),
+                TextOp::Put(segment) => TextCall::Put(text(&[*segment])),
+                TextOp::Append(segment) => TextCall::Append(text(&[*segment])),
             };
             let one = Op { call, invoked: op.invoked, returned: op.returned };
             texts.entry(op.call.0).or_default().push(one);
         }
-        let judged = texts.into_values().map(|ops| verdict(History::Store(ops)));
-        judged.max().unwrap_or(Verdict::Pass)
+        let verdicts = texts.into_values().map(|ops| verdict(History::Store(ops)));
+        verdicts.max().unwrap_or(Verdict::Pass)
     }
-    fn reads(&self, (_, call): &(i64, Words)) -> bool {
-        matches!(call, Words::Get(_))
+    fn reads(&self, (_, call): &(i64, TextOp)) -> bool {
+        matches!(call, TextOp::Get(_))
     }
-    fn spoiled(&self, (key, call): &(i64, Words)) -> Option<(i64, Words)> {
+    fn spoiled(&self, (key, call): &(i64, TextOp)) -> Option<(i64, TextOp)> {
         match call {
-            Words::Get(words) => {
-                Some((*key, Words::Get(words.iter().copied().chain([NEVER]).collect())))
+            TextOp::Get(segments) => {
+                Some((*key, TextOp::Get(segments.iter().copied().chain([NEVER]).collect())))
             }
             _ => None,
         }
     }
-    fn renamed(&self, call: &(i64, Words), key: Rename, value: Rename) -> Option<(i64, Words)> {
-        let words = match &call.1 {
-            Words::Get(words) => Words::Get(words.iter().map(|word| value(*word)).collect()),
-            Words::Put(word) => Words::Put(value(*word)),
-            Words::Append(word) => Words::Append(value(*word)),
+    fn renamed(&self, call: &(i64, TextOp), key: Rename, value: Rename) -> Option<(i64, TextOp)> {
+        let segments = match &call.1 {
+            TextOp::Get(segments) => {
+                TextOp::Get(segments.iter().map(|segment| value(*segment)).collect())
+            }
+            TextOp::Put(segment) => TextOp::Put(value(*segment)),
+            TextOp::Append(segment) => TextOp::Append(value(*segment)),
         };
-        Some((key(call.0), words))
+        Some((key(call.0), segments))
     }
 }
 

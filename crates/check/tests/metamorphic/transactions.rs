@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use firedrill_check::check::Budget;
 use firedrill_check::check::Verdict;
-use firedrill_check::check::isolation::{self, Level, Model, Options, Wanted, Workload};
+use firedrill_check::check::isolation::{
+    self, IsolationRequirement, Level, Model, Options, Workload,
+};
 use firedrill_check::history::transactions::{Action, Name, Outcome, Transaction, Transactions};
 use firedrill_check::history::{self, Reply};
 
@@ -29,11 +31,11 @@ fn call(chance: &mut Chance, state: &mut State, n: i64, set: impl Fn(&mut Vec<i6
     let mut all = vec![];
     for part in 0..=chance.below(3) as i64 {
         let key = chance.below(3) as i64;
-        let own = state.entry(key).or_default();
+        let values = state.entry(key).or_default();
         if only_reads || chance.one_in(2) {
-            all.push(Step::Read(key, own.clone()));
+            all.push(Step::Read(key, values.clone()));
         } else {
-            set(own, 10 * n + part);
+            set(values, 10 * n + part);
             all.push(Step::Set(key, 10 * n + part));
         }
     }
@@ -115,12 +117,12 @@ impl Subject for Lists {
         call(chance, state, n, Vec::push)
     }
     fn last(&self, state: &mut State) -> Vec<Call> {
-        vec![state.iter().map(|(key, own)| Step::Read(*key, own.clone())).collect()]
+        vec![state.iter().map(|(key, values)| Step::Read(*key, values.clone())).collect()]
     }
     fn judge(&self, history: &[Event<Call>]) -> Verdict {
         let strict = Options::model(Model::StrongSerializable);
-        let wanted = Wanted::Models(Workload::ListAppend, strict);
-        isolation::finding(&transactions(history, true), &wanted).verdict
+        let requirement = IsolationRequirement::Models(Workload::ListAppend, strict);
+        isolation::finding(&transactions(history, true), &requirement).verdict
     }
     fn reads(&self, call: &Call) -> bool {
         reads(call)
@@ -159,12 +161,12 @@ impl Subject for DrilledLists {
             Step::Read(_, found) => Some(found.clone()),
             Step::Set(..) => None,
         };
-        let asked = |e: &Event<Call>| {
-            let asked = history::Call::Txn { steps: e.call.iter().map(step).collect() };
-            let call = (asked, Reply::Txn(e.call.iter().map(found).collect()));
+        let convert = |e: &Event<Call>| {
+            let convert = history::Call::Txn { steps: e.call.iter().map(step).collect() };
+            let call = (convert, Reply::Txn(e.call.iter().map(found).collect()));
             Event { client: e.client, call, from: e.from, to: e.to, end: e.end }
         };
-        by_name("list-append", &history.iter().map(asked).collect::<Vec<_>>())
+        by_name("list-append", &history.iter().map(convert).collect::<Vec<_>>())
     }
     fn reads(&self, call: &Call) -> bool {
         reads(call)
@@ -190,17 +192,20 @@ impl Subject for Registers {
     type State = State;
 
     fn call(&self, chance: &mut Chance, state: &mut State, n: i64) -> Call {
-        call(chance, state, n, |own, value| *own = vec![value])
+        call(chance, state, n, |values, value| *values = vec![value])
     }
     fn last(&self, state: &mut State) -> Vec<Call> {
-        vec![state.iter().map(|(key, own)| Step::Read(*key, own.clone())).collect()]
+        vec![state.iter().map(|(key, values)| Step::Read(*key, values.clone())).collect()]
     }
     fn judge(&self, history: &[Event<Call>]) -> Verdict {
-        let wanted = match self.level {
-            Some(level) => Wanted::Level(level, Budget::default()),
-            None => Wanted::Models(Workload::RwRegister, Options::model(Model::StrongSerializable)),
+        let requirement = match self.level {
+            Some(level) => IsolationRequirement::Level(level, Budget::default()),
+            None => IsolationRequirement::Models(
+                Workload::RwRegister,
+                Options::model(Model::StrongSerializable),
+            ),
         };
-        isolation::finding(&transactions(history, false), &wanted).verdict
+        isolation::finding(&transactions(history, false), &requirement).verdict
     }
     fn reads(&self, call: &Call) -> bool {
         reads(call)

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use firedrill_check::check::isolation::{self, Level, Model, Options, Wanted, Workload};
+use firedrill_check::check::isolation::{
+    self, IsolationRequirement, Level, Model, Options, Workload,
+};
 use firedrill_check::check::messages;
 use firedrill_check::check::sessions::{Guarantee, Sessions};
 use firedrill_check::check::{
@@ -107,11 +109,11 @@ fn operations(operations: Vec<Operation>) -> Vec<Finding> {
 
 fn isolated(read: &transactions::Transactions) -> Vec<Finding> {
     let strict = Options { thin_air: false, ..Options::model(Model::StrongSerializable) };
-    let models =
-        [Workload::ListAppend, Workload::RwRegister].map(|w| Wanted::Models(w, strict.clone()));
+    let models = [Workload::ListAppend, Workload::RwRegister]
+        .map(|w| IsolationRequirement::Models(w, strict.clone()));
     let levels = [Level::ReadCommitted, Level::ReadAtomic, Level::Causal, Level::SnapshotIsolation];
-    let levels = levels.map(|level| Wanted::Level(level, Budget::default()));
-    let all = models.into_iter().chain(levels).chain([Wanted::NoLongFork]);
+    let levels = levels.map(|level| IsolationRequirement::Level(level, Budget::default()));
+    let all = models.into_iter().chain(levels).chain([IsolationRequirement::NoLongFork]);
     all.map(|wanted| isolation::finding(read, &wanted)).collect()
 }
 

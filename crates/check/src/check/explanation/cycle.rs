@@ -1,6 +1,6 @@
 //! Explains an anomaly as a cycle of transactions that depend on each other (Adya, "Weak Consistency", 1999).
 
-mod words;
+mod text;
 
 use std::fmt::Write as _;
 
@@ -72,15 +72,15 @@ pub fn cycle(anomaly: &str, transactions: Vec<Transaction>, edges: Vec<Edge>) ->
         return None;
     }
     let names: Vec<&str> = order.iter().map(|e| transactions[e.from].name.as_str()).collect();
-    let sentence = words::sentence(anomaly, &names);
+    let sentence = text::sentence(anomaly, &names);
     Some(Cycle { sentence, anomaly: anomaly.to_owned(), transactions, edges: order })
 }
 
 /// Formats the explanation as text, one line for each edge.
-pub fn text(told: &Cycle) -> String {
-    let mut text = format!("{}\n", told.sentence);
-    for edge in &told.edges {
-        let (from, to) = (&told.transactions[edge.from], &told.transactions[edge.to]);
+pub fn text(cycle: &Cycle) -> String {
+    let mut text = format!("{}\n", cycle.sentence);
+    for edge in &cycle.edges {
+        let (from, to) = (&cycle.transactions[edge.from], &cycle.transactions[edge.to]);
         let _ = writeln!(text, "  {} -{}-> {}: {}", from.name, edge.kind, to.name, edge.reason);
     }
     text

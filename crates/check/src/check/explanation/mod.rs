@@ -31,27 +31,27 @@ impl Explanation {
     /// Returns a one-sentence summary.
     pub fn sentence(&self) -> &str {
         match self {
-            Explanation::Timeline(told) => &told.sentence,
-            Explanation::Cycle(told) => &told.sentence,
+            Explanation::Timeline(data) => &data.sentence,
+            Explanation::Cycle(data) => &data.sentence,
         }
     }
 
     /// Returns all texts that may contain names of operations.
     pub(super) fn texts(&mut self) -> Vec<&mut String> {
         match self {
-            Explanation::Timeline(told) => {
-                let labels = told.operations.iter_mut().map(|operation| &mut operation.label);
-                labels.chain([&mut told.sentence]).collect()
+            Explanation::Timeline(data) => {
+                let labels = data.operations.iter_mut().map(|operation| &mut operation.label);
+                labels.chain([&mut data.sentence]).collect()
             }
-            Explanation::Cycle(told) => vec![&mut told.sentence],
+            Explanation::Cycle(data) => vec![&mut data.sentence],
         }
     }
 
     /// Renders a standalone SVG image.
     pub fn svg(&self) -> String {
         match self {
-            Explanation::Timeline(told) => svg::timeline(told),
-            Explanation::Cycle(told) => svg::cycle(told),
+            Explanation::Timeline(data) => svg::timeline(data),
+            Explanation::Cycle(data) => svg::cycle(data),
         }
     }
 }

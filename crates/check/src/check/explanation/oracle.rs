@@ -7,17 +7,17 @@ fn precedes<C>(ops: &[Op<C>], a: usize, b: usize) -> bool {
 }
 
 /// Returns the largest number of operations of known outcome in a partial linearization, and whether some partial
-/// linearization contains all of `wanted`.
-pub fn most<O: Object>(object: &O, ops: &[Op<O::Call>], wanted: &[usize]) -> (usize, bool) {
-    fn go<O: Object>(
+/// linearization contains all of `required`.
+pub fn most<O: Object>(object: &O, ops: &[Op<O::Call>], required: &[usize]) -> (usize, bool) {
+    fn extend<O: Object>(
         object: &O,
         ops: &[Op<O::Call>],
-        wanted: &[usize],
+        required: &[usize],
         taken: &mut Vec<usize>,
         state: &O::State,
     ) -> (usize, bool) {
         let known = taken.iter().filter(|at| ops[**at].returned.is_some()).count();
-        let mut best = (known, wanted.iter().all(|at| taken.contains(at)));
+        let mut best = (known, required.iter().all(|at| taken.contains(at)));
         for at in 0..ops.len() {
             let ready = (0..ops.len()).all(|b| !precedes(ops, b, at) || taken.contains(&b));
             if taken.contains(&at) || !ready {
@@ -25,14 +25,14 @@ pub fn most<O: Object>(object: &O, ops: &[Op<O::Call>], wanted: &[usize]) -> (us
             }
             if let Some(next) = object.apply(state, &ops[at].call) {
                 taken.push(at);
-                let found = go(object, ops, wanted, taken, &next);
+                let found = extend(object, ops, required, taken, &next);
                 best = (best.0.max(found.0), best.1 || found.1);
                 taken.pop();
             }
         }
         best
     }
-    go(object, ops, wanted, &mut Vec::new(), &object.first())
+    extend(object, ops, required, &mut Vec::new(), &object.first())
 }
 
 /// Returns the first return, in time order, at which the history up to that point has no linearization.
@@ -43,16 +43,17 @@ pub fn first_broken<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Option<usize>
     (0..returns.len()).find_map(|place| {
         let cut = returns[place].0;
         let done: Vec<usize> = returns[..=place].iter().map(|(_, at)| *at).collect();
-        let mut there: Vec<usize> = (0..ops.len()).filter(|at| ops[*at].invoked <= cut).collect();
-        there.sort_unstable();
-        let seen: Vec<Op<O::Call>> = there
+        let mut invoked: Vec<usize> = (0..ops.len()).filter(|at| ops[*at].invoked <= cut).collect();
+        invoked.sort_unstable();
+        let seen: Vec<Op<O::Call>> = invoked
             .iter()
             .map(|at| Op {
                 returned: ops[*at].returned.filter(|_| done.contains(at)),
                 ..ops[*at].clone()
             })
             .collect();
-        let wanted: Vec<usize> = (0..there.len()).filter(|i| done.contains(&there[*i])).collect();
-        (!most(object, &seen, &wanted).1).then_some(returns[place].1)
+        let required: Vec<usize> =
+            (0..invoked.len()).filter(|i| done.contains(&invoked[*i])).collect();
+        (!most(object, &seen, &required).1).then_some(returns[place].1)
     })
 }

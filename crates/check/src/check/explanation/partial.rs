@@ -83,7 +83,7 @@ impl<O: Object> Search<'_, O> {
     }
 
     /// Charges a configuration to the memory limit. Returns `false` if it does not fit.
-    fn pays(&mut self, state: &O::State) -> bool {
+    fn charge_memory(&mut self, state: &O::State) -> bool {
         let cost = self.object.bytes(state) + size_of::<Mask>() + self.placed.bytes() + 64;
         let fits = self.left.bytes >= cost;
         self.left.bytes = self.left.bytes.saturating_sub(cost);
@@ -122,7 +122,7 @@ pub(super) fn longest<O: Object>(object: &O, ops: &[Op<O::Call>], limits: Limits
             continue;
         };
         search.placed.set(at as u32);
-        if !seen.insert((search.placed.clone(), state.clone())) || !search.pays(&state) {
+        if !seen.insert((search.placed.clone(), state.clone())) || !search.charge_memory(&state) {
             search.placed.clear(at as u32);
             continue;
         }

@@ -66,7 +66,7 @@ fn calls(most: usize, span: u64) -> impl Strategy<Value = Vec<Op<Call>>> {
     proptest::collection::vec(op, 1..=most)
 }
 
-fn shown(ops: &[Op<Call>]) -> Vec<Operation> {
+fn to_operations(ops: &[Op<Call>]) -> Vec<Operation> {
     let one = |(at, op): (usize, &Op<Call>)| Operation {
         process: at as u64 % 4,
         label: format!("{:?} <{at}>", op.call),
@@ -80,17 +80,17 @@ fn shown(ops: &[Op<Call>]) -> Vec<Operation> {
 fn explain<O: Object<Call = Call>>(object: &O, ops: &[Op<Call>], limits: Limits) -> Timeline {
     let calls: Vec<Call> = ops.iter().map(|op| op.call).collect();
     let fault = Fault { name: "cut <net> & \u{1}".into(), from: 3, to: Some(8) };
-    timeline(object, &calls, shown(ops), vec![fault], limits)
+    timeline(object, &calls, to_operations(ops), vec![fault], limits)
 }
 
 /// Checks that the order is legal and follows time, and that no operation occurs twice.
 fn legal<O: Object<Call = Call>>(
     object: &O,
     ops: &[Op<Call>],
-    told: &Timeline,
+    explanation: &Timeline,
 ) -> Result<(), TestCaseError> {
     let (mut state, mut now) = (object.first(), 0);
-    for point in &told.order {
+    for point in &explanation.order {
         let op = &ops[point.operation];
         prop_assert!(point.at >= now && point.at >= op.invoked);
         prop_assert!(op.returned.is_none_or(|t| point.at <= t));
@@ -99,25 +99,25 @@ fn legal<O: Object<Call = Call>>(
         prop_assert!(next.is_some());
         state = next.unwrap();
     }
-    let mut places: Vec<usize> = told.order.iter().map(|p| p.operation).collect();
+    let mut places: Vec<usize> = explanation.order.iter().map(|p| p.operation).collect();
     places.sort_unstable();
     places.dedup();
-    prop_assert_eq!(places.len(), told.order.len());
+    prop_assert_eq!(places.len(), explanation.order.len());
     Ok(())
 }
 
 fn agrees<O: Object<Call = Call>>(object: &O, ops: &[Op<Call>]) -> Result<(), TestCaseError> {
-    let told = explain(object, ops, Limits::default());
-    prop_assert!(told.exact);
-    legal(object, ops, &told)?;
-    let known = told.order.iter().filter(|p| ops[p.operation].returned.is_some()).count();
+    let explanation = explain(object, ops, Limits::default());
+    prop_assert!(explanation.exact);
+    legal(object, ops, &explanation)?;
+    let known = explanation.order.iter().filter(|p| ops[p.operation].returned.is_some()).count();
     prop_assert_eq!(known, oracle::most(object, ops, &[]).0);
-    prop_assert_eq!(told.interval.map(|i| i.operation), oracle::first_broken(object, ops));
+    prop_assert_eq!(explanation.interval.map(|i| i.operation), oracle::first_broken(object, ops));
     let all = ops.iter().filter(|op| op.returned.is_some()).count();
-    prop_assert_eq!(known + told.stuck.len() + told.later.len(), all);
+    prop_assert_eq!(known + explanation.stuck.len() + explanation.later.len(), all);
     let short = explain(object, ops, Limits { steps: 3, bytes: 1_000 });
     legal(object, ops, &short)?;
-    prop_assert!(!short.exact || short.interval == told.interval);
+    prop_assert!(!short.exact || short.interval == explanation.interval);
     Ok(())
 }
 
@@ -177,15 +177,15 @@ proptest! {
 
     #[test]
     fn timeline_drawing_is_complete(ops in calls(25, 300)) {
-        let told = explain(&Stack, &ops, Limits { steps: 10_000, bytes: 1 << 20 });
-        let drawn = svg::timeline(&told);
-        prop_assert!(well_formed(&drawn));
-        for op in &told.operations {
+        let explanation = explain(&Stack, &ops, Limits { steps: 10_000, bytes: 1 << 20 });
+        let image = svg::timeline(&explanation);
+        prop_assert!(well_formed(&image));
+        for op in &explanation.operations {
             let label = format!(">{}</text>", svg::escaped(&op.label));
-            prop_assert!(drawn.contains(&label));
+            prop_assert!(image.contains(&label));
         }
-        prop_assert!(svg::draw_timeline(&told).clash().is_none());
-        let page = html("a & b", "<why>", &[Explanation::Timeline(told)]);
+        prop_assert!(svg::draw_timeline(&explanation).clash().is_none());
+        let page = html("a & b", "<why>", &[Explanation::Timeline(explanation)]);
         prop_assert!(!page.contains("<script") && page.matches("http").count() == 1);
     }
 
@@ -193,9 +193,9 @@ proptest! {
     fn cycle_drawing_is_complete(
         steps in proptest::collection::vec(proptest::collection::vec(".{0,90}", 0..4), 2..9)
     ) {
-        let told = ring(&steps);
-        prop_assert!(well_formed(&svg::cycle(&told)));
-        prop_assert!(svg::draw_cycle(&told).clash().is_none());
+        let explanation = ring(&steps);
+        prop_assert!(well_formed(&svg::cycle(&explanation)));
+        prop_assert!(svg::draw_cycle(&explanation).clash().is_none());
     }
 }
 
@@ -206,12 +206,12 @@ fn op(call: Call, invoked: u64, returned: u64) -> Op<Call> {
 #[test]
 fn stale_read_is_explained() {
     let ops = [op(Call::Add(1), 0, 2), op(Call::Add(2), 9, 10), op(Call::Take(1), 18, 25)];
-    let told = explain(&Register, &ops, Limits::default());
-    assert_eq!((told.stuck.clone(), told.order.len()), (vec![2], 2));
-    assert_eq!(told.interval.map(|i| (i.from, i.to)), Some((18, 25)));
-    assert_eq!(told.near.first().map(|n| (n.fault, n.before)), Some((0, 10)));
-    assert!(told.sentence.contains("10 ns after"), "{}", told.sentence);
-    assert!(text(&told).contains("no place for: `Take(1) <2>` (process 2, line 3)"));
+    let explanation = explain(&Register, &ops, Limits::default());
+    assert_eq!((explanation.stuck.clone(), explanation.order.len()), (vec![2], 2));
+    assert_eq!(explanation.interval.map(|i| (i.from, i.to)), Some((18, 25)));
+    assert_eq!(explanation.near.first().map(|n| (n.fault, n.before)), Some((0, 10)));
+    assert!(explanation.sentence.contains("10 ns after"), "{}", explanation.sentence);
+    assert!(text(&explanation).contains("no place for: `Take(1) <2>` (process 2, line 3)"));
 }
 
 #[test]
@@ -222,8 +222,9 @@ fn faults_near_the_violation_are_those_in_progress_or_the_last_before() {
         let fault =
             |(from, to): &(u64, Option<u64>)| Fault { name: "f".into(), from: *from, to: *to };
         let faults = spans.iter().map(fault).collect();
-        let told = timeline(&Register, &calls, shown(&ops), faults, Limits::default());
-        told.near.iter().map(|near| (near.fault, near.before)).collect::<Vec<_>>()
+        let explanation =
+            timeline(&Register, &calls, to_operations(&ops), faults, Limits::default());
+        explanation.near.iter().map(|near| (near.fault, near.before)).collect::<Vec<_>>()
     };
     assert_eq!(near(&[(0, Some(5)), (10, Some(25)), (60, None)]), [(1, 15)]);
     assert_eq!(near(&[(0, Some(5)), (45, None), (50, Some(60)), (51, None)]), [(1, 0), (2, 0)]);
@@ -240,9 +241,9 @@ fn unobserved_operation_is_omitted_and_operation_invoked_at_the_violation_is_stu
         op(Call::Take(7), 20, 30),
         op(Call::Take(8), 30, 40),
     ];
-    let told = explain(&Register, &ops, Limits::default());
-    assert_eq!(told.order.iter().map(|point| point.operation).collect::<Vec<_>>(), [0, 2]);
-    assert_eq!((told.stuck, told.later), (vec![3, 4], vec![]));
+    let explanation = explain(&Register, &ops, Limits::default());
+    assert_eq!(explanation.order.iter().map(|point| point.operation).collect::<Vec<_>>(), [0, 2]);
+    assert_eq!((explanation.stuck, explanation.later), (vec![3, 4], vec![]));
 }
 
 #[test]

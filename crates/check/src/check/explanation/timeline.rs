@@ -1,7 +1,7 @@
 //! Explains why a history has no linearization: the longest partial one, where it became impossible, and the faults
 //! near that point.
 
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -133,10 +133,10 @@ fn assemble(found: Partial, operations: Vec<Operation>, faults: Vec<Fault>) -> T
     }
     let exact = found.exact;
     let sentence = String::new();
-    let mut told =
+    let mut timeline =
         Timeline { sentence, operations, rows, order, stuck, later, interval, faults, near, exact };
-    told.sentence = words::sentence(&told);
-    told
+    timeline.sentence = text::sentence(&timeline);
+    timeline
 }
 
 /// Gives each operation the earliest time that the order allows: the latest invocation up to it.
@@ -169,9 +169,9 @@ fn interval<C>(ops: &[Op<C>], operation: usize) -> Interval {
 
 fn near(faults: &[Fault], interval: Interval) -> Vec<Near> {
     let ended = |fault: &Fault| fault.to.unwrap_or(u64::MAX).max(fault.from);
-    let begun = faults.iter().enumerate().filter(|(_, fault)| fault.from <= interval.to);
+    let started = faults.iter().enumerate().filter(|(_, fault)| fault.from <= interval.to);
     let before =
-        begun.map(|(at, f)| Near { fault: at, before: interval.from.saturating_sub(ended(f)) });
+        started.map(|(at, f)| Near { fault: at, before: interval.from.saturating_sub(ended(f)) });
     let (over, past): (Vec<Near>, Vec<Near>) = before.partition(|near| near.before == 0);
     if over.is_empty() {
         past.into_iter().min_by_key(|n| n.before).into_iter().collect()
@@ -181,16 +181,16 @@ fn near(faults: &[Fault], interval: Interval) -> Vec<Near> {
 }
 
 /// Formats the explanation as text, one line for each operation of the partial linearization.
-pub fn text(told: &Timeline) -> String {
-    let start = told.operations.iter().map(|op| op.invoked).min().unwrap_or(0);
-    let mut text = format!("{}\n", told.sentence);
-    for (place, point) in told.order.iter().enumerate() {
-        let op = words::name(&told.operations[point.operation]);
+pub fn text(timeline: &Timeline) -> String {
+    let start = timeline.operations.iter().map(|op| op.invoked).min().unwrap_or(0);
+    let mut text = format!("{}\n", timeline.sentence);
+    for (place, point) in timeline.order.iter().enumerate() {
+        let op = text::name(&timeline.operations[point.operation]);
         let _ = writeln!(text, "  {:>3}. +{}: {op}", place + 1, instant(point.at - start));
     }
-    for (word, list) in [("no place for", &told.stuck), ("not reached", &told.later)] {
+    for (word, list) in [("no place for", &timeline.stuck), ("not reached", &timeline.later)] {
         for at in list {
-            let _ = writeln!(text, "  {word}: {}", words::name(&told.operations[*at]));
+            let _ = writeln!(text, "  {word}: {}", text::name(&timeline.operations[*at]));
         }
     }
     text

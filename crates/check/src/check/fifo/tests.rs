@@ -83,7 +83,7 @@ proptest! {
 }
 
 /// Returns why the queue is not linearizable; `Some(None)` if only a search found it.
-fn wrong(ops: &[Op]) -> Option<Option<Wrong>> {
+fn wrong(ops: &[Op]) -> Option<Option<QueueViolation>> {
     match Fifo::default().one(&operations(ops).iter().collect::<Vec<_>>()) {
         One::Linearizable => None,
         One::Broken(why, _) => Some(why),
@@ -100,19 +100,19 @@ fn each_violation_is_identified() {
     let with = |more: &[Op]| wrong(&[&two[..], more].concat());
     let simply = |why| Some(Some(why));
     assert_eq!(with(&[take(0, 4), take(1, 6)]), None);
-    assert_eq!(with(&[take(1, 4), take(0, 6)]), simply(Wrong::Overtaken(0, 1)));
-    assert_eq!(with(&[take(1, 4)]), simply(Wrong::Skipped(0, 1)));
-    assert_eq!(with(&[take(0, 4), take(0, 6)]), simply(Wrong::Twice(0)));
-    assert_eq!(with(&[take(9, 4)]), simply(Wrong::Invented(9)));
-    assert_eq!(wrong(&[(What::Enqueue, 5, 1, true), take(0, 1)]), simply(Wrong::Early(0)));
+    assert_eq!(with(&[take(1, 4), take(0, 6)]), simply(QueueViolation::Overtaken(0, 1)));
+    assert_eq!(with(&[take(1, 4)]), simply(QueueViolation::Skipped(0, 1)));
+    assert_eq!(with(&[take(0, 4), take(0, 6)]), simply(QueueViolation::Twice(0)));
+    assert_eq!(with(&[take(9, 4)]), simply(QueueViolation::Invented(9)));
+    assert_eq!(wrong(&[(What::Enqueue, 5, 1, true), take(0, 1)]), simply(QueueViolation::Early(0)));
     let empty = (What::Empty, 4, 1, true);
-    assert_eq!(with(&[empty]), simply(Wrong::FoundEmpty(vec![0])));
+    assert_eq!(with(&[empty]), simply(QueueViolation::FoundEmpty(vec![0])));
     let long = (What::Empty, 2, 6, true);
-    assert_eq!(with(&[take(0, 4), long]), simply(Wrong::FoundEmpty(vec![0, 1])));
+    assert_eq!(with(&[take(0, 4), long]), simply(QueueViolation::FoundEmpty(vec![0, 1])));
     let others = [(What::Enqueue, 4, 1, true), (What::Enqueue, 6, 1, true)];
     let taken = [take(0, 4), take(1, 6), take(2, 8)];
     let (all, long) = ([two, others].concat(), (What::Empty, 2, 10, true));
-    let held = simply(Wrong::FoundEmpty(vec![0, 1, 2, 3]));
+    let held = simply(QueueViolation::FoundEmpty(vec![0, 1, 2, 3]));
     assert_eq!(wrong(&[&all[..], &taken, &[long]].concat()), held);
     // The first element is dequeued at the instant at which the second is enqueued, so the queue may be empty in
     // between.
@@ -125,7 +125,7 @@ fn each_violation_is_identified() {
     assert_eq!(with(&[third, lost, take(2, 6)]), Some(None));
     let late = (What::Empty, 8, 1, false);
     assert_eq!(with(&[late, take(1, 6)]), Some(None));
-    assert_eq!(with(&[lost, take(1, 6), take(0, 8)]), simply(Wrong::Overtaken(0, 1)));
+    assert_eq!(with(&[lost, take(1, 6), take(0, 8)]), simply(QueueViolation::Overtaken(0, 1)));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The codes and sentences for queues that are not linearizable.
 
-use super::{Code, Key, Limit, Names, Operation, Wrong, describe};
+use super::{Code, Key, Limit, Names, Operation, QueueViolation, describe};
 
 pub const NOT_USED: &str = "no queue was used";
 
@@ -10,7 +10,7 @@ pub const NO_READ: &str = "no dequeue succeeded";
 /// why the proof failed.
 pub fn broken(
     key: Key,
-    why: Option<&Wrong>,
+    why: Option<&QueueViolation>,
     denied: Option<&Operation>,
     defect: Option<&str>,
     names: &Names,
@@ -18,7 +18,7 @@ pub fn broken(
     let defect = defect.map_or(String::new(), |defect| format!("; but {defect}"));
     let failed = denied.and_then(|write| describe::reported_as_failed(write, names));
     let why = match (why, failed) {
-        (Some(Wrong::Invented(value)), Some(failed)) => {
+        (Some(QueueViolation::Invented(value)), Some(failed)) => {
             format!("{} is dequeued, {failed}", names.value(*value))
         }
         _ => wrong(why, names),
@@ -41,42 +41,44 @@ pub fn undecided(key: Key, reached: &Limit) -> String {
 }
 
 /// Returns the code of a violation. `None`: only a search found it.
-pub fn code(wrong: Option<&Wrong>) -> Code {
+pub fn code(wrong: Option<&QueueViolation>) -> Code {
     match wrong {
         None => Code::NotLinearizable,
-        Some(Wrong::Twice(_)) => Code::Duplicate,
-        Some(Wrong::Invented(_)) => Code::Phantom,
-        Some(Wrong::Early(_)) => Code::FutureRead,
-        Some(Wrong::Overtaken(..) | Wrong::Skipped(..)) => Code::OutOfOrder,
-        Some(Wrong::FoundEmpty(_)) => Code::FoundEmpty,
+        Some(QueueViolation::Twice(_)) => Code::Duplicate,
+        Some(QueueViolation::Invented(_)) => Code::Phantom,
+        Some(QueueViolation::Early(_)) => Code::FutureRead,
+        Some(QueueViolation::Overtaken(..) | QueueViolation::Skipped(..)) => Code::OutOfOrder,
+        Some(QueueViolation::FoundEmpty(_)) => Code::FoundEmpty,
     }
 }
 
 /// Describes a violation.
-fn wrong(wrong: Option<&Wrong>, names: &Names) -> String {
+fn wrong(wrong: Option<&QueueViolation>, names: &Names) -> String {
     let Some(wrong) = wrong else { return "no order explains the dequeued elements".into() };
     let name = |value: &i64| names.value(*value);
     match wrong {
-        Wrong::Twice(value) => format!("{} is dequeued twice", name(value)),
-        Wrong::Invented(value) => format!("{} is dequeued, which no client enqueued", name(value)),
-        Wrong::Early(value) => {
+        QueueViolation::Twice(value) => format!("{} is dequeued twice", name(value)),
+        QueueViolation::Invented(value) => {
+            format!("{} is dequeued, which no client enqueued", name(value))
+        }
+        QueueViolation::Early(value) => {
             format!("{} is dequeued before it was enqueued", name(value))
         }
-        Wrong::Overtaken(one, other) => {
+        QueueViolation::Overtaken(one, other) => {
             format!(
                 "{} is dequeued before {}, which was enqueued before it",
                 name(other),
                 name(one)
             )
         }
-        Wrong::Skipped(one, other) => {
+        QueueViolation::Skipped(one, other) => {
             format!(
                 "{} is dequeued, but {} is not, which was enqueued before it",
                 name(other),
                 name(one)
             )
         }
-        Wrong::FoundEmpty(held) => {
+        QueueViolation::FoundEmpty(held) => {
             let names: Vec<String> = held.iter().map(name).collect();
             let names = match names.as_slice() {
                 [first, .., last] if names.len() > 4 => {

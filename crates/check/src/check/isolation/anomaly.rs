@@ -70,7 +70,7 @@ impl Anomaly {
     }
 
     /// Returns the common name, if there is one.
-    fn plainly(self) -> Option<&'static str> {
+    fn common_name(self) -> Option<&'static str> {
         let base = self.name().trim_end_matches("-process").trim_end_matches("-realtime");
         Some(match base {
             "G0" => "write cycle",
@@ -110,15 +110,15 @@ impl Anomaly {
     }
 
     /// Returns the common name followed by Elle's name.
-    pub fn told(self) -> String {
-        match self.plainly() {
-            Some(words) => format!("{words} ({self})"),
+    pub fn describe(self) -> String {
+        match self.common_name() {
+            Some(common) => format!("{common} ({self})"),
             None => self.to_string(),
         }
     }
 
     /// Finds an anomaly by its name.
-    pub fn of(name: &str) -> Option<Anomaly> {
+    pub fn from_name(name: &str) -> Option<Anomaly> {
         ALL.iter().find(|(_, known, _)| *known == name).map(|(anomaly, ..)| *anomaly)
     }
 

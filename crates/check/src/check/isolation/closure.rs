@@ -17,41 +17,41 @@ const BYTES_MAX: usize = 256 << 20;
 const PAIRS_MAX: usize = 1 << 20;
 
 /// The transitive closure of the graph: for each component, a bit set of the transactions that come after it.
-struct After {
+struct Reachability {
     component: Vec<u32>,
     rows: Vec<u64>,
     width: usize,
 }
 
-impl After {
-    fn of(graph: &Graph, txns: usize, bytes_max: usize) -> Option<After> {
+impl Reachability {
+    fn new(graph: &Graph, txns: usize, bytes_max: usize) -> Option<Reachability> {
         let component = graph.components(Labels(u8::MAX));
         let rows = component.iter().max().map_or(0, |c| *c as usize + 1);
         let width = txns.div_ceil(64);
         if rows.saturating_mul(width).saturating_mul(8) > bytes_max {
             return None;
         }
-        let mut after = After { component, rows: vec![0; rows * width], width };
+        let mut reachability = Reachability { component, rows: vec![0; rows * width], width };
         let mut order: Vec<u32> = (0..graph.len() as u32).collect();
-        order.sort_unstable_by_key(|node| after.component[*node as usize]);
+        order.sort_unstable_by_key(|node| reachability.component[*node as usize]);
         // An arc leads to the same component or to one that is already complete.
-        for members in
-            order.chunk_by(|a, b| after.component[*a as usize] == after.component[*b as usize])
-        {
-            let own = after.component[members[0] as usize] as usize;
+        for members in order.chunk_by(|a, b| {
+            reachability.component[*a as usize] == reachability.component[*b as usize]
+        }) {
+            let current = reachability.component[members[0] as usize] as usize;
             for arc in members.iter().flat_map(|node| graph.arcs(*node)) {
-                let to = after.component[arc.to as usize] as usize;
-                if to != own {
-                    let (done, rest) = after.rows.split_at_mut(own * width);
+                let to = reachability.component[arc.to as usize] as usize;
+                if to != current {
+                    let (done, rest) = reachability.rows.split_at_mut(current * width);
                     let other = &done[to * width..(to + 1) * width];
                     rest[..width].iter_mut().zip(other).for_each(|(a, b)| *a |= b);
                 }
                 if (arc.to as usize) < txns {
-                    after.rows[own * width + arc.to as usize / 64] |= 1 << (arc.to % 64);
+                    reachability.rows[current * width + arc.to as usize / 64] |= 1 << (arc.to % 64);
                 }
             }
         }
-        Some(after)
+        Some(reachability)
     }
 
     fn has(&self, a: u32, b: u32) -> bool {
@@ -69,23 +69,23 @@ pub fn pairs(
     if budget.clone().is_spent() {
         return None;
     }
-    let after = After::of(graph, all.history.len(), budget.bytes(BYTES_MAX))?;
+    let reachability = Reachability::new(graph, all.history.len(), budget.bytes(BYTES_MAX))?;
     let mut touches: Vec<_> = all.touches.iter().collect();
     touches.sort_by_key(|t| t.key);
     let (mut count, mut needed, mut found) = (0, vec![], vec![]);
-    for own in touches.chunk_by(|a, b| a.key == b.key) {
-        let writers: Vec<_> = own.iter().filter(|t| t.write != NONE).collect();
-        if writers.len().saturating_mul(own.len()) > PAIRS_MAX {
+    for key_touches in touches.chunk_by(|a, b| a.key == b.key) {
+        let writers: Vec<_> = key_touches.iter().filter(|t| t.write != NONE).collect();
+        if writers.len().saturating_mul(key_touches.len()) > PAIRS_MAX {
             continue;
         }
         found.clear();
         for writer in writers {
-            for other in own {
-                if other.write != NONE && after.has(writer.txn, other.txn) {
+            for other in key_touches {
+                if other.write != NONE && reachability.has(writer.txn, other.txn) {
                     found.push((writer.write, other.write));
                 }
                 let seen = other.read != NONE && other.read != writer.write;
-                if seen && after.has(writer.txn, other.txn) {
+                if seen && reachability.has(writer.txn, other.txn) {
                     found.push((writer.write, other.read));
                 }
             }
@@ -93,22 +93,22 @@ pub fn pairs(
         found.sort_unstable();
         found.dedup();
         count += found.len();
-        reduced(&found, &mut needed);
+        transitive_reduction(&found, &mut needed);
     }
     Some((count, needed))
 }
 
 /// Adds a minimal subset of `pairs` that implies the others, or all of them if they form a cycle.
-fn reduced(pairs: &[(u32, u32)], needed: &mut Vec<(u32, u32)>) {
+fn transitive_reduction(pairs: &[(u32, u32)], needed: &mut Vec<(u32, u32)>) {
     let mut names: Vec<u32> = pairs.iter().flat_map(|(a, b)| [*a, *b]).collect();
     names.sort_unstable();
     names.dedup();
     let place = |v: u32| names.binary_search(&v).unwrap_or(0);
     let mut before: Vec<Vec<u32>> = vec![vec![]; names.len()];
-    let (mut behind, mut left) = (before.clone(), vec![0_u32; names.len()]);
+    let (mut successors, mut left) = (before.clone(), vec![0_u32; names.len()]);
     for (a, b) in pairs {
         before[place(*b)].push(place(*a) as u32);
-        behind[place(*a)].push(place(*b) as u32);
+        successors[place(*a)].push(place(*b) as u32);
         left[place(*b)] += 1;
     }
     let mut order: Vec<u32> = (0..names.len() as u32).filter(|v| left[*v as usize] == 0).collect();
@@ -117,7 +117,7 @@ fn reduced(pairs: &[(u32, u32)], needed: &mut Vec<(u32, u32)>) {
     while let Some(v) = order.get(at).copied() {
         rank[v as usize] = at as u32;
         at += 1;
-        for next in &behind[v as usize] {
+        for next in &successors[v as usize] {
             left[*next as usize] -= 1;
             if left[*next as usize] == 0 {
                 order.push(*next);

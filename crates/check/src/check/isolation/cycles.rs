@@ -8,16 +8,16 @@
 //! All searches take linear time, except the one for exactly one rw edge. That one starts from each rw edge that
 //! points backwards in a topological order of the other edges, and gives up after [`BUDGET`] steps.
 
-mod plain;
+mod simplify;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use super::anomaly::{Anomalies, Anomaly};
-use super::graph::{Arc, Graph, Label, Labels, NOBODY};
+use super::graph::{Arc, Graph, Label, Labels, NO_TXN};
 use crate::check::Budget;
 use crate::history::transactions::Transactions;
-use plain::plainly;
+use simplify::simplify;
 
 /// One edge of a cycle, with the transaction where it starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub struct Cycle {
 /// The result of a search.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// Short examples, at most [`SHOWN`] for each anomaly.
+    /// Short examples, at most [`EXAMPLES_MAX`] for each anomaly.
     pub cycles: Vec<Cycle>,
     /// All anomalies found.
     pub anomalies: Anomalies,
@@ -51,14 +51,14 @@ pub struct Found {
 }
 
 /// The maximum number of examples for each anomaly, and of start edges tried in a component to find a shorter cycle.
-const SHOWN: usize = 8;
+const EXAMPLES_MAX: usize = 8;
 const STARTS: usize = 32;
 
 /// The maximum number of arcs followed by all searches for exactly one rw edge.
 const BUDGET: u64 = 400_000_000;
 
 /// The number of searches between two checks of the clock.
-const BETWEEN_LOOKS: u32 = 64;
+const BUDGET_CHECK_INTERVAL: u32 = 64;
 
 const DATA: Labels = Label::Ww.set().or(Label::Wr.set());
 
@@ -89,7 +89,7 @@ const SPECS: [(Shape, Labels, [Anomaly; 3]); 5] = [
 
 /// The input of a search.
 #[derive(Clone, Copy)]
-pub struct About<'a> {
+pub struct SearchInput<'a> {
     /// The transactions.
     pub history: &'a Transactions,
     /// The order to include besides data dependencies, if any.
@@ -103,18 +103,18 @@ pub struct About<'a> {
 }
 
 /// Searches for all anomalies.
-pub fn search(graph: &Graph, about: About<'_>) -> Found {
-    let About { history, order, proscribed, budget, .. } = about;
-    let begun: Vec<u64> = history.all().iter().map(|t| t.invoked).collect();
+pub fn search(graph: &Graph, input: SearchInput<'_>) -> Found {
+    let SearchInput { history, order, proscribed, budget, .. } = input;
+    let invoked_at: Vec<u64> = history.all().iter().map(|t| t.invoked).collect();
     let all = DATA.or(Label::Rw.set()).or(order.map_or(Labels(0), Label::set));
     let mut found = Found::default();
     let component = graph.components(all);
-    let knots = graph.knots(&component);
+    let cyclic_components = graph.cyclic_components(&component);
     drop(component);
-    let mut local = vec![NOBODY; if knots.is_empty() { 0 } else { graph.len() }];
+    let mut local = vec![NO_TXN; if cyclic_components.is_empty() { 0 } else { graph.len() }];
     let mut budget = budget.usually(BUDGET);
-    for knot in &knots {
-        let part = graph.part(knot, &mut local);
+    for members in &cyclic_components {
+        let part = graph.part(members, &mut local);
         let (mut known, mut other) = (Anomalies::default(), None);
         let variants = [None, order].into_iter().take(1 + usize::from(order.is_some()));
         for variant in variants {
@@ -128,15 +128,16 @@ pub fn search(graph: &Graph, about: About<'_>) -> Found {
                 if known.implied().has(name) {
                     continue;
                 }
-                let (cycles, gave_up) = of_shape(&part, shape, labels, &begun, &mut budget);
+                let (cycles, gave_up) =
+                    cycles_of_shape(&part, shape, labels, &invoked_at, &mut budget);
                 found.gave_up |= gave_up;
                 let mut taken = None;
                 for hops in cycles {
-                    let told = plainly(&part, &hops, about);
-                    let anomaly = name_of(&told);
+                    let simplified = simplify(&part, &hops, input);
+                    let anomaly = classify(&simplified);
                     // A cycle that shows another anomaly is found in the search for that one.
                     if anomaly == name || !proscribed.has(anomaly) {
-                        taken = Some(if anomaly == name { told } else { hops });
+                        taken = Some(if anomaly == name { simplified } else { hops });
                         break;
                     }
                     other.get_or_insert(hops);
@@ -158,7 +159,7 @@ pub fn search(graph: &Graph, about: About<'_>) -> Found {
 
 impl Found {
     fn take(&mut self, known: &mut Anomalies, hops: Vec<Hop>) {
-        let anomaly = name_of(&hops);
+        let anomaly = classify(&hops);
         known.add(anomaly);
         self.anomalies.add(anomaly);
         keep(&mut self.cycles, Cycle { anomaly, hops });
@@ -175,7 +176,7 @@ fn keep(all: &mut Vec<Cycle>, cycle: Cycle) {
         }
     }
     match longest {
-        Some((i, len)) if count >= SHOWN => {
+        Some((i, len)) if count >= EXAMPLES_MAX => {
             if len > cycle.hops.len() {
                 all[i] = cycle;
             }
@@ -185,7 +186,7 @@ fn keep(all: &mut Vec<Cycle>, cycle: Cycle) {
 }
 
 /// Returns the most specific anomaly that a cycle shows.
-pub fn name_of(hops: &[Hop]) -> Anomaly {
+pub fn classify(hops: &[Hop]) -> Anomaly {
     let rw = hops.iter().filter(|h| h.label == Label::Rw).count();
     let wr = hops.iter().any(|h| h.label == Label::Wr);
     let next = hops.iter().cycle().skip(1);
@@ -202,34 +203,34 @@ pub fn name_of(hops: &[Hop]) -> Anomaly {
 }
 
 /// Returns cycles of a shape, shortest first, and whether the search gave up.
-fn of_shape(
+fn cycles_of_shape(
     part: &Graph,
     shape: Shape,
     labels: Labels,
-    begun: &[u64],
+    invoked_at: &[u64],
     budget: &mut Budget,
 ) -> (Vec<Vec<Hop>>, bool) {
     let rw = Label::Rw.set();
     let (mut cycles, gave_up) = match shape {
-        Shape::Any => (through(part, labels, labels), false),
-        Shape::Anti => (through(part, labels.or(rw), rw), false),
-        Shape::Nonadjacent => (through(&part.nonadjacent(labels), labels.or(rw), rw), false),
-        Shape::Single => single(part, labels, begun, budget),
+        Shape::Any => (cycles_through(part, labels, labels), false),
+        Shape::Anti => (cycles_through(part, labels.or(rw), rw), false),
+        Shape::Nonadjacent => (cycles_through(&part.nonadjacent(labels), labels.or(rw), rw), false),
+        Shape::Single => single(part, labels, invoked_at, budget),
     };
     cycles.sort_by_key(Vec::len);
     (cycles, gave_up)
 }
 
 /// Returns cycles of edges in `labels` with at least one edge in `first`.
-fn through(part: &Graph, labels: Labels, first: Labels) -> Vec<Vec<Hop>> {
+fn cycles_through(part: &Graph, labels: Labels, first: Labels) -> Vec<Vec<Hop>> {
     let component = part.components(labels);
-    let knots = part.knots(&component);
+    let cyclic_components = part.cyclic_components(&component);
     let mut walk = Walk::new(part.len());
     let mut cycles = vec![];
-    for knot in knots.iter().take(SHOWN) {
-        let within = |to: u32| component[to as usize] == component[knot[0] as usize];
+    for members in cyclic_components.iter().take(EXAMPLES_MAX) {
+        let within = |to: u32| component[to as usize] == component[members[0] as usize];
         let mut starts = vec![];
-        for node in knot.iter().filter(|node| part.is_txn(**node)) {
+        for node in members.iter().filter(|node| part.is_txn(**node)) {
             for (i, arc) in part.arcs(*node).iter().enumerate() {
                 if first.has(arc.label()) && within(arc.to) {
                     starts.push((*node, i));
@@ -255,17 +256,17 @@ fn through(part: &Graph, labels: Labels, first: Labels) -> Vec<Vec<Hop>> {
 
 /// Returns a short cycle of these labels, if one exists.
 pub fn shortest(graph: &Graph, labels: Labels) -> Option<Vec<Hop>> {
-    through(graph, labels, labels).into_iter().min_by_key(Vec::len)
+    cycles_through(graph, labels, labels).into_iter().min_by_key(Vec::len)
 }
 
 /// Returns cycles with exactly one rw edge, and whether the search gave up.
 fn single(
     part: &Graph,
     labels: Labels,
-    begun: &[u64],
+    invoked_at: &[u64],
     budget: &mut Budget,
 ) -> (Vec<Vec<Hop>>, bool) {
-    let rank = ranks(part, labels, begun);
+    let rank = ranks(part, labels, invoked_at);
     let mut walk = Walk::new(part.len());
     let mut cycles = vec![];
     for node in 0..part.len() as u32 {
@@ -276,7 +277,7 @@ fn single(
             }
             let within = |to: u32| rank[to as usize] <= top;
             cycles.extend(walk.cycle(part, node, i, labels, within, &mut budget.steps));
-            let spent = match walk.search % BETWEEN_LOOKS {
+            let spent = match walk.search % BUDGET_CHECK_INTERVAL {
                 0 => budget.is_spent(),
                 _ => budget.steps == 0,
             };
@@ -291,7 +292,7 @@ fn single(
 
 /// Numbers the nodes in a topological order of these labels, with ties broken by time of invocation. Nodes on or
 /// after a cycle get the highest number.
-fn ranks(part: &Graph, labels: Labels, begun: &[u64]) -> Vec<u32> {
+fn ranks(part: &Graph, labels: Labels, invoked_at: &[u64]) -> Vec<u32> {
     let labels = labels.or(Label::Inner.set());
     let mut before = vec![0_u32; part.len()];
     let nodes = 0..part.len() as u32;
@@ -300,7 +301,7 @@ fn ranks(part: &Graph, labels: Labels, begun: &[u64]) -> Vec<u32> {
             before[arc.to as usize] += 1;
         }
     }
-    let when = |node: u32| begun.get(part.owner[node as usize] as usize).copied().unwrap_or(0);
+    let when = |node: u32| invoked_at.get(part.owner[node as usize] as usize).copied().unwrap_or(0);
     let free = nodes.filter(|node| before[*node as usize] == 0);
     let mut heap: BinaryHeap<_> = free.map(|node| Reverse((when(node), node))).collect();
     let (mut rank, mut next) = (vec![u32::MAX; part.len()], 0);
@@ -346,10 +347,10 @@ impl Walk {
     ) -> Option<Vec<Hop>> {
         let labels = labels.or(Label::Inner.set());
         self.search += 1;
-        let me = part.owner[start as usize];
+        let start_txn = part.owner[start as usize];
         let entry = part.arcs(start)[first].to;
-        let mine = |node: u32| part.owner[node as usize] == me;
-        if mine(entry) {
+        let is_start_txn = |node: u32| part.owner[node as usize] == start_txn;
+        if is_start_txn(entry) {
             return None;
         }
         let length = u32::from(part.is_txn(entry));
@@ -375,11 +376,11 @@ impl Walk {
                     return Some(self.hops(part, start, node, labels));
                 }
                 // A transaction that replaces its own version leads back to itself. That is not a cycle.
-                if mine(arc.to) {
+                if is_start_txn(arc.to) {
                     continue;
                 }
-                let far = u32::from(part.is_txn(arc.to));
-                if length + far == 0 {
+                let cost = u32::from(part.is_txn(arc.to));
+                if length + cost == 0 {
                     // The same helper may occur again later, after another transaction.
                     let first = &mut self.first[arc.to as usize];
                     if *first != self.search {
@@ -389,12 +390,12 @@ impl Walk {
                     continue;
                 }
                 let seen = &mut self.seen[arc.to as usize];
-                if seen.0 == self.search && seen.1 <= length + far {
+                if seen.0 == self.search && seen.1 <= length + cost {
                     continue;
                 }
                 let (from, by) = if length == 0 { (start, first) } else { (node, i) };
-                *seen = (self.search, length + far, from, by as u32);
-                match far {
+                *seen = (self.search, length + cost, from, by as u32);
+                match cost {
                     0 => queue.push_front((arc.to, length)),
                     _ => queue.push_back((arc.to, length + 1)),
                 }

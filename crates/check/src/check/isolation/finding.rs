@@ -4,37 +4,38 @@ use super::levels;
 use super::long_fork;
 use super::numbers::number;
 use super::writes::Writes;
-use super::{Options, Report, Verdict, Wanted, Why, Workload, check, words};
+use super::{IsolationRequirement, Options, Report, Verdict, VerdictReason, Workload, check, text};
 use crate::check::{Code, Finding};
 use crate::history::transactions::{Action, Outcome, Transactions};
 
 /// Checks a history against the requirement.
-pub fn finding(history: &Transactions, wanted: &Wanted) -> Finding {
+pub fn finding(history: &Transactions, requirement: &IsolationRequirement) -> Finding {
     if history.is_empty() {
-        return Finding::new(Code::NoOperations, words::NO_TRANSACTION);
+        return Finding::new(Code::NoOperations, text::NO_TRANSACTION);
     }
-    let report = match wanted {
-        Wanted::Models(workload, options) => by_models(history, *workload, options),
-        Wanted::Level(level, budget) => levels::check(history, *level, budget),
-        Wanted::NoLongFork => return long_fork::finding(history),
+    let report = match requirement {
+        IsolationRequirement::Models(workload, options) => by_models(history, *workload, options),
+        IsolationRequirement::Level(level, budget) => levels::check(history, *level, budget),
+        IsolationRequirement::NoLongFork => return long_fork::finding(history),
     };
     let unread = report.verdict == Verdict::Valid && !is_observed(history);
     let mut finding = match unread {
-        true => Finding::new(Code::NoReads, words::unread(history)),
-        false => Finding::new(report.code(), words::summary(history, wanted, &report)),
+        true => Finding::new(Code::NoReads, text::unread(history)),
+        false => Finding::new(report.code(), text::summary(history, requirement, &report)),
     };
     if report.verdict == Verdict::Invalid {
-        let drawn = report.evidence.iter().filter_map(|evidence| evidence.drawn(history));
+        let explanations =
+            report.evidence.iter().filter_map(|evidence| evidence.explanation(history));
         finding = finding
-            .with_explanations(drawn.take(words::SHOWN))
-            .with_evidence(words::lines(history, &report));
+            .with_explanations(explanations.take(text::EXAMPLES_MAX))
+            .with_evidence(text::lines(history, &report));
         let first = report.evidence.first();
         let lines = |txn: &u32| number(history, *txn);
         finding.operations = first.map_or(vec![], |first| first.txns.iter().map(lines).collect());
         finding.object =
             first.and_then(|first| first.key()).map(|key| history.key(key).to_string());
     }
-    if let Some(Why::WrittenTwice(twice)) = &report.why {
+    if let Some(VerdictReason::WrittenTwice(twice)) = &report.why {
         finding.operations = twice.txns.map(|txn| number(history, txn)).to_vec();
         finding.object = Some(history.key(twice.key).to_string());
     }
@@ -57,7 +58,7 @@ fn by_models(history: &Transactions, workload: Workload, options: &Options) -> R
 
 /// Whether some transaction read a value that none wrote.
 fn has_thin_air(history: &Transactions) -> bool {
-    let Ok(writes) = Writes::of(history) else { return false };
+    let Ok(writes) = Writes::new(history) else { return false };
     let mut steps = history.all().iter().flat_map(|txn| history.steps(txn));
     steps.any(|(key, action)| match action {
         Action::Value(value) => writes.find(key, value).is_none(),

@@ -55,7 +55,7 @@ impl Labels {
 #[derive(Debug, Clone, Copy)]
 pub struct Arc {
     pub to: u32,
-    what: u32,
+    packed: u32,
 }
 
 /// The largest key that fits into an arc. Larger keys are stored as this one.
@@ -63,15 +63,15 @@ const KEY_MAX: u32 = (1 << 29) - 1;
 
 impl Arc {
     fn new(to: u32, label: Label, key: u32) -> Arc {
-        Arc { to, what: ((label as u32) << 29) | key.min(KEY_MAX) }
+        Arc { to, packed: ((label as u32) << 29) | key.min(KEY_MAX) }
     }
     /// Returns the label.
     pub fn label(self) -> Label {
-        Label::ALL[(self.what >> 29) as usize % 6]
+        Label::ALL[(self.packed >> 29) as usize % 6]
     }
     /// Returns the key.
     pub fn key(self) -> u32 {
-        self.what & KEY_MAX
+        self.packed & KEY_MAX
     }
 }
 
@@ -101,25 +101,25 @@ impl Edges {
     /// Builds the graph. The first `txns` nodes are transactions.
     pub fn graph(self, txns: usize) -> Graph {
         let nodes = self.nodes as usize;
-        let owner = (0..self.nodes).map(|n| if (n as usize) < txns { n } else { NOBODY });
-        Graph::of(nodes, &self.edges, owner.collect())
+        let owner = (0..self.nodes).map(|n| if (n as usize) < txns { n } else { NO_TXN });
+        Graph::new(nodes, &self.edges, owner.collect())
     }
 }
 
 /// The owner of a helper node.
-pub const NOBODY: u32 = u32::MAX;
+pub const NO_TXN: u32 = u32::MAX;
 
 /// Edges grouped by the node that they leave.
 #[derive(Debug)]
 pub struct Graph {
     offsets: Vec<u32>,
     arcs: Vec<Arc>,
-    /// The transaction of each node, [`NOBODY`] for helpers.
+    /// The transaction of each node, [`NO_TXN`] for helpers.
     pub owner: Vec<u32>,
 }
 
 impl Graph {
-    fn of(nodes: usize, edges: &[(u32, Arc)], owner: Vec<u32>) -> Graph {
+    fn new(nodes: usize, edges: &[(u32, Arc)], owner: Vec<u32>) -> Graph {
         let mut offsets = vec![0_u32; nodes + 1];
         for (from, _) in edges {
             offsets[*from as usize + 1] += 1;
@@ -128,7 +128,7 @@ impl Graph {
             offsets[i + 1] += offsets[i];
         }
         let mut next = offsets.clone();
-        let mut arcs = vec![Arc { to: 0, what: 0 }; edges.len()];
+        let mut arcs = vec![Arc { to: 0, packed: 0 }; edges.len()];
         for (from, arc) in edges {
             let place = &mut next[*from as usize];
             arcs[*place as usize] = *arc;
@@ -150,7 +150,7 @@ impl Graph {
 
     /// Whether a node is a transaction.
     pub fn is_txn(&self, node: u32) -> bool {
-        self.owner[node as usize] != NOBODY
+        self.owner[node as usize] != NO_TXN
     }
 
     /// Returns the strongly connected component of each node, following only these labels. An edge never leads to a
@@ -173,8 +173,8 @@ impl Graph {
             next += 1;
             stack.push(root);
             while let Some((node, at)) = calls.last_mut() {
-                let own = *node as usize;
-                if *at < self.offsets[own + 1] {
+                let current = *node as usize;
+                if *at < self.offsets[current + 1] {
                     let arc = self.arcs[*at as usize];
                     *at += 1;
                     if !labels.has(arc.label()) {
@@ -188,19 +188,19 @@ impl Graph {
                         stack.push(arc.to);
                         calls.push((arc.to, self.offsets[to]));
                     } else if component[to] == NEW {
-                        low[own] = low[own].min(index[to]);
+                        low[current] = low[current].min(index[to]);
                     }
                     continue;
                 }
                 calls.pop();
                 if let Some((parent, _)) = calls.last() {
                     let parent = *parent as usize;
-                    low[parent] = low[parent].min(low[own]);
+                    low[parent] = low[parent].min(low[current]);
                 }
-                if low[own] == index[own] {
+                if low[current] == index[current] {
                     while let Some(top) = stack.pop() {
                         component[top as usize] = components;
-                        if top as usize == own {
+                        if top as usize == current {
                             break;
                         }
                     }
@@ -212,29 +212,30 @@ impl Graph {
     }
 
     /// Returns the nodes of each component with at least two transactions.
-    pub fn knots(&self, component: &[u32]) -> Vec<Vec<u32>> {
+    pub fn cyclic_components(&self, component: &[u32]) -> Vec<Vec<u32>> {
         let most = component.iter().max().map_or(0, |c| *c as usize + 1);
         let mut txns = vec![0_u32; most];
         for (node, c) in component.iter().enumerate() {
             txns[*c as usize] += u32::from(self.is_txn(node as u32));
         }
-        let (mut place, mut knots): (Vec<u32>, Vec<Vec<u32>>) = (vec![NOBODY; most], vec![]);
+        let (mut place, mut cyclic_components): (Vec<u32>, Vec<Vec<u32>>) =
+            (vec![NO_TXN; most], vec![]);
         for (node, c) in component.iter().enumerate() {
             let c = *c as usize;
             if txns[c] < 2 {
                 continue;
             }
-            if place[c] == NOBODY {
-                place[c] = knots.len() as u32;
-                knots.push(vec![]);
+            if place[c] == NO_TXN {
+                place[c] = cyclic_components.len() as u32;
+                cyclic_components.push(vec![]);
             }
-            knots[place[c] as usize].push(node as u32);
+            cyclic_components[place[c] as usize].push(node as u32);
         }
-        knots
+        cyclic_components
     }
 
     /// Returns the subgraph of `members`, in their order. `local` is scratch space: one entry for each node of this
-    /// graph, all [`NOBODY`] before and after the call.
+    /// graph, all [`NO_TXN`] before and after the call.
     pub fn part(&self, members: &[u32], local: &mut [u32]) -> Graph {
         for (i, node) in members.iter().enumerate() {
             local[*node as usize] = i as u32;
@@ -243,14 +244,14 @@ impl Graph {
         for (i, node) in members.iter().enumerate() {
             for arc in self.arcs(*node) {
                 let to = local[arc.to as usize];
-                if to != NOBODY {
+                if to != NO_TXN {
                     edges.push((i as u32, Arc { to, ..*arc }));
                 }
             }
         }
         let owner = members.iter().map(|node| self.owner[*node as usize]).collect();
-        members.iter().for_each(|node| local[*node as usize] = NOBODY);
-        Graph::of(members.len(), &edges, owner)
+        members.iter().for_each(|node| local[*node as usize] = NO_TXN);
+        Graph::new(members.len(), &edges, owner)
     }
 
     /// Splits each node into two states: reached by an rw edge (odd), or by another edge (even). Odd nodes have no
@@ -275,6 +276,6 @@ impl Graph {
             }
         }
         let owner = self.owner.iter().flat_map(|owner| [*owner, *owner]).collect();
-        Graph::of(self.len() * 2, &edges, owner)
+        Graph::new(self.len() * 2, &edges, owner)
     }
 }

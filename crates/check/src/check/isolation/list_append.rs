@@ -7,7 +7,7 @@
 //! appends that no transaction read is not guessed. Runs in linear time, except for sorting.
 
 use super::graph::{Edges, Label};
-use super::proof::How;
+use super::proof::Dependency;
 use super::writes::{NONE, Writes};
 use crate::history::transactions::{Action, Outcome, Transaction, Transactions};
 
@@ -35,7 +35,7 @@ pub struct Order<'a> {
     pub writes: Vec<u32>,
     /// The positions of the first value from a failed transaction, and of the first value that no transaction wrote.
     pub failed: Option<u32>,
-    pub alien: Option<u32>,
+    pub unwritten: Option<u32>,
 }
 
 impl Order<'_> {
@@ -47,7 +47,7 @@ impl Order<'_> {
 
 impl<'a> Lists<'a> {
     /// Derives the orders from the longest reads.
-    pub fn of(history: &'a Transactions, writes: &'a Writes) -> Lists<'a> {
+    pub fn new(history: &'a Transactions, writes: &'a Writes) -> Lists<'a> {
         let mut orders: Vec<Order> = (0..history.keys()).map(|_| Order::default()).collect();
         for (number, txn) in committed(history) {
             for (key, action) in history.steps(txn) {
@@ -61,27 +61,27 @@ impl<'a> Lists<'a> {
         }
         let mut places = vec![NONE; writes.all.len()];
         for (key, order) in orders.iter_mut().enumerate() {
-            let mut own = Vec::with_capacity(order.longest.len());
-            let mut aliens = std::collections::HashSet::new();
-            let mut again = false;
+            let mut key_writes = Vec::with_capacity(order.longest.len());
+            let mut unwritten = std::collections::HashSet::new();
+            let mut has_duplicate = false;
             let mut distinct = vec![];
             for (at, value) in order.longest.iter().enumerate() {
                 let write = writes.find(key as u32, *value);
                 let new = match write {
                     Some(w) => places[w] == NONE,
-                    None => aliens.insert(*value),
+                    None => unwritten.insert(*value),
                 };
-                if !new && !again {
-                    again = true;
+                if !new && !has_duplicate {
+                    has_duplicate = true;
                     distinct.extend_from_slice(&order.longest[..at]);
                 }
                 if !new {
                     continue;
                 }
-                if again {
+                if has_duplicate {
                     distinct.push(*value);
                 }
-                let place = own.len() as u32;
+                let place = key_writes.len() as u32;
                 match write {
                     Some(w) => {
                         places[w] = place;
@@ -89,11 +89,11 @@ impl<'a> Lists<'a> {
                             order.failed = order.failed.or(Some(place));
                         }
                     }
-                    None => order.alien = order.alien.or(Some(place)),
+                    None => order.unwritten = order.unwritten.or(Some(place)),
                 }
-                own.push(write.map_or(NONE, |w| w as u32));
+                key_writes.push(write.map_or(NONE, |w| w as u32));
             }
-            order.writes = own;
+            order.writes = key_writes;
             order.distinct = distinct;
         }
         Lists { history, writes, orders, places }
@@ -118,14 +118,14 @@ impl<'a> Lists<'a> {
     }
 
     /// Returns why `a` comes before `b`, with the elements involved.
-    pub fn how(&self, a: u32, b: u32, label: Label, key: u32) -> How {
+    pub fn dependency(&self, a: u32, b: u32, label: Label, key: u32) -> Dependency {
         let all = self.history.all();
         let (Some(first), Some(second)) = (all.get(a as usize), all.get(b as usize)) else {
-            return How::ByVersions { key };
+            return Dependency::ByVersions { key };
         };
         let appended = |txn: &Transaction, from: usize| {
-            let own = self.history.steps(txn).filter(|(k, _)| *k == key);
-            let places = own.filter_map(|(_, action)| match action {
+            let key_steps = self.history.steps(txn).filter(|(k, _)| *k == key);
+            let places = key_steps.filter_map(|(_, action)| match action {
                 Action::Append(value) => {
                     let write = self.writes.find(key, value)?;
                     let place = self.places[write];
@@ -136,8 +136,8 @@ impl<'a> Lists<'a> {
             places.min()
         };
         let reads = |txn: &Transaction| {
-            let own = self.history.steps(txn).filter(|(k, _)| *k == key);
-            let seen = own.filter_map(|(_, action)| match action {
+            let key_steps = self.history.steps(txn).filter(|(k, _)| *k == key);
+            let seen = key_steps.filter_map(|(_, action)| match action {
                 Action::List(values) => self.seen(key, values),
                 Action::Nil => Some(0),
                 _ => None,
@@ -149,7 +149,12 @@ impl<'a> Lists<'a> {
                 let reader = self.orders[key as usize].reader;
                 let both = appended(first, 0).zip(appended(second, 0));
                 let is_read = both.is_some_and(|(_, (place, _))| place != NONE);
-                How::Appended { key, values: both.map(|((_, x), (_, y))| [x, y]), reader, is_read }
+                Dependency::Appended {
+                    key,
+                    values: both.map(|((_, x), (_, y))| [x, y]),
+                    reader,
+                    is_read,
+                }
             }
             Label::Wr => {
                 let seen = reads(second).into_iter().find_map(|len| {
@@ -157,11 +162,11 @@ impl<'a> Lists<'a> {
                     let value = *self.orders[key as usize].values().get(place)?;
                     (self.writer(key, place) == Some(a)).then_some(value)
                 });
-                How::AppendRead { key, value: seen }
+                Dependency::AppendRead { key, value: seen }
             }
             _ => {
                 let missed = reads(first).into_iter().find_map(|len| appended(second, len));
-                How::AppendMissed { key, value: missed.map(|(_, value)| value) }
+                Dependency::AppendMissed { key, value: missed.map(|(_, value)| value) }
             }
         }
     }
@@ -169,7 +174,7 @@ impl<'a> Lists<'a> {
     /// Adds the dependencies that follow from the versions of the lists.
     pub fn edges(&self, edges: &mut Edges) {
         let mut unread: Vec<u32> = vec![];
-        let mut behind = vec![NONE; self.orders.len()];
+        let mut unread_helper = vec![NONE; self.orders.len()];
         for key in 0..self.orders.len() as u32 {
             let order = &self.orders[key as usize];
             for place in 1..order.writes.len() {
@@ -192,7 +197,7 @@ impl<'a> Lists<'a> {
             // Appends that no transaction read come after everything that was read.
             let last = order.writes.len().checked_sub(1).and_then(|at| self.writer(key, at));
             let helper = edges.helper();
-            behind[key as usize] = helper;
+            unread_helper[key as usize] = helper;
             for txn in &unread {
                 edges.add(helper, *txn, Label::Inner, key);
                 if let Some(last) = last {
@@ -216,8 +221,8 @@ impl<'a> Lists<'a> {
                     if let Some(next) = self.writer(key, seen) {
                         edges.add(number, next, Label::Rw, key);
                     }
-                } else if behind[key as usize] != NONE {
-                    edges.add(number, behind[key as usize], Label::Rw, key);
+                } else if unread_helper[key as usize] != NONE {
+                    edges.add(number, unread_helper[key as usize], Label::Rw, key);
                 }
             }
         }

@@ -6,7 +6,7 @@
 use super::anomaly::Anomaly;
 use super::facts::Facts;
 use super::list_append::{Lists, committed};
-use super::proof::What;
+use super::proof::Fact;
 use super::writes::NONE;
 use crate::history::transactions::{Action, Outcome, Transaction, Transactions};
 
@@ -14,7 +14,7 @@ impl Lists<'_> {
     /// Adds the anomalies of single reads.
     pub fn facts(&self, facts: &mut Facts) {
         self.dirty_updates(facts);
-        self.turned(facts);
+        self.reversed_appends(facts);
         let mut scratch = Scratch {
             steps: vec![],
             before: vec![],
@@ -52,7 +52,7 @@ impl Lists<'_> {
                 if *first == NONE {
                     *first = number;
                 } else {
-                    let both = || What::BothAppended(values.len());
+                    let both = || Fact::BothAppended(values.len());
                     facts.add(Anomaly::LostUpdate, &[*first, number], key, both);
                 }
             }
@@ -66,22 +66,22 @@ impl Lists<'_> {
             if let Some(at) = order.failed.filter(|at| *at < len) {
                 self.aborted(number, key, values[at as usize], facts);
             }
-            if let Some(at) = order.alien.filter(|at| *at < len) {
-                self.alien(number, key, values[at as usize], facts);
+            if let Some(at) = order.unwritten.filter(|at| *at < len) {
+                self.thin_air(number, key, values[at as usize], facts);
             }
         } else {
             if !order.longest.starts_with(values) {
                 let both = [number, order.reader];
-                facts.add(Anomaly::IncompatibleOrder, &both, key, || What::Diverged);
+                facts.add(Anomaly::IncompatibleOrder, &both, key, || Fact::Diverged);
             }
             let mut sorted = values.to_vec();
             sorted.sort_unstable();
             if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-                facts.add(Anomaly::DuplicateElements, &[number], key, || What::Twice(pair[0]));
+                facts.add(Anomaly::DuplicateElements, &[number], key, || Fact::Twice(pair[0]));
             }
             for value in values {
                 match self.writes.find(key, *value) {
-                    None => self.alien(number, key, *value, facts),
+                    None => self.thin_air(number, key, *value, facts),
                     Some(write) if self.writes.all[write].outcome == Outcome::Fail => {
                         self.aborted(number, key, *value, facts);
                     }
@@ -94,7 +94,7 @@ impl Lists<'_> {
         };
         let write = &self.writes.all[write];
         if !write.last && write.txn != number {
-            let last = || What::NotLastAppended(write.value);
+            let last = || Fact::NotLastAppended(write.value);
             facts.add(Anomaly::G1b, &[number, write.txn], key, last);
         }
     }
@@ -102,11 +102,11 @@ impl Lists<'_> {
     fn aborted(&self, number: u32, key: u32, value: i64, facts: &mut Facts) {
         let Some(write) = self.writes.find(key, value) else { return };
         let both = [number, self.writes.all[write].txn];
-        facts.add(Anomaly::G1a, &both, key, || What::Failed(value));
+        facts.add(Anomaly::G1a, &both, key, || Fact::Failed(value));
     }
 
-    fn alien(&self, number: u32, key: u32, value: i64, facts: &mut Facts) {
-        facts.add(Anomaly::ThinAirRead, &[number], key, || What::NeverAppended(value));
+    fn thin_air(&self, number: u32, key: u32, value: i64, facts: &mut Facts) {
+        facts.add(Anomaly::ThinAirRead, &[number], key, || Fact::NeverAppended(value));
     }
 
     /// Detects a read that contains a value which its own transaction appends later.
@@ -121,16 +121,16 @@ impl Lists<'_> {
     ) {
         let Some(write) = self.writes.find(key, value) else { return };
         let place = self.places[write];
-        for earlier in scratch.back(at).take(LOOKED_BACK) {
+        for earlier in scratch.back(at).take(LOOKBACK_STEPS) {
             let (_, Action::List(values)) = scratch.steps[earlier] else { continue };
             let order = &self.orders[key as usize];
-            let saw = if order.distinct.is_empty() && order.longest.starts_with(values) {
+            let was_read = if order.distinct.is_empty() && order.longest.starts_with(values) {
                 place < values.len() as u32
             } else {
                 values.contains(&value)
             };
-            if saw {
-                facts.add(Anomaly::FutureRead, &[number], key, || What::AppendedLater(value));
+            if was_read {
+                facts.add(Anomaly::FutureRead, &[number], key, || Fact::AppendedLater(value));
                 return;
             }
         }
@@ -169,23 +169,22 @@ impl Lists<'_> {
         }
         if !fits {
             let key = scratch.steps[at].0;
-            facts.add(Anomaly::Internal, &[number], key, || What::Contradicts);
+            facts.add(Anomaly::Internal, &[number], key, || Fact::Contradicts);
         }
     }
 
     /// Detects appends of one transaction in reverse order.
-    fn turned(&self, facts: &mut Facts) {
+    fn reversed_appends(&self, facts: &mut Facts) {
         let mut latest = vec![(NONE, 0); self.history.len()];
         for (key, order) in self.orders.iter().enumerate() {
             for write in &order.writes {
                 let Some(write) = self.writes.all.get(*write as usize) else { continue };
-                let own = &mut latest[write.txn as usize];
-                if own.0 == key as u32 && own.1 > write.step {
-                    let (both, behind) =
-                        ([order.reader, write.txn], What::BehindLater(write.value));
-                    facts.add(Anomaly::CyclicVersions, &both, key as u32, || behind);
+                let previous = &mut latest[write.txn as usize];
+                if previous.0 == key as u32 && previous.1 > write.step {
+                    let (both, fact) = ([order.reader, write.txn], Fact::BehindLater(write.value));
+                    facts.add(Anomaly::CyclicVersions, &both, key as u32, || fact);
                 }
-                *own = (key as u32, write.step);
+                *previous = (key as u32, write.step);
             }
         }
     }
@@ -201,8 +200,8 @@ impl Lists<'_> {
                     (Outcome::Fail, _) => failed = failed.or(Some(write.txn)),
                     (Outcome::Info, _) | (Outcome::Ok, None) => {}
                     (Outcome::Ok, Some(before)) => {
-                        let (both, behind) = ([before, write.txn], What::BehindFailed(write.value));
-                        facts.add(Anomaly::DirtyUpdate, &both, key as u32, || behind);
+                        let (both, fact) = ([before, write.txn], Fact::BehindFailed(write.value));
+                        facts.add(Anomaly::DirtyUpdate, &both, key as u32, || fact);
                         failed = None;
                     }
                 }
@@ -213,7 +212,7 @@ impl Lists<'_> {
 
 /// How many earlier steps of a transaction are searched for a value that it appends later. A later read sees what an
 /// earlier one saw, or is an anomaly itself.
-const LOOKED_BACK: usize = 16;
+const LOOKBACK_STEPS: usize = 16;
 
 /// Scratch space for one transaction at a time.
 struct Scratch<'a> {

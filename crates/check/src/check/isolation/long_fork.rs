@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::numbers::{Reader, Readers, WrittenAgain, number};
-use super::words;
+use super::text;
 use crate::check::{Code, Finding};
 use crate::history::transactions::{Action, Outcome, Transactions};
 
@@ -16,7 +16,7 @@ pub fn finding(history: &Transactions) -> Finding {
     let found = match readers(history) {
         Ok(found) => found,
         Err(again) => {
-            let mut finding = Finding::new(Code::Undecided, words::written_again(history, &again))
+            let mut finding = Finding::new(Code::Undecided, text::written_again(history, &again))
                 .about(history.key(again.key).to_string());
             finding.operations = vec![number(history, again.txn)];
             return finding;
@@ -27,14 +27,13 @@ pub fn finding(history: &Transactions) -> Finding {
         None => Code::Ok,
         Some(_) => Code::LongFork,
     };
-    let mut finding = Finding::new(code, words::readers(&found));
+    let mut finding = Finding::new(code, text::readers(&found));
     if found.groups == 0 {
         return finding;
     }
     if let Some((keys, pair)) = &found.first {
-        finding = finding
-            .about(words::keys(history, keys))
-            .with_evidence(words::fork(history, keys, pair));
+        finding =
+            finding.about(text::keys(history, keys)).with_evidence(text::fork(history, keys, pair));
         finding.operations = pair.iter().map(|(txn, _)| number(history, *txn)).collect();
     }
     finding.with_figure("readers", found.readers as f64).with_figure("forks", found.forks as f64)

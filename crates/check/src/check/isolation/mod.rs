@@ -2,17 +2,34 @@
 //! refute, like Elle (Kingsbury & Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB
 //! 2020).
 //!
-//! For registers, some isolation levels are decided exactly (`weak`): the weak levels as in AWDIT (Møldrup &
+//! For registers, some isolation levels are decided exactly (`levels`): the weak levels as in AWDIT (Møldrup &
 //! Pavlogiannis, PLDI 2025), snapshot isolation and serializability by a search for the version order.
 //!
 //! Sound: no execution at a refuted level explains the history. For time limits, see the submodules. Memory is linear
 //! in the history, plus up to 256 MiB for the transitive closure (`closure`) and 512 MiB for vector clocks or learned
-//! clauses (`weak`).
+//! clauses (`levels`).
+//!
+//! # Algorithm
+//!
+//! The longest read of a list gives the order of its versions (`list_append`). For registers, the order follows from
+//! known facts: a transaction that reads before it writes, and the requirements of the model itself (`rw_register`).
+//! With sessions and real time (`order`), this gives the dependencies between transactions.
+//!
+//! Each anomaly is a cycle of its own kind, found as a strongly connected component of the graph that contains only the
+//! dependencies of that kind (`cycles`). Edges connect only adjacent versions, and helper nodes represent instants and
+//! versions, so the graph is linear in the size of the history (`graph`).
+//!
+//! Property tests compare the results with all serial orders, and all orders of snapshots and commits, of small
+//! histories with failed and unknown outcomes.
+//!
+//! The input has compact types of its own ([`Transactions`]): 16 bytes for each step, and lists as ranges of one
+//! vector. The check `list-append` converts the transactions of a drill to them, and requires strict serializability.
 
 mod anomaly;
 mod closure;
 mod cycles;
-mod drawn;
+mod deprecated;
+mod drawing;
 mod facts;
 mod finding;
 mod graph;
@@ -24,9 +41,9 @@ mod models;
 mod numbers;
 mod order;
 mod proof;
+mod requirement;
 mod rw_register;
-mod wanted;
-mod words;
+mod text;
 mod writes;
 
 #[cfg(test)]
@@ -37,15 +54,21 @@ pub use finding::finding;
 pub use graph::Label;
 pub use levels::Level;
 pub use models::{Model, Models};
-pub use proof::{Evidence, Why};
+pub use proof::{Evidence, VerdictReason};
+pub use requirement::IsolationRequirement;
 pub use rw_register::Assumptions;
-pub use wanted::Wanted;
 
-use cycles::{About, Cycle, Found};
+// Former names. These are re-exports, because `use` cannot import variants through a type alias.
+#[deprecated(note = "renamed to `VerdictReason`")]
+pub use proof::VerdictReason as Why;
+#[deprecated(note = "renamed to `IsolationRequirement`")]
+pub use requirement::IsolationRequirement as Wanted;
+
+use cycles::{Cycle, Found, SearchInput};
 use facts::Facts;
 use graph::{Edges, Graph};
 use list_append::Lists;
-use proof::How;
+use proof::Dependency;
 use rw_register::Registers;
 use rw_register::Versions;
 use writes::Writes;
@@ -117,7 +140,7 @@ pub struct Report {
     /// A few examples of each anomaly, shortest first.
     pub evidence: Vec<Evidence>,
     /// The reason for an unknown verdict, or the extent of the analysis.
-    pub why: Option<Why>,
+    pub why: Option<VerdictReason>,
 }
 
 impl Report {
@@ -134,12 +157,12 @@ impl Report {
         any.map_or(Code::Undecided, Anomaly::code)
     }
 
-    fn unknown(why: Why) -> Report {
-        Report { why: Some(why), ..Report::of(Verdict::Unknown) }
+    fn unknown(why: VerdictReason) -> Report {
+        Report { why: Some(why), ..Report::new(Verdict::Unknown) }
     }
 
     /// Returns a report without anomalies.
-    fn of(verdict: Verdict) -> Report {
+    fn new(verdict: Verdict) -> Report {
         Report {
             verdict,
             anomalies: Anomalies::default(),
@@ -153,24 +176,24 @@ impl Report {
 
 /// Checks a history of transactions.
 pub fn check(history: &Transactions, workload: Workload, options: &Options) -> Report {
-    if let Some(why) = misfit(history, workload) {
+    if let Some(why) = find_foreign_operation(history, workload) {
         return Report::unknown(why);
     }
-    let writes = match Writes::of(history) {
+    let writes = match Writes::new(history) {
         Ok(writes) => writes,
-        Err(twice) => return Report::unknown(Why::WrittenTwice(twice)),
+        Err(twice) => return Report::unknown(VerdictReason::WrittenTwice(twice)),
     };
     let order = order_needed(history, options.proscribed());
     match workload {
         Workload::ListAppend => {
-            let lists = Lists::of(history, &writes);
+            let lists = Lists::new(history, &writes);
             let mut facts = Facts::default();
             lists.facts(&mut facts);
             let preferred = [Label::Ww, Label::Wr, Label::Rw];
             let data = |edges: &mut Edges| lists.edges(edges);
             let (found, empty) = cycles_of(history, order, options, preferred, data);
-            let how = |a, b, label, key| lists.how(a, b, label, key);
-            report(options, facts, found, empty, how)
+            let dependency = |a, b, label, key| lists.dependency(a, b, label, key);
+            report(options, facts, found, empty, dependency)
         }
         Workload::RwRegister => registers(history, &writes, options, order),
     }
@@ -182,35 +205,35 @@ fn registers(
     options: &Options,
     order: Option<Label>,
 ) -> Report {
-    let registers = Registers::of(history, writes);
+    let registers = Registers::new(history, writes);
     let preferred = [Label::Wr, Label::Ww, Label::Rw];
-    let how = |a, b, label, key| registers.how(a, b, label, key);
+    let dependency = |a, b, label, key| registers.dependency(a, b, label, key);
     let mut facts = Facts::default();
     registers.facts(options.thin_air, &mut facts);
     let versions =
-        Versions::of(&registers, &options.assumptions, Anomaly::CyclicVersions, &mut facts);
+        Versions::new(&registers, &options.assumptions, Anomaly::CyclicVersions, &mut facts);
     let data = |edges: &mut Edges| registers.edges(&versions, edges);
     let (found, empty) = cycles_of(history, order, options, preferred, data);
-    let first = report(options, facts, found, empty, how);
+    let first = report(options, facts, found, empty, dependency);
     if first.verdict == Verdict::Invalid || !options.conclude {
         return first;
     }
     for (name, assumptions, order) in conclusions(history, options) {
         let mut facts = Facts::default();
-        let versions = Versions::of(&registers, &assumptions, name, &mut facts);
+        let versions = Versions::new(&registers, &assumptions, name, &mut facts);
         let data = |edges: &mut Edges| registers.edges(&versions, edges);
         let (mut found, _) = cycles_of(history, order, options, preferred, data);
         if let Some(order) = order {
-            found.by(order);
+            found.rename_for_order(order);
         }
-        let second = report(options, facts, found, false, how);
+        let second = report(options, facts, found, false, dependency);
         if second.verdict == Verdict::Invalid {
             return second;
         }
     }
     let found = saturated(&registers, options, preferred);
     if options.budget.clone().is_spent() && found.is_none() {
-        return Report::unknown(Why::TimeEnded);
+        return Report::unknown(VerdictReason::TimeEnded);
     }
     found.unwrap_or(first)
 }
@@ -231,8 +254,8 @@ fn saturated(
     let all = conclusions(history, options);
     let last = saturation(registers, options, preferred, all.last()?)?;
     let others = all.iter().take(all.len() - 1);
-    let mut plainer = others.filter_map(|from| saturation(registers, options, preferred, from));
-    Some(plainer.next().unwrap_or(last))
+    let mut weaker = others.filter_map(|from| saturation(registers, options, preferred, from));
+    Some(weaker.next().unwrap_or(last))
 }
 
 fn saturation(
@@ -250,22 +273,22 @@ fn saturation(
         Some(_) => Anomaly::G2ItemRealtime,
     };
     let (mut known, mut count) = (vec![], 0);
-    let rounds = if history.len() <= SMALL { ROUNDS } else { 2 };
+    let rounds = if history.len() <= SMALL_HISTORY { ROUNDS } else { 2 };
     for round in 1..=rounds {
         let mut facts = Facts::default();
-        let mut versions = Versions::of(registers, assumptions, name, &mut facts);
+        let mut versions = Versions::new(registers, assumptions, name, &mut facts);
         versions.add(registers, &known, name, &mut facts);
         let data = |edges: &mut Edges| registers.edges(&versions, edges);
         let graph = graph_of(history, order, data);
-        let about = About { history, order, proscribed, preferred, budget };
-        let mut found = cycles::search(&graph, about);
+        let input = SearchInput { history, order, proscribed, preferred, budget };
+        let mut found = cycles::search(&graph, input);
         if !found.anomalies.is_empty() || !facts.anomalies.is_empty() {
             found.cycles.iter_mut().for_each(|cycle| cycle.anomaly = name);
             if !found.anomalies.is_empty() {
                 found.anomalies = Anomalies::from_iter([name]);
             }
-            let how = |a, b, label, key| registers.how(a, b, label, key);
-            let report = report(options, facts, found, false, how);
+            let dependency = |a, b, label, key| registers.dependency(a, b, label, key);
+            let report = report(options, facts, found, false, dependency);
             return Some(report).filter(|r| r.verdict == Verdict::Invalid);
         }
         if round == rounds {
@@ -282,7 +305,7 @@ fn saturation(
 
 /// The maximum number of rounds, and the number of transactions above which there are only two.
 const ROUNDS: usize = 16;
-const SMALL: usize = 2000;
+const SMALL_HISTORY: usize = 2000;
 
 /// Returns what the required models imply about the version order: the name for a contradiction, the assumptions, and
 /// the order of transactions that they rely on.
@@ -299,23 +322,23 @@ fn conclusions(
     let wfr = Assumptions { wfr_keys: true, written_only, ..options.assumptions.clone() };
     let mut all = vec![(Anomaly::GSingleItem, wfr.clone(), None)];
     if models.has(Model::StrongSessionSnapshotIsolation) {
-        let own = Assumptions { sequential_keys: true, ..wfr.clone() };
-        all.push((Anomaly::GSingleItemProcess, own, Some(Label::Process)));
+        let stricter = Assumptions { sequential_keys: true, ..wfr.clone() };
+        all.push((Anomaly::GSingleItemProcess, stricter, Some(Label::Process)));
     }
     if models.has(Model::StrongSnapshotIsolation) && history.timed() {
-        let own = Assumptions { linearizable_keys: true, ..wfr };
-        all.push((Anomaly::GSingleItemRealtime, own, Some(Label::Time)));
+        let stricter = Assumptions { linearizable_keys: true, ..wfr };
+        all.push((Anomaly::GSingleItemRealtime, stricter, Some(Label::Time)));
     }
     all
 }
 
 impl Found {
     /// Renames the anomalies, because the version order was derived from this order.
-    fn by(&mut self, order: Label) {
+    fn rename_for_order(&mut self, order: Label) {
         let suffix = if order == Label::Time { "-realtime" } else { "-process" };
         let renamed = |anomaly: Anomaly| {
             let base = anomaly.name().trim_end_matches("-process").trim_end_matches("-realtime");
-            Anomaly::of(&format!("{base}{suffix}")).unwrap_or(anomaly)
+            Anomaly::from_name(&format!("{base}{suffix}")).unwrap_or(anomaly)
         };
         self.anomalies = self.anomalies.iter().map(renamed).collect();
         self.cycles.iter_mut().for_each(|cycle| cycle.anomaly = renamed(cycle.anomaly));
@@ -323,20 +346,21 @@ impl Found {
 }
 
 /// Returns the reason if an operation does not belong to the workload.
-fn misfit(history: &Transactions, workload: Workload) -> Option<Why> {
+fn find_foreign_operation(history: &Transactions, workload: Workload) -> Option<VerdictReason> {
     let fits = |action| match (action, workload) {
         (Action::Append(_) | Action::List(_), Workload::ListAppend) => true,
         (Action::Write(_) | Action::Value(_), Workload::RwRegister) => true,
         (action, _) => matches!(action, Action::Asked | Action::Nil),
     };
-    let wrong = history.all().iter().find(|t| history.steps(t).any(|(_, action)| !fits(action)))?;
-    Some(Why::OtherOperation(wrong.line, workload))
+    let foreign =
+        history.all().iter().find(|t| history.steps(t).any(|(_, action)| !fits(action)))?;
+    Some(VerdictReason::OtherOperation(foreign.line, workload))
 }
 
 /// Returns the order that the anomalies require besides data dependencies. Real-time order includes process order.
 fn order_needed(history: &Transactions, proscribed: Anomalies) -> Option<Label> {
-    let asked = |suffix| proscribed.iter().any(|a| a.name().ends_with(suffix));
-    match (asked("-realtime"), asked("-process")) {
+    let proscribes = |suffix| proscribed.iter().any(|a| a.name().ends_with(suffix));
+    match (proscribes("-realtime"), proscribes("-process")) {
         (true, _) if history.timed() => Some(Label::Time),
         // Without timestamps, process order is the only known order.
         (true, _) | (_, true) => Some(Label::Process),
@@ -354,8 +378,8 @@ fn cycles_of(
 ) -> (Found, bool) {
     let graph = graph_of(history, order, data);
     let (proscribed, budget) = (options.proscribed(), options.budget);
-    let about = About { history, order, proscribed, preferred, budget };
-    let found = cycles::search(&graph, about);
+    let input = SearchInput { history, order, proscribed, preferred, budget };
+    let found = cycles::search(&graph, input);
     let empty = found.anomalies.is_empty() && is_empty(&graph, history.len());
     (found, empty)
 }
@@ -396,7 +420,7 @@ fn report(
     facts: Facts,
     found: Found,
     empty: bool,
-    how: impl Fn(u32, u32, Label, u32) -> How,
+    dependency: impl Fn(u32, u32, Label, u32) -> Dependency,
 ) -> Report {
     let all = facts.anomalies.or(found.anomalies);
     let bad = all.and(options.proscribed());
@@ -404,11 +428,11 @@ fn report(
     let mut why = None;
     if empty {
         reportable.add(Anomaly::EmptyTransactionGraph);
-        why = Some(Why::NoDependency);
+        why = Some(VerdictReason::NoDependency);
     }
     if found.gave_up {
         reportable.add(Anomaly::CycleSearchTimeout);
-        why = Some(Why::SearchEnded);
+        why = Some(VerdictReason::SearchEnded);
     }
     let verdict = match (bad.is_empty(), reportable.is_empty()) {
         (false, _) => Verdict::Invalid,
@@ -419,15 +443,16 @@ fn report(
         Verdict::Valid => Default::default(),
         _ => models::refuted(all),
     };
-    let facts = facts.shown.into_iter().filter(|fact| bad.has(fact.anomaly));
+    let facts = facts.examples.into_iter().filter(|fact| bad.has(fact.anomaly));
     let cycles = found.cycles.iter().filter(|cycle| bad.has(cycle.anomaly));
-    let how = |a, b, label, key| match label {
-        Label::Time => How::Ended,
-        Label::Process => How::SameProcess,
-        label => how(a, b, label, key),
+    let dependency = |a, b, label, key| match label {
+        Label::Time => Dependency::Ended,
+        Label::Process => Dependency::SameProcess,
+        label => dependency(a, b, label, key),
     };
-    let cycles =
-        cycles.map(|Cycle { anomaly, hops }| Evidence::of_cycle(*anomaly, proof::steps(hops, how)));
+    let cycles = cycles.map(|Cycle { anomaly, hops }| {
+        Evidence::from_cycle(*anomaly, proof::steps(hops, dependency))
+    });
     let mut evidence: Vec<Evidence> = facts.chain(cycles).collect();
     evidence.sort_by_key(|e| (e.anomaly, e.txns.len()));
     let why = why.filter(|_| verdict == Verdict::Unknown);

@@ -96,9 +96,10 @@ impl Model {
     }
 
     /// Finds a model by its name or an alternative name.
-    pub fn of(name: &str) -> Option<Model> {
-        let own = ALL.iter().find(|(_, known, ..)| *known == name).map(|(model, ..)| *model);
-        own.or_else(|| ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, model)| *model))
+    pub fn from_name(name: &str) -> Option<Model> {
+        let canonical = ALL.iter().find(|(_, known, ..)| *known == name).map(|(model, ..)| *model);
+        canonical
+            .or_else(|| ALIASES.iter().find(|(alias, _)| *alias == name).map(|(_, model)| *model))
     }
 
     /// Returns all names.

@@ -13,11 +13,11 @@ pub fn processes(history: &Transactions, edges: &mut Edges) {
     let all = history.all();
     let mut order: Vec<u32> = (0..all.len() as u32).collect();
     order.sort_by_key(|i| (all[*i as usize].process, all[*i as usize].invoked, *i));
-    for own in order.chunk_by(|a, b| all[*a as usize].process == all[*b as usize].process) {
+    for session in order.chunk_by(|a, b| all[*a as usize].process == all[*b as usize].process) {
         if history.timed() {
-            chain(history, own, Label::Process, edges);
+            chain(history, session, Label::Process, edges);
         } else {
-            own.windows(2).for_each(|pair| edges.add(pair[0], pair[1], Label::Process, NONE));
+            session.windows(2).for_each(|pair| edges.add(pair[0], pair[1], Label::Process, NONE));
         }
     }
 }
@@ -32,13 +32,13 @@ pub fn real_time(history: &Transactions, edges: &mut Edges) {
     chain(history, &order, Label::Time, edges);
 }
 
-/// Adds an edge for each transaction that ended before another started. `begun` is sorted by start time. At equal
-/// times a call comes before a return, so the transactions overlap.
-fn chain(history: &Transactions, begun: &[u32], label: Label, edges: &mut Edges) {
-    let of = |i: u32| &history.all()[i as usize];
-    let ended = begun.iter().filter(|i| of(**i).outcome == Outcome::Ok);
+/// Adds an edge for each transaction that ended before another started. `by_invocation` is sorted by start time. At
+/// equal times a call comes before a return, so the transactions overlap.
+fn chain(history: &Transactions, by_invocation: &[u32], label: Label, edges: &mut Edges) {
+    let txn_at = |i: u32| &history.all()[i as usize];
+    let ended = by_invocation.iter().filter(|i| txn_at(**i).outcome == Outcome::Ok);
     let mut ended: Vec<(u64, u32)> =
-        ended.filter_map(|i| of(*i).returned.map(|at| (at, *i))).collect();
+        ended.filter_map(|i| txn_at(*i).returned.map(|at| (at, *i))).collect();
     if !ended.is_sorted() {
         ended.sort_unstable();
     }
@@ -52,8 +52,8 @@ fn chain(history: &Transactions, begun: &[u32], label: Label, edges: &mut Edges)
         helpers.push(helper);
     }
     let mut before = 0;
-    for i in begun {
-        let txn = of(*i);
+    for i in by_invocation {
+        let txn = txn_at(*i);
         if txn.outcome == Outcome::Fail {
             continue;
         }

@@ -1,4 +1,4 @@
-//! The data that proves an anomaly, or explains a verdict. `words` describes it.
+//! The data that proves an anomaly, or explains a verdict. `text` describes it.
 
 use super::Workload;
 use super::anomaly::Anomaly;
@@ -20,7 +20,7 @@ pub struct Evidence {
 #[derive(Debug, Clone)]
 pub(super) enum Proof {
     /// A single read or write shows the anomaly.
-    Fact { key: u32, what: What },
+    Fact { key: u32, fact: Fact },
     /// Each transaction precedes the next, and the last precedes the first. `since`: why the last step is known, if
     /// other transactions show that.
     Cycle { steps: Vec<Step>, since: Option<Order> },
@@ -45,7 +45,7 @@ pub(super) struct Order {
 pub(super) struct Step {
     pub txn: u32,
     pub label: Label,
-    pub how: How,
+    pub dependency: Dependency,
 }
 
 /// A version of a register.
@@ -58,7 +58,7 @@ pub enum Version {
 
 /// The anomaly of a single read or write of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
+pub enum Fact {
     /// Two transactions read this many elements and appended to the list.
     BothAppended(usize),
     /// Two transactions read this version and wrote the register.
@@ -97,7 +97,7 @@ pub enum What {
 
 /// Why one transaction precedes another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum Dependency {
     /// It ended before the other one started.
     Ended,
     /// The same process ran it first.
@@ -137,50 +137,54 @@ impl Evidence {
             Proof::NeitherFirst([order, _]) => Some(order.key),
             Proof::NoOrder(keys) => keys.first().copied().filter(|_| keys.len() == 1),
             Proof::Cycle { steps, .. } => {
-                let mut keys = steps.iter().filter_map(|step| step.how.key());
+                let mut keys = steps.iter().filter_map(|step| step.dependency.key());
                 keys.next().filter(|first| keys.all(|key| key == *first))
             }
         }
     }
 
-    pub(super) fn of_cycle(anomaly: Anomaly, steps: Vec<Step>) -> Evidence {
+    pub(super) fn from_cycle(anomaly: Anomaly, steps: Vec<Step>) -> Evidence {
         let txns = steps.iter().map(|step| step.txn).collect();
         Evidence { anomaly, txns, proof: Proof::Cycle { steps, since: None } }
     }
 }
 
-impl How {
+impl Dependency {
     fn key(&self) -> Option<u32> {
         match self {
-            How::Ended | How::SameProcess | How::SameSession => None,
-            How::Appended { key, .. }
-            | How::AppendRead { key, .. }
-            | How::AppendMissed { key, .. }
-            | How::ByVersions { key }
-            | How::WriteRead { key, .. }
-            | How::Wrote { key, .. }
-            | How::Read { key, .. }
-            | How::KnownTo { key, .. }
-            | How::ReadOlder { key }
-            | How::Replaced { key, .. }
-            | How::Assumed { key } => Some(*key),
+            Dependency::Ended | Dependency::SameProcess | Dependency::SameSession => None,
+            Dependency::Appended { key, .. }
+            | Dependency::AppendRead { key, .. }
+            | Dependency::AppendMissed { key, .. }
+            | Dependency::ByVersions { key }
+            | Dependency::WriteRead { key, .. }
+            | Dependency::Wrote { key, .. }
+            | Dependency::Read { key, .. }
+            | Dependency::KnownTo { key, .. }
+            | Dependency::ReadOlder { key }
+            | Dependency::Replaced { key, .. }
+            | Dependency::Assumed { key } => Some(*key),
         }
     }
 }
 
-/// Returns the steps of a cycle. `how` gets two transactions, and the label and the key of the edge between them.
-pub(super) fn steps(hops: &[Hop], how: impl Fn(u32, u32, Label, u32) -> How) -> Vec<Step> {
+/// Returns the steps of a cycle. `dependency` gets two transactions, and the label and the key of the edge between
+/// them.
+pub(super) fn steps(
+    hops: &[Hop],
+    dependency: impl Fn(u32, u32, Label, u32) -> Dependency,
+) -> Vec<Step> {
     let next = hops.iter().cycle().skip(1);
     let step = |(hop, next): (&Hop, &Hop)| {
-        let how = how(hop.txn, next.txn, hop.label, hop.key);
-        Step { txn: hop.txn, label: hop.label, how }
+        let dependency = dependency(hop.txn, next.txn, hop.label, hop.key);
+        Step { txn: hop.txn, label: hop.label, dependency }
     };
     hops.iter().zip(next).map(step).collect()
 }
 
 /// The reason for an unknown verdict, or the extent of the analysis.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Why {
+pub enum VerdictReason {
     /// The transaction in this line has an operation that does not belong to the workload.
     OtherOperation(u32, Workload),
     /// Two transactions wrote the same value to a key.

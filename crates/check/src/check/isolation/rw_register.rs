@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use super::anomaly::Anomaly;
 use super::facts::Facts;
 use super::graph::{Edges, Label};
-use super::proof::{How, Version, What};
+use super::proof::{Dependency, Fact, Version};
 use super::writes::{NONE, Writes};
 use crate::history::transactions::{Action, Outcome, Transactions};
 pub use versions::Assumptions;
@@ -52,28 +52,28 @@ pub struct Registers<'a> {
     pub key_of: Vec<u32>,
     /// The transaction that wrote each version as its last write to the key.
     writer: Vec<u32>,
-    aliens: HashMap<(u32, i64), u32>,
+    unwritten: HashMap<(u32, i64), u32>,
 }
 
 impl<'a> Registers<'a> {
     /// Collects the versions of a history.
-    pub fn of(history: &'a Transactions, writes: &'a Writes) -> Registers<'a> {
+    pub fn new(history: &'a Transactions, writes: &'a Writes) -> Registers<'a> {
         let mut all = Registers {
             history,
             writes,
             touches: Vec::with_capacity(history.len() * 2),
             key_of: vec![],
             writer: vec![],
-            aliens: HashMap::new(),
+            unwritten: HashMap::new(),
         };
         for key in 0..history.keys() as u32 {
             let range = writes.range(key);
             all.key_of.extend(std::iter::repeat_n(key, range.len() + 1));
             all.writer.push(NONE);
-            let own = writes.all[range].iter();
-            all.writer.extend(own.map(|w| {
-                let counts = w.last && w.outcome != Outcome::Fail;
-                if counts { w.txn } else { NONE }
+            let key_writes = writes.all[range].iter();
+            all.writer.extend(key_writes.map(|w| {
+                let is_final = w.last && w.outcome != Outcome::Fail;
+                if is_final { w.txn } else { NONE }
             }));
         }
         let mut latest = vec![(NONE, 0_usize); history.keys()];
@@ -111,20 +111,20 @@ impl<'a> Registers<'a> {
         let new = self.key_of.len() as u32;
         self.key_of.push(key);
         self.writer.push(NONE);
-        self.aliens.insert((key, value), new);
+        self.unwritten.insert((key, value), new);
         new
     }
 
     fn known(&self, key: u32, value: Option<i64>) -> Option<u32> {
-        let Some(value) = value else { return Some(self.beginning(key)) };
+        let Some(value) = value else { return Some(self.initial_version(key)) };
         match self.writes.find(key, value) {
             Some(write) => Some(write as u32 + key + 1),
-            None => self.aliens.get(&(key, value)).copied(),
+            None => self.unwritten.get(&(key, value)).copied(),
         }
     }
 
     /// Returns the initial version of a key.
-    pub fn beginning(&self, key: u32) -> u32 {
+    pub fn initial_version(&self, key: u32) -> u32 {
         self.writes.range(key).start as u32 + key
     }
 
@@ -140,13 +140,13 @@ impl<'a> Registers<'a> {
             return Version::Unknown;
         }
         let key = self.key_of[version as usize];
-        if version == self.beginning(key) {
+        if version == self.initial_version(key) {
             return Version::Initial;
         }
         let write = (version as usize).wrapping_sub(key as usize + 1);
         let value = match self.writes.all.get(write) {
             Some(w) if self.writes.range(key).contains(&write) => Some(w.value),
-            _ => self.aliens.iter().find(|(_, v)| **v == version).map(|((_, value), _)| *value),
+            _ => self.unwritten.iter().find(|(_, v)| **v == version).map(|((_, value), _)| *value),
         };
         value.map_or(Version::Unknown, Version::Value)
     }
@@ -157,15 +157,15 @@ impl<'a> Registers<'a> {
     }
 
     /// Returns why `a` comes before `b`.
-    pub fn how(&self, a: u32, b: u32, label: Label, key: u32) -> How {
+    pub fn dependency(&self, a: u32, b: u32, label: Label, key: u32) -> Dependency {
         let (Some(first), Some(second)) = (self.touch(a, key), self.touch(b, key)) else {
-            return How::ByVersions { key };
+            return Dependency::ByVersions { key };
         };
         let both = |one, other| [self.value(one), self.value(other)];
         match label {
-            Label::Wr => How::WriteRead { key, version: Some(self.value(first.write)) },
-            Label::Ww => How::Wrote { key, versions: both(first.write, second.write) },
-            _ => How::Read { key, versions: both(first.read, second.write) },
+            Label::Wr => Dependency::WriteRead { key, version: Some(self.value(first.write)) },
+            Label::Ww => Dependency::Wrote { key, versions: both(first.write, second.write) },
+            _ => Dependency::Read { key, versions: both(first.read, second.write) },
         }
     }
 
@@ -178,30 +178,30 @@ impl<'a> Registers<'a> {
                 if writer != NONE {
                     edges.add(writer, touch.txn, Label::Wr, touch.key);
                 }
-                if let Some(helper) = helpers.of(touch.read) {
+                if let Some(helper) = helpers.node(touch.read) {
                     edges.add(touch.txn, helper, Label::Rw, touch.key);
                 }
             }
             if touch.write != NONE
-                && let Some(helper) = helpers.of(touch.write)
+                && let Some(helper) = helpers.node(touch.write)
             {
                 edges.add(touch.txn, helper, Label::Ww, touch.key);
             }
         }
         for (from, to) in versions.edges() {
-            let Some(helper) = helpers.of(from) else { continue };
+            let Some(helper) = helpers.node(from) else { continue };
             let key = versions.key(from);
             if let Some(writer) = self.writer.get(to as usize).filter(|w| **w != NONE) {
                 edges.add(helper, *writer, Label::Inner, key);
             }
-            if let Some(next) = helpers.of(to) {
+            if let Some(next) = helpers.node(to) {
                 edges.add(helper, next, Label::Inner, key);
             }
         }
     }
 
-    /// Adds the anomalies of single reads. `alien`: also report values that no transaction wrote.
-    pub fn facts(&self, alien: bool, facts: &mut Facts) {
+    /// Adds the anomalies of single reads. `unwritten`: also report values that no transaction wrote.
+    pub fn facts(&self, unwritten: bool, facts: &mut Facts) {
         let mut first_update = vec![NONE; self.key_of.len()];
         for touch in &self.touches {
             let committed = self.history.all()[touch.txn as usize].outcome == Outcome::Ok;
@@ -212,7 +212,7 @@ impl<'a> Registers<'a> {
             if *first == NONE {
                 *first = touch.txn;
             } else {
-                let both = || What::BothWrote(self.value(touch.read));
+                let both = || Fact::BothWrote(self.value(touch.read));
                 facts.add(Anomaly::LostUpdate, &[*first, touch.txn], touch.key, both);
             }
         }
@@ -223,42 +223,42 @@ impl<'a> Registers<'a> {
             }
             for (at, (key, action)) in self.history.steps(txn).enumerate() {
                 let (number, at) = (number as u32, at as u32);
-                let own = latest[key as usize];
+                let previous = latest[key as usize];
                 let value = match action {
                     Action::Write(value) => Some(value),
                     Action::Value(value) => {
-                        self.read(number, at, key, value, alien, facts);
+                        self.read(number, at, key, value, unwritten, facts);
                         Some(value)
                     }
                     Action::Nil => None,
                     _ => continue,
                 };
                 let reads = !matches!(action, Action::Write(_));
-                if reads && own.0 == number && own.1 != value {
-                    facts.add(Anomaly::Internal, &[number], key, || What::Contradicts);
+                if reads && previous.0 == number && previous.1 != value {
+                    facts.add(Anomaly::Internal, &[number], key, || Fact::Contradicts);
                 }
                 latest[key as usize] = (number, value);
             }
         }
     }
 
-    fn read(&self, number: u32, at: u32, key: u32, value: i64, alien: bool, facts: &mut Facts) {
+    fn read(&self, number: u32, at: u32, key: u32, value: i64, unwritten: bool, facts: &mut Facts) {
         let Some(write) = self.writes.find(key, value) else {
-            if alien {
-                facts.add(Anomaly::ThinAirRead, &[number], key, || What::NeverWritten(value));
+            if unwritten {
+                facts.add(Anomaly::ThinAirRead, &[number], key, || Fact::NeverWritten(value));
             }
             return;
         };
         let write = &self.writes.all[write];
         if write.outcome == Outcome::Fail {
-            facts.add(Anomaly::G1a, &[number, write.txn], key, || What::ReadFailed(value));
+            facts.add(Anomaly::G1a, &[number, write.txn], key, || Fact::ReadFailed(value));
         }
         if write.txn == number {
             if write.step > at {
-                facts.add(Anomaly::FutureRead, &[number], key, || What::WrittenLater(value));
+                facts.add(Anomaly::FutureRead, &[number], key, || Fact::WrittenLater(value));
             }
         } else if !write.last {
-            facts.add(Anomaly::G1b, &[number, write.txn], key, || What::NotLastWritten(value));
+            facts.add(Anomaly::G1b, &[number, write.txn], key, || Fact::NotLastWritten(value));
         }
     }
 }

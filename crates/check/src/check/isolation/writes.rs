@@ -39,7 +39,7 @@ pub struct Twice {
 
 impl Writes {
     /// Collects the writes. Returns an error if a value is not unique.
-    pub fn of(history: &Transactions) -> Result<Writes, Twice> {
+    pub fn new(history: &Transactions) -> Result<Writes, Twice> {
         let mut offsets = vec![0_u32; history.keys() + 1];
         let written = |action| match action {
             Action::Append(value) | Action::Write(value) => Some(value),
@@ -74,9 +74,9 @@ impl Writes {
             }
         }
         for key in 0..history.keys() {
-            let own = &mut all[offsets[key] as usize..offsets[key + 1] as usize];
-            own.sort_unstable_by_key(|write| write.value);
-            if let Some(pair) = own.windows(2).find(|pair| pair[0].value == pair[1].value) {
+            let key_writes = &mut all[offsets[key] as usize..offsets[key + 1] as usize];
+            key_writes.sort_unstable_by_key(|write| write.value);
+            if let Some(pair) = key_writes.windows(2).find(|pair| pair[0].value == pair[1].value) {
                 let txns = [pair[0].txn, pair[1].txn];
                 return Err(Twice { key: key as u32, value: pair[0].value, txns });
             }
@@ -92,16 +92,16 @@ impl Writes {
     /// Returns the index of the write of a value.
     pub fn find(&self, key: u32, value: i64) -> Option<usize> {
         let range = self.range(key);
-        let own = &self.all[range.clone()];
+        let key_writes = &self.all[range.clone()];
         // Try direct indexing first: values are often numbered from 0 or 1.
-        let first = own.first()?.value;
+        let first = key_writes.first()?.value;
         let guess = usize::try_from(value.wrapping_sub(first)).ok();
         if let Some(guess) = guess
-            && own.get(guess).is_some_and(|write| write.value == value)
+            && key_writes.get(guess).is_some_and(|write| write.value == value)
         {
             return Some(range.start + guess);
         }
-        let place = own.binary_search_by_key(&value, |write| write.value).ok()?;
+        let place = key_writes.binary_search_by_key(&value, |write| write.value).ok()?;
         Some(range.start + place)
     }
 }

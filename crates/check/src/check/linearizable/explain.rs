@@ -2,9 +2,9 @@
 
 use super::judge::is_illegal;
 use super::model::{Action, Cell, Op};
-use super::reason::{Reason, Stale, TooOften, found_value};
+use super::reason::{ExcessSwaps, Reason, Stale, found_value};
 use super::shrink::shrink;
-use super::{Judged, Register, words};
+use super::{Register, RegisterResult, text};
 use crate::check::explanation::Explanation;
 use crate::check::names::Scene;
 use crate::check::objects::proof;
@@ -14,59 +14,66 @@ use crate::history::{Call, Key, Operation, Record, Time};
 
 /// The finding for a register that is not linearizable; the search found no linearization up to the return of
 /// operation `at`.
-pub fn finding(scene: Scene, key: Key, judged: &Judged, at: usize, budget: Budget) -> Finding {
+pub fn finding(
+    scene: Scene,
+    key: Key,
+    result: &RegisterResult,
+    at: usize,
+    budget: Budget,
+) -> Finding {
     let Scene { record, names } = scene;
-    let register = &judged.register;
-    let small = proof(register, at, budget);
-    let found = reason(record, key, &small, register).or_else(|| came_back(&small, register));
+    let register = &result.register;
+    let subset = proof(register, at, budget);
+    let found = find_reason(record, key, &subset, register)
+        .or_else(|| find_reappearing_value(&subset, register));
     let (blamed, reason) = found.unwrap_or_else(|| {
-        let last = small.operations.last().copied().unwrap_or(register.operations[at]);
-        (last, too_often(register, at).map_or(Reason::Unexplained, Reason::TooOften))
+        let last = subset.operations.last().copied().unwrap_or(register.operations[at]);
+        (last, find_excess_swaps(register, at).map_or(Reason::Unexplained, Reason::ExcessSwaps))
     });
-    let tried = match budget.proves().then(|| proof::refute(&Cell, &small.ops)).transpose() {
-        Ok(tried) => tried,
+    let refutation = match budget.proves().then(|| proof::refute(&Cell, &subset.ops)).transpose() {
+        Ok(refutation) => refutation,
         Err(why) => {
-            return Finding::new(Code::Unproven, words::defect(key, why, names))
+            return Finding::new(Code::Unproven, text::defect(key, why, names))
                 .about(format!("k{key}"))
-                .with_operations(scene, small.operations.iter().copied());
+                .with_operations(scene, subset.operations.iter().copied());
         }
     };
     let fault = describe::during(record, blamed);
     let failed = failed_write(record, key, blamed);
-    Finding::new(reason.code(), words::broken(key, blamed, &reason, fault, names))
+    Finding::new(reason.code(), text::broken(key, blamed, &reason, fault, names))
         .about(format!("k{key}"))
         .during(fault)
-        .with_evidence([words::unexplained(small.operations.len(), judged.operations)])
-        .with_operations(scene, small.operations.iter().copied())
+        .with_evidence([text::unexplained(subset.operations.len(), result.operations)])
+        .with_operations(scene, subset.operations.iter().copied())
         .with_evidence(failed.map(|o| describe::failed_write(scene, o)))
-        .with_evidence(granted(&small).map(|o| words::granted(o, names)))
-        .with_evidence(tried.map(String::from))
-        .with_explanations(budget.draws().then(|| drawn(scene, &small)).flatten())
+        .with_evidence(assumed_swap(&subset).map(|o| text::assumed_swap(o, names)))
+        .with_evidence(refutation.map(String::from))
+        .with_explanations(budget.draws().then(|| explanation(scene, &subset)).flatten())
 }
 
 /// Returns a compare-and-set whose effect the proof assumes, because the operations before it were left out.
-fn granted<'a>(small: &Register<'a>) -> Option<&'a Operation> {
-    let mut both = small.ops.iter().zip(&small.operations);
-    let is_granted = |(op, o): &(&Op, &&Operation)| {
+fn assumed_swap<'a>(subset: &Register<'a>) -> Option<&'a Operation> {
+    let mut both = subset.ops.iter().zip(&subset.operations);
+    let is_assumed = |(op, o): &(&Op, &&Operation)| {
         matches!((op.call, &o.call), (Action::Write(_), Call::Cas { .. }))
     };
-    both.find(is_granted).map(|(_, o)| *o)
+    both.find(is_assumed).map(|(_, o)| *o)
 }
 
-fn drawn(scene: Scene, small: &Register) -> Option<Explanation> {
-    let calls: Vec<Action> = small.ops.iter().map(|op| op.call).collect();
-    describe::drawn(scene, &Cell, &calls, &small.operations)
+fn explanation(scene: Scene, subset: &Register) -> Option<Explanation> {
+    let calls: Vec<Action> = subset.ops.iter().map(|op| op.call).collect();
+    describe::drawn(scene, &Cell, &calls, &subset.operations)
 }
 
 /// A small subset of the register's operations that has no linearization by itself.
 pub(super) fn proof<'a>(register: &Register<'a>, at: usize, budget: Budget) -> Register<'a> {
-    let begun = prefix(register, at);
-    let all = begun.ops.len();
-    let small = shrink(begun, budget);
+    let prefix_ops = prefix(register, at);
+    let all = prefix_ops.ops.len();
+    let subset = shrink(prefix_ops, budget);
     // The evidence must be illegal by itself. A history that was shrunk is, since each step of the shrinker checks
     // it.
-    if small.ops.len() < all || is_illegal(&small.ops, &mut budget.clone()) {
-        return small;
+    if subset.ops.len() < all || is_illegal(&subset.ops, &mut budget.clone()) {
+        return subset;
     }
     shrink(register.clone(), budget)
 }
@@ -91,23 +98,23 @@ fn prefix<'a>(register: &Register<'a>, at: usize) -> Register<'a> {
 
 /// Finds the most common violations: a value that no operation wrote, a value read before its write, a stale read.
 /// Returns the operation that shows it.
-fn reason<'a>(
+fn find_reason<'a>(
     record: &'a Record,
     key: Key,
-    small: &Register<'a>,
+    subset: &Register<'a>,
     all: &Register,
 ) -> Option<(&'a Operation, Reason<'a>)> {
     let sets = |op: &Op, value| match op.call {
         Action::Write(v) | Action::Swap(_, v) => v == value,
         _ => false,
     };
-    for (op, o) in small.ops.iter().zip(&small.operations) {
+    for (op, o) in subset.ops.iter().zip(&subset.operations) {
         let (Action::Read(value) | Action::Swap(value, _)) = op.call else { continue };
         let Some(end) = op.returned else { continue };
-        let makers: Vec<_> = small.ops.iter().filter(|w| sets(w, value)).collect();
-        let mut ever = all.ops.iter().filter(|w| sets(w, value)).peekable();
-        let is_written = ever.peek().is_some();
-        if value != 0 && ever.all(|w| w.invoked > end) {
+        let setters: Vec<_> = subset.ops.iter().filter(|w| sets(w, value)).collect();
+        let mut all_setters = all.ops.iter().filter(|w| sets(w, value)).peekable();
+        let is_written = all_setters.peek().is_some();
+        if value != 0 && all_setters.all(|w| w.invoked > end) {
             let reason = match (is_written, failed_write(record, key, o)) {
                 (true, _) => Reason::Early,
                 (false, Some(write)) => Reason::Aborted(write),
@@ -117,16 +124,16 @@ fn reason<'a>(
         }
         // A read is stale if another write was acknowledged, or another value read, after the last write of its
         // value had ended.
-        let made = makers.iter().map(|w| w.returned.unwrap_or(u64::MAX)).max().unwrap_or(0);
+        let last_set_at = setters.iter().map(|w| w.returned.unwrap_or(u64::MAX)).max().unwrap_or(0);
         let other = |w: &Op| match w.call {
             Action::Read(v) => v != value,
             Action::Write(_) | Action::Swap(..) => !sets(w, value),
             Action::Missed(_) => false,
         };
-        let over = small.ops.iter().zip(&small.operations).filter(|(w, _)| {
-            other(w) && w.invoked >= made && w.returned.is_some_and(|t| t < op.invoked)
+        let overwriters = subset.ops.iter().zip(&subset.operations).filter(|(w, _)| {
+            other(w) && w.invoked >= last_set_at && w.returned.is_some_and(|t| t < op.invoked)
         });
-        if let Some((w, by)) = over.max_by_key(|(w, _)| w.returned) {
+        if let Some((w, by)) = overwriters.max_by_key(|(w, _)| w.returned) {
             let ago = op.invoked.saturating_sub(w.returned.unwrap_or(0));
             return Some((o, Reason::Stale(Stale { ago, by, order: None })));
         }
@@ -138,8 +145,8 @@ fn reason<'a>(
 fn failed_write<'a>(record: &'a Record, key: Key, found: &Operation) -> Option<&'a Operation> {
     let found = found_value(found)?;
     let mut writes = record.operations.iter().filter(|o| match o.call {
-        Call::Write { key: of, value } | Call::Cas { key: of, to: value, .. } => {
-            (of, value) == (key, found)
+        Call::Write { key: write_key, value } | Call::Cas { key: write_key, to: value, .. } => {
+            (write_key, value) == (key, found)
         }
         _ => false,
     });
@@ -150,25 +157,28 @@ fn failed_write<'a>(record: &'a Record, key: Key, found: &Operation) -> Option<&
 /// Finds a read that returns a value although a later one was acknowledged before it. The order of the two values
 /// follows from other reads: a client read the first value before a client read the second. Each value was written
 /// once.
-fn came_back<'a>(small: &Register<'a>, all: &Register) -> Option<(&'a Operation, Reason<'a>)> {
-    let reads: Vec<_> = small
+fn find_reappearing_value<'a>(
+    subset: &Register<'a>,
+    all: &Register,
+) -> Option<(&'a Operation, Reason<'a>)> {
+    let reads: Vec<_> = subset
         .ops
         .iter()
-        .zip(&small.operations)
+        .zip(&subset.operations)
         .filter_map(|(op, o)| match op.call {
             Action::Read(value) => Some((value, op.invoked, op.returned?, *o)),
             _ => None,
         })
         .collect();
-    let once = |value| {
+    let is_set_once = |value| {
         let sets =
             |op: &&Op| matches!(op.call, Action::Write(v) | Action::Swap(_, v) if v == value);
         all.ops.iter().filter(sets).count() == 1
     };
     for (value, invoked, _, o) in &reads {
-        for (op, by) in small.ops.iter().zip(&small.operations) {
+        for (op, by) in subset.ops.iter().zip(&subset.operations) {
             let (Action::Write(other), Some(end)) = (op.call, op.returned) else { continue };
-            if other == *value || end >= *invoked || !once(*value) || !once(other) {
+            if other == *value || end >= *invoked || !is_set_once(*value) || !is_set_once(other) {
                 continue;
             }
             let pairs = reads.iter().flat_map(|a| reads.iter().map(move |b| (a, b)));
@@ -183,7 +193,7 @@ fn came_back<'a>(small: &Register<'a>, all: &Register) -> Option<(&'a Operation,
 
 /// Finds a value that was replaced more often than it can have been set in the same time, such as a lock that was
 /// acquired more often than released. A full proof may need hundreds of operations.
-fn too_often(register: &Register, at: usize) -> Option<TooOften> {
+fn find_excess_swaps(register: &Register, at: usize) -> Option<ExcessSwaps> {
     let (Action::Swap(value, _), Some(end)) = (register.ops[at].call, register.ops[at].returned)
     else {
         return None;
@@ -206,5 +216,5 @@ fn too_often(register: &Register, at: usize) -> Option<TooOften> {
         (times > set + 1).then_some((*from, times, set))
     })?;
     let value = found_value(register.operations[at]);
-    Some(TooOften { from: Time(from), to: Time(end), value, found: times, set })
+    Some(ExcessSwaps { from: Time(from), to: Time(end), value, found: times, set })
 }

@@ -2,14 +2,14 @@
 //! compare-and-set, the zones of the values decide. If the register is not linearizable, the operations on two
 //! values prove it.
 
-use super::gather::{Numbered, Touched};
+use super::gather::{Accesses, NumberedAccesses};
 use super::model::Op;
 use super::numbers::Numbers;
-use super::zones::{self, Gathered, LEAPS, Plain, Zones};
+use super::zones::{self, CULPRIT_ROUNDS, PlainVerdict, ValueZones, Zones};
 
 /// Result of the fast check.
 #[derive(Debug)]
-pub(super) enum Glance {
+pub(super) enum FastVerdict {
     Linearizable,
     /// A subset of the operations that has no linearization, and their indexes. The subset and the whole history
     /// become illegal at the same return.
@@ -18,32 +18,32 @@ pub(super) enum Glance {
 }
 
 /// Checks a register with this initial value.
-pub(super) fn fast_path(all: Touched, initial: Option<i64>) -> (Numbered, Glance) {
-    let mut zones = Gathered::default();
+pub(super) fn fast_path(all: Accesses, initial: Option<i64>) -> (NumberedAccesses, FastVerdict) {
+    let mut zones = ValueZones::default();
     let all = all.numbered(initial, |op| zones.add(op));
-    let told = told(&all, zones);
-    (all, told)
+    let verdict = decide(&all, zones);
+    (all, verdict)
 }
 
-fn told(all: &Numbered, mut zones: Gathered) -> Glance {
-    for _ in 0..LEAPS {
-        let (a, b) = match zones.judged() {
-            Plain::Linearizable => return Glance::Linearizable,
-            Plain::Broken(a, b) => (a, b),
-            Plain::Undecided => break,
+fn decide(all: &NumberedAccesses, mut zones: ValueZones) -> FastVerdict {
+    for _ in 0..CULPRIT_ROUNDS {
+        let (a, b) = match zones.verdict() {
+            PlainVerdict::Linearizable => return FastVerdict::Linearizable,
+            PlainVerdict::Broken(a, b) => (a, b),
+            PlainVerdict::Undecided => break,
         };
-        let few = all.about([a, b]);
-        let mut values = Numbers::after(Some(0), few.len());
-        let mut number = |value| values.of(i64::from(value));
+        let subset = all.on_values([a, b]);
+        let mut values = Numbers::new(Some(0), subset.len());
+        let mut number = |value| values.number(i64::from(value));
         let renumbered =
             |(at, op): (usize, Op)| (Op { call: op.call.renumbered(&mut number), ..op }, at as u32);
-        let (ops, places): (Vec<Op>, Vec<u32>) = few.each().map(renumbered).unzip();
+        let (ops, indexes): (Vec<Op>, Vec<u32>) = subset.each().map(renumbered).unzip();
         let Zones::Broken(culprits) = zones::judge(&ops) else { break };
         let at = zones::first_broken(&ops, culprits);
-        let end = few.each().nth(at).and_then(|(at, op)| Some((op.returned?, at)));
-        if zones.was_fine([a, b], few.each(), all.each(), end) {
-            return Glance::Broken(ops, places);
+        let end = subset.each().nth(at).and_then(|(at, op)| Some((op.returned?, at)));
+        if zones.was_legal_before([a, b], subset.each(), all.each(), end) {
+            return FastVerdict::Broken(ops, indexes);
         }
     }
-    Glance::Undecided
+    FastVerdict::Undecided
 }

@@ -9,7 +9,7 @@ use foldhash::fast::RandomState;
 
 use super::model::{Action, Op, Value};
 use super::numbers::Numbers;
-use super::zones::is_on;
+use super::zones::accesses_any;
 use crate::check::view::is_counted;
 use crate::history::{Call, Key, Operation, Outcome, Record, Reply};
 use crate::parallel;
@@ -17,9 +17,9 @@ use crate::parallel;
 /// The effect of an operation on its register, with the register's own values or with numbers for them. There is one
 /// for each operation of the history, so it is kept small.
 #[derive(Debug, Clone, Copy)]
-struct Touch {
+struct Access {
     invoked: u64,
-    /// Valid only if `settled`.
+    /// Valid only if `has_returned`.
     returned: u64,
     /// The value that was found, or the value that was set if none was found.
     value: i64,
@@ -29,7 +29,7 @@ struct Touch {
     at: u32,
     kind: Kind,
     /// Whether the outcome is known.
-    settled: bool,
+    has_returned: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -41,9 +41,9 @@ enum Kind {
     Missed,
 }
 
-impl Touch {
+impl Access {
     /// The key and the effect of an operation; `None` if it failed or does not access a register.
-    fn of(at: usize, o: &Operation) -> Option<(Key, Touch)> {
+    fn from_operation(at: usize, o: &Operation) -> Option<(Key, Access)> {
         let (key, kind, value, to) = match (&o.call, &o.outcome) {
             (_, Outcome::Fail(_)) => return None,
             (Call::Read { key }, Outcome::Ok(Reply::Value(found))) => match found {
@@ -58,16 +58,16 @@ impl Touch {
             _ => return None,
         };
         let returned = o.returned.filter(|_| o.outcome.is_ok());
-        let touch = Touch {
+        let access = Access {
             invoked: o.invoked.0,
             returned: returned.map_or(0, |t| t.0),
             value,
             to,
             at: at as u32,
             kind,
-            settled: returned.is_some(),
+            has_returned: returned.is_some(),
         };
-        Some((*key, touch))
+        Some((*key, access))
     }
 
     /// Replaces the values by numbers. Returns false if the operation must be ignored: a read that found nothing
@@ -75,10 +75,10 @@ impl Touch {
     fn number(&mut self, values: &mut Numbers) -> bool {
         match self.kind {
             Kind::FoundNothing => return values.unset,
-            Kind::Swapped => self.to = values.of(self.to).into(),
+            Kind::Swapped => self.to = values.number(self.to).into(),
             Kind::Found | Kind::Set | Kind::Missed => {}
         }
-        self.value = values.of(self.value).into();
+        self.value = values.number(self.value).into();
         true
     }
 
@@ -91,32 +91,32 @@ impl Touch {
             Kind::Missed => Action::Missed(value),
             Kind::Swapped => Action::Swap(value, self.to as Value),
         };
-        Op { call, invoked: self.invoked, returned: self.settled.then_some(self.returned) }
+        Op { call, invoked: self.invoked, returned: self.has_returned.then_some(self.returned) }
     }
 }
 
 /// The operations on one register, in order of invocation. They are stored in chunks, so that growth never moves
 /// them.
 #[derive(Debug, Default)]
-pub(super) struct Touched(Vec<Vec<Touch>>);
+pub(super) struct Accesses(Vec<Vec<Access>>);
 
 /// The size of a chunk.
-const PIECE: usize = 1 << 10;
+const CHUNK_LEN: usize = 1 << 10;
 
 /// The operations on each register, in key order.
-pub(super) fn gather(record: &Record) -> Vec<(Key, Touched)> {
+pub(super) fn gather(record: &Record) -> Vec<(Key, Accesses)> {
     let parts = parallel::parts(record.operations.len(), |part| {
-        let mut registers: HashMap<Key, Touched, RandomState> = HashMap::default();
+        let mut registers: HashMap<Key, Accesses, RandomState> = HashMap::default();
         for (at, o) in part.clone().zip(&record.operations[part]).filter(|(_, o)| is_counted(o)) {
-            if let Some((key, touch)) = Touch::of(at, o) {
-                registers.entry(key).or_default().add(touch);
+            if let Some((key, access)) = Access::from_operation(at, o) {
+                registers.entry(key).or_default().add(access);
             }
         }
         registers
     });
-    let mut registers: BTreeMap<Key, Touched> = BTreeMap::new();
-    for (key, touches) in parts.into_iter().flatten() {
-        registers.entry(key).or_default().0.extend(touches.0);
+    let mut registers: BTreeMap<Key, Accesses> = BTreeMap::new();
+    for (key, accesses) in parts.into_iter().flatten() {
+        registers.entry(key).or_default().0.extend(accesses.0);
     }
     registers.into_iter().collect()
 }
@@ -128,42 +128,46 @@ pub(crate) struct Register<'a> {
     pub ops: Vec<Op>,
 }
 
-impl Touched {
-    fn add(&mut self, touch: Touch) {
+impl Accesses {
+    fn add(&mut self, access: Access) {
         match self.0.last_mut() {
-            Some(last) if last.len() < PIECE => last.push(touch),
-            None => self.0.push(vec![touch]),
+            Some(last) if last.len() < CHUNK_LEN => last.push(access),
+            None => self.0.push(vec![access]),
             Some(_) => {
-                let mut next = Vec::with_capacity(PIECE);
-                next.push(touch);
+                let mut next = Vec::with_capacity(CHUNK_LEN);
+                next.push(access);
                 self.0.push(next);
             }
         }
     }
 
-    /// Replaces values by numbers, for a register with this initial value, and calls `see` for each operation.
-    pub fn numbered(mut self, initial: Option<i64>, mut see: impl FnMut(&Op)) -> Numbered {
-        let mut values = Numbers::after(initial, self.0.iter().map(Vec::len).sum());
-        let mut number = |touch: &mut Touch| {
-            let counts = touch.number(&mut values);
-            if counts {
-                see(&touch.op());
+    /// Replaces values by numbers, for a register with this initial value, and calls `visit` for each operation.
+    pub fn numbered(
+        mut self,
+        initial: Option<i64>,
+        mut visit: impl FnMut(&Op),
+    ) -> NumberedAccesses {
+        let mut values = Numbers::new(initial, self.0.iter().map(Vec::len).sum());
+        let mut number = |access: &mut Access| {
+            let is_relevant = access.number(&mut values);
+            if is_relevant {
+                visit(&access.op());
             }
-            counts
+            is_relevant
         };
-        self.0.iter_mut().for_each(|piece| piece.retain_mut(&mut number));
-        Numbered(self.0)
+        self.0.iter_mut().for_each(|chunk| chunk.retain_mut(&mut number));
+        NumberedAccesses(self.0)
     }
 }
 
 /// Operations on one register with numbers for values; 0 is the initial value.
 #[derive(Debug)]
-pub(super) struct Numbered(Vec<Vec<Touch>>);
+pub(super) struct NumberedAccesses(Vec<Vec<Access>>);
 
-impl Numbered {
+impl NumberedAccesses {
     /// Each operation with its index in the history.
     pub fn each(&self) -> impl Iterator<Item = (usize, Op)> {
-        self.0.iter().flatten().map(|touch| (touch.at as usize, touch.op()))
+        self.0.iter().flatten().map(|access| (access.at as usize, access.op()))
     }
 
     pub fn len(&self) -> usize {
@@ -172,51 +176,51 @@ impl Numbered {
 
     /// The operations on two values of a register that is only read and written. Before each of them, the result
     /// also has the last write that had certainly finished by then, so that a report can name the expected value.
-    pub fn about(&self, values: [Value; 2]) -> Numbered {
-        let (mut few, mut set) = (vec![], vec![]);
-        for touch in self.0.iter().flatten() {
-            if is_on(touch.op().call, values) {
-                few.extend(
-                    set.iter().rev().find(|set: &&&Touch| set.returned < touch.invoked).copied(),
+    pub fn on_values(&self, values: [Value; 2]) -> NumberedAccesses {
+        let (mut subset, mut set) = (vec![], vec![]);
+        for access in self.0.iter().flatten() {
+            if accesses_any(access.op().call, values) {
+                subset.extend(
+                    set.iter().rev().find(|set: &&&Access| set.returned < access.invoked).copied(),
                 );
-                few.push(*touch);
+                subset.push(*access);
             }
-            if touch.settled && matches!(touch.kind, Kind::Set) {
-                set.push(touch);
+            if access.has_returned && matches!(access.kind, Kind::Set) {
+                set.push(access);
             }
         }
-        few.sort_unstable_by_key(|touch| touch.at);
-        few.dedup_by_key(|touch| touch.at);
-        Numbered(vec![few])
+        subset.sort_unstable_by_key(|access| access.at);
+        subset.dedup_by_key(|access| access.at);
+        NumberedAccesses(vec![subset])
     }
 
     /// The operations and their indexes in the history.
     pub fn ops(self) -> (Vec<Op>, Vec<u32>) {
-        let (mut ops, mut places) =
+        let (mut ops, mut indexes) =
             (Vec::with_capacity(self.len()), Vec::with_capacity(self.len()));
-        for touch in self.0.into_iter().flatten() {
-            ops.push(touch.op());
-            places.push(touch.at);
+        for access in self.0.into_iter().flatten() {
+            ops.push(access.op());
+            indexes.push(access.at);
         }
-        (ops, places)
+        (ops, indexes)
     }
 }
 
 impl<'a> Register<'a> {
     /// The operations on one register with this initial value.
-    pub fn of(record: &'a Record, key: Key, initial: Option<i64>) -> Register<'a> {
-        let mut own = Touched::default();
+    pub fn from_record(record: &'a Record, key: Key, initial: Option<i64>) -> Register<'a> {
+        let mut accesses = Accesses::default();
         for (at, o) in record.operations.iter().enumerate().filter(|(_, o)| is_counted(o)) {
-            let touch = Touch::of(at, o).filter(|(of, _)| *of == key);
-            touch.into_iter().for_each(|(_, touch)| own.add(touch));
+            let access = Access::from_operation(at, o).filter(|(access_key, _)| *access_key == key);
+            access.into_iter().for_each(|(_, access)| accesses.add(access));
         }
-        let (ops, places) = own.numbered(initial, |_| {}).ops();
-        Register::at(record, &places, ops)
+        let (ops, indexes) = accesses.numbered(initial, |_| {}).ops();
+        Register::from_indexes(record, &indexes, ops)
     }
 
     /// The operations at these indexes.
-    pub fn at(record: &'a Record, places: &[u32], ops: Vec<Op>) -> Register<'a> {
-        let operations = places.iter().map(|at| &record.operations[*at as usize]).collect();
+    pub fn from_indexes(record: &'a Record, indexes: &[u32], ops: Vec<Op>) -> Register<'a> {
+        let operations = indexes.iter().map(|at| &record.operations[*at as usize]).collect();
         Register { operations, ops }
     }
 }

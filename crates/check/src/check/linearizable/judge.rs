@@ -18,19 +18,19 @@ pub fn judge_touches(
     touches: impl Iterator<Item = (Option<i64>, Option<i64>, u64, Option<u64>)>,
     budget: &mut Budget,
 ) -> Answer {
-    let (mut values, mut places, mut ops) =
-        (Numbers::after(Some(initial), touches.size_hint().0), vec![], vec![]);
+    let (mut values, mut indexes, mut ops) =
+        (Numbers::new(Some(initial), touches.size_hint().0), vec![], vec![]);
     for (place, (found, set, invoked, returned)) in touches.enumerate() {
-        let action = match (found.map(|v| values.of(v)), set.map(|v| values.of(v))) {
+        let action = match (found.map(|v| values.number(v)), set.map(|v| values.number(v))) {
             (Some(found), Some(set)) => Action::Swap(found, set),
             (Some(found), None) => Action::Read(found),
             (None, Some(set)) => Action::Write(set),
             (None, None) => continue,
         };
-        places.push(place);
+        indexes.push(place);
         ops.push(Op { call: action, invoked, returned });
     }
-    let place = |at: usize| places.get(at).copied().unwrap_or(0);
+    let place = |at: usize| indexes.get(at).copied().unwrap_or(0);
     match judge(ops, budget) {
         Answer::No(at) => Answer::No(place(at)),
         Answer::GaveUp(at) => Answer::GaveUp(place(at)),
@@ -65,28 +65,30 @@ pub(super) fn search(mut ops: Vec<Op>, budget: &mut Budget) -> Answer {
     for op in ops.iter_mut().filter(|_| !budget.proves()) {
         op.call = op.call.renumbered(number);
     }
-    let mut own = budget.remembering(budget.bytes(MEMORY));
-    let answer = objects::search(&Cell, &ops, &mut own);
-    budget.steps = own.steps;
+    let mut search_budget = budget.remembering(budget.bytes(MEMORY));
+    let answer = objects::search(&Cell, &ops, &mut search_budget);
+    budget.steps = search_budget.steps;
     answer
 }
 
 /// Limits for trying every order: operations, then steps.
-pub(super) const FEW: usize = 16;
-const FEW_STEPS: u64 = 200;
+pub(super) const BRUTE_FORCE_OPS: usize = 16;
+const BRUTE_FORCE_STEPS: u64 = 200;
 
 /// Whether the operations are known to have no linearization.
 pub(super) fn is_illegal(ops: &[Op], budget: &mut Budget) -> bool {
     // For a few operations, trying every order is faster than preparing a better algorithm.
-    let few = (ops.len() <= FEW).then(|| proof::explains(&Cell, ops, FEW_STEPS)).flatten();
-    if let Some(is_legal) = few {
+    let brute_force = (ops.len() <= BRUTE_FORCE_OPS)
+        .then(|| proof::explains(&Cell, ops, BRUTE_FORCE_STEPS))
+        .flatten();
+    if let Some(is_legal) = brute_force {
         return !is_legal;
     }
     match zones::judge(ops) {
         Zones::Linearizable => false,
         Zones::Broken(_) => true,
         Zones::Undecided => {
-            unset::is_there(ops) || matches!(search(ops.to_vec(), budget), Answer::No(_))
+            unset::exists(ops) || matches!(search(ops.to_vec(), budget), Answer::No(_))
         }
     }
 }

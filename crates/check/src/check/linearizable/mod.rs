@@ -7,9 +7,23 @@
 //!
 //! Counters, sets, logs and queues of a drill have models of their own ([`objects`](super::objects)).
 //!
-//! If each value is set once, as in firedrill's own workload, zones decide in O(n log n), regardless of the number
-//! of operations in flight or of unknown outcome. Other histories need a search with bounded time and memory. If it
+//! # Algorithms
+//!
+//! firedrill's workload writes each value once, so a read identifies its write. Then `zones` decides in O(n log n),
+//! regardless of the number of operations in flight or of unknown outcome, where a search takes minutes or gives up.
+//! Property tests compare its conflicts with a search over all orders. Without compare-and-set, `fast_path` suffices.
+//!
+//! Other clients, and histories of other tools, repeat values. For those, `unset` first looks for values that were read
+//! and never written. Then the general [search](super::objects::search()) runs, with bounded time and memory. If it
 //! exceeds a bound, the check is inconclusive and reports how far the search got.
+//!
+//! Memory access limits the speed on a long history. So `gather` first copies the operations of each register together,
+//! in one pass on all processors. Then the registers are judged in parallel.
+//!
+//! # Evidence
+//!
+//! The operations in a finding are judged again by themselves (`explain`). `shrink` reduces them only by steps that
+//! keep a correct history correct, and [`explanation`](super::explanation) draws the result.
 
 mod explain;
 mod fast_path;
@@ -21,12 +35,12 @@ mod reason;
 #[cfg(test)]
 mod search_tests;
 mod shrink;
+mod text;
 mod unset;
-mod words;
 mod zones;
 
-use fast_path::{Glance, fast_path};
-use gather::{Register, Touched, gather};
+use fast_path::{FastVerdict, fast_path};
+use gather::{Accesses, Register, gather};
 use judge::judge;
 
 use super::linearized::Linearized;
@@ -82,7 +96,7 @@ impl Check for Linearizable {
 }
 
 /// The verdict on one register.
-struct Judged<'a> {
+struct RegisterResult<'a> {
     operations: usize,
     answer: Answer,
     /// The operations if the register is not linearizable or undecided, else empty. If the register is only read and
@@ -96,48 +110,48 @@ impl Linearizable {
     fn registers(&self, scene: Scene) -> Finding {
         let Scene { record, names } = scene;
         let (mut n, mut registers, mut broken, mut undecided) = (0, 0, 0, 0);
-        let (mut first_broken, mut first_stuck, mut first_unproven) = (None, None, None);
+        let (mut first_broken, mut first_undecided, mut first_unproven) = (None, None, None);
         // Judges at most one register per processor at a time, because a search takes much memory.
-        let gathered = gather(record);
-        let budget = self.budget.shared_by(parallel::at_a_time().min(gathered.len()));
-        for (key, judged) in
-            parallel::each(gathered, |(key, all)| (key, self.one(record, key, all, budget)))
-        {
-            n += judged.operations;
-            registers += usize::from(judged.operations > 0);
-            match judged.answer {
+        let by_key = gather(record);
+        let budget = self.budget.shared_by(parallel::at_a_time().min(by_key.len()));
+        for (key, result) in parallel::each(by_key, |(key, all)| {
+            (key, self.judge_register(record, key, all, budget))
+        }) {
+            n += result.operations;
+            registers += usize::from(result.operations > 0);
+            match result.answer {
                 Answer::Yes => {}
                 Answer::Unproven(why) => drop(first_unproven.get_or_insert((key, why))),
                 Answer::No(at) => {
                     broken += 1;
-                    first_broken.get_or_insert((key, judged, at));
+                    first_broken.get_or_insert((key, result, at));
                 }
                 Answer::GaveUp(at) => {
                     undecided += 1;
-                    first_stuck.get_or_insert((key, judged, at));
+                    first_undecided.get_or_insert((key, result, at));
                 }
             }
         }
         if n == 0 {
-            return Finding::new(Code::NoOperations, words::not_used(names));
+            return Finding::new(Code::NoOperations, text::not_used(names));
         }
-        let finding = match (first_broken, first_stuck) {
-            (Some((key, judged, at)), _) => {
-                let mut finding = explain::finding(scene, key, &judged, at, budget);
+        let finding = match (first_broken, first_undecided) {
+            (Some((key, result, at)), _) => {
+                let mut finding = explain::finding(scene, key, &result, at, budget);
                 if broken > 1 {
-                    finding.summary += &words::more_broken(broken - 1, names);
+                    finding.summary += &text::more_broken(broken - 1, names);
                 }
                 finding
             }
-            (None, Some((key, judged, at))) => {
-                let mut finding = stuck(scene, key, &judged, at, budget);
+            (None, Some((key, result, at))) => {
+                let mut finding = undecided_finding(scene, key, &result, at, budget);
                 if registers > 1 {
-                    finding.summary += &words::others(registers - undecided, registers);
+                    finding.summary += &text::others(registers - undecided, registers);
                 }
                 finding
             }
             (None, None) if !self.is_observed(record) => {
-                Finding::new(Code::NoReads, words::no_read(names))
+                Finding::new(Code::NoReads, text::no_read(names))
             }
             (None, None) => Linearized {
                 operations: n,
@@ -165,34 +179,48 @@ impl Linearizable {
         })
     }
 
-    fn one<'a>(&self, record: &'a Record, key: Key, all: Touched, budget: Budget) -> Judged<'a> {
-        let (all, told) = fast_path(all, self.initial);
+    fn judge_register<'a>(
+        &self,
+        record: &'a Record,
+        key: Key,
+        all: Accesses,
+        budget: Budget,
+    ) -> RegisterResult<'a> {
+        let (all, verdict) = fast_path(all, self.initial);
         let (operations, mut left) = (all.len(), budget);
-        let (ops, few) = match told {
-            Glance::Linearizable if !budget.proves() => {
+        let (ops, subset) = match verdict {
+            FastVerdict::Linearizable if !budget.proves() => {
                 let register = Register::default();
-                return Judged { operations, answer: Answer::Yes, register, left };
+                return RegisterResult { operations, answer: Answer::Yes, register, left };
             }
-            Glance::Broken(ops, places) => (ops.clone(), Some(Register::at(record, &places, ops))),
-            Glance::Linearizable | Glance::Undecided => (all.ops().0, None),
+            FastVerdict::Broken(ops, indexes) => {
+                (ops.clone(), Some(Register::from_indexes(record, &indexes, ops)))
+            }
+            FastVerdict::Linearizable | FastVerdict::Undecided => (all.ops().0, None),
         };
         let answer = judge(ops, &mut left);
         let register = match answer {
             Answer::Yes | Answer::Unproven(_) => Register::default(),
             Answer::No(_) | Answer::GaveUp(_) => {
-                few.unwrap_or_else(|| Register::of(record, key, self.initial))
+                subset.unwrap_or_else(|| Register::from_record(record, key, self.initial))
             }
         };
-        Judged { operations, answer, register, left }
+        RegisterResult { operations, answer, register, left }
     }
 }
 
 /// The finding for an undecided register: how far it is known to be linearizable.
-fn stuck(scene: Scene, key: Key, judged: &Judged, at: usize, budget: Budget) -> Finding {
-    let reached = budget.reached(&judged.left);
-    let finding = Finding::new(Code::LimitReached, words::undecided(key, &reached, scene.names))
+fn undecided_finding(
+    scene: Scene,
+    key: Key,
+    result: &RegisterResult,
+    at: usize,
+    budget: Budget,
+) -> Finding {
+    let reached = budget.reached(&result.left);
+    let finding = Finding::new(Code::LimitReached, text::undecided(key, &reached, scene.names))
         .about(format!("k{key}"));
-    let register = &judged.register;
+    let register = &result.register;
     let Some((op, o)) = register.ops.get(at).zip(register.operations.get(at)) else {
         return finding;
     };
@@ -200,9 +228,9 @@ fn stuck(scene: Scene, key: Key, judged: &Judged, at: usize, budget: Budget) -> 
     let returned = register.ops.iter().map(|op| op.returned).enumerate();
     let before = returned.filter(|(i, t)| t.is_some() && (*t, *i) < end).count();
     finding
-        .with_evidence([words::known(before, register.ops.len())])
+        .with_evidence([text::known(before, register.ops.len())])
         .with_operations(scene, [*o])
-        .with_evidence([words::EASIER.to_string()])
+        .with_evidence([text::EASIER_HINT.to_string()])
 }
 
 #[cfg(test)]

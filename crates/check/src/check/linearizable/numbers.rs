@@ -10,7 +10,7 @@ pub(super) struct Numbers {
     /// The numbers of small values, indexed by value. 0: not assigned yet.
     small: Vec<u32>,
     /// Values below this limit are in `small`, all others in `others`.
-    large: usize,
+    small_limit: usize,
     others: HashMap<i64, u32, RandomState>,
     initial: Option<i64>,
     next: u32,
@@ -21,10 +21,10 @@ pub(super) struct Numbers {
 impl Numbers {
     /// Numbers for a register with this initial value. `operations` is an estimate that sets the limit for small
     /// values.
-    pub fn after(initial: Option<i64>, operations: usize) -> Numbers {
+    pub fn new(initial: Option<i64>, operations: usize) -> Numbers {
         Numbers {
             small: vec![],
-            large: 8 * operations,
+            small_limit: 8 * operations,
             others: HashMap::default(),
             initial,
             next: 1,
@@ -33,11 +33,11 @@ impl Numbers {
     }
 
     /// The number of this value; assigns one if needed.
-    pub fn of(&mut self, value: i64) -> u32 {
+    pub fn number(&mut self, value: i64) -> u32 {
         if self.initial == Some(value) {
             return 0;
         }
-        let number = match usize::try_from(value).ok().filter(|at| *at < self.large) {
+        let number = match usize::try_from(value).ok().filter(|at| *at < self.small_limit) {
             Some(at) => {
                 if at >= self.small.len() {
                     self.small.resize((at + 1).next_power_of_two(), 0);
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn values_get_unique_numbers() {
-        let mut numbers = Numbers::after(None, 5);
+        let mut numbers = Numbers::new(None, 5);
         let values: Vec<i64> = (0..1000).map(|n| (n - 500) << 40).collect();
-        let given: Vec<u32> = values.iter().map(|value| numbers.of(*value)).collect();
-        assert_eq!(given, (1..=1000).collect::<Vec<_>>());
-        assert_eq!(values.iter().map(|value| numbers.of(*value)).collect::<Vec<_>>(), given);
-        let mut numbers = Numbers::after(Some(7), 1);
-        assert_eq!([7, 8, 7, 9, -1, 8].map(|value| numbers.of(value)), [0, 1, 0, 2, 3, 1]);
+        let assigned: Vec<u32> = values.iter().map(|value| numbers.number(*value)).collect();
+        assert_eq!(assigned, (1..=1000).collect::<Vec<_>>());
+        assert_eq!(values.iter().map(|value| numbers.number(*value)).collect::<Vec<_>>(), assigned);
+        let mut numbers = Numbers::new(Some(7), 1);
+        assert_eq!([7, 8, 7, 9, -1, 8].map(|value| numbers.number(value)), [0, 1, 0, 2, 3, 1]);
     }
 }

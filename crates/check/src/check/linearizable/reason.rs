@@ -14,7 +14,7 @@ pub enum Reason<'a> {
     /// It found an old value.
     Stale(Stale<'a>),
     /// A value was replaced more often than it was set.
-    TooOften(TooOften),
+    ExcessSwaps(ExcessSwaps),
     /// Only a search shows that no order is valid.
     Unexplained,
 }
@@ -30,7 +30,7 @@ pub struct Stale<'a> {
 }
 
 /// More operations replaced a value in an interval than can have set it.
-pub struct TooOften {
+pub struct ExcessSwaps {
     /// The start of the interval.
     pub from: Time,
     /// Its end.
@@ -51,7 +51,7 @@ impl Reason<'_> {
             Reason::Invented => Code::Phantom,
             Reason::Aborted(_) => Code::AbortedRead,
             Reason::Stale(_) => Code::StaleRead,
-            Reason::TooOften(_) | Reason::Unexplained => Code::NotLinearizable,
+            Reason::ExcessSwaps(_) | Reason::Unexplained => Code::NotLinearizable,
         }
     }
 }

@@ -13,8 +13,9 @@ use crate::check::objects::{Answer, alone, proof};
 /// The history up to `end`. An operation that returned later is of unknown outcome; if it only observes, it is left
 /// out.
 fn until(ops: &[Op], end: (u64, usize)) -> Vec<Op> {
-    let seen = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
-    let cut = seen.map(|(i, op)| Op { returned: op.returned.filter(|t| (*t, i) <= end), ..*op });
+    let invoked_ops = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
+    let cut =
+        invoked_ops.map(|(i, op)| Op { returned: op.returned.filter(|t| (*t, i) <= end), ..*op });
     let sets = |op: &Op| matches!(op.call, Action::Write(_) | Action::Swap(..));
     cut.filter(|op| op.returned.is_some() || sets(op)).collect()
 }
@@ -39,7 +40,7 @@ fn budget() -> Budget {
 }
 
 /// Asserts that a valid order is found if and only if the operations are linearizable.
-fn is_proven(ops: &[Op], expected: Answer) {
+fn assert_proven(ops: &[Op], expected: Answer) {
     if let Some(order) = zones::order(ops) {
         assert!(proof::holds(&Cell, ops, &order), "{order:?} of {ops:?}");
     }
@@ -89,9 +90,9 @@ proptest! {
 }
 
 /// A small random number generator for many cheap cases (splitmix64).
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -102,17 +103,17 @@ impl Chance {
 }
 
 /// Runs of a correct register with a few changed results, so that violations appear late or never.
-fn nearly_correct(chance: &mut Chance) -> Vec<Op> {
-    let n = 2 + chance.below(9);
-    let values = 1 + chance.below(4);
-    let long = 1 + chance.below(24);
+fn nearly_correct(rng: &mut Rng) -> Vec<Op> {
+    let n = 2 + rng.below(9);
+    let values = 1 + rng.below(4);
+    let long = 1 + rng.below(24);
     let (mut value, mut ops) = (0u32, vec![]);
     for i in 0..n {
-        let at = 100 + i * 4 + chance.below(4);
-        let v = chance.below(values + 1) as u32;
-        let unknown = chance.below(4) == 0;
-        let happens = !unknown || chance.below(2) == 0;
-        let mut action = match chance.below(6) {
+        let at = 100 + i * 4 + rng.below(4);
+        let v = rng.below(values + 1) as u32;
+        let unknown = rng.below(4) == 0;
+        let happens = !unknown || rng.below(2) == 0;
+        let mut action = match rng.below(6) {
             0 | 1 => Action::Read(value),
             2 | 3 => Action::Write(v),
             4 => Action::Swap(value, v),
@@ -122,8 +123,8 @@ fn nearly_correct(chance: &mut Chance) -> Vec<Op> {
         if let (true, Action::Write(v) | Action::Swap(_, v)) = (happens, action) {
             value = v;
         }
-        if chance.below(7) == 0 {
-            let other = chance.below(values + 1) as u32;
+        if rng.below(7) == 0 {
+            let other = rng.below(values + 1) as u32;
             action = match action {
                 Action::Read(_) => Action::Read(other),
                 Action::Write(_) => Action::Write(other),
@@ -132,7 +133,7 @@ fn nearly_correct(chance: &mut Chance) -> Vec<Op> {
             };
         }
         let observes = matches!(action, Action::Read(_) | Action::Missed(_));
-        let (invoked, returned) = (at - chance.below(long), at + chance.below(long));
+        let (invoked, returned) = (at - rng.below(long), at + rng.below(long));
         ops.push(Op {
             call: action,
             invoked,
@@ -141,47 +142,47 @@ fn nearly_correct(chance: &mut Chance) -> Vec<Op> {
     }
     // Shuffle.
     for i in (1..ops.len()).rev() {
-        ops.swap(i, chance.below(i as u64 + 1) as usize);
+        ops.swap(i, rng.below(i as u64 + 1) as usize);
     }
     ops
 }
 
-fn random(chance: &mut Chance) -> Vec<Op> {
-    let n = 1 + chance.below(8);
-    let values = 1 + chance.below(4);
-    let (span, long) = (1 + chance.below(40), 1 + chance.below(30));
-    let kinds = 4 + chance.below(5);
+fn random(rng: &mut Rng) -> Vec<Op> {
+    let n = 1 + rng.below(8);
+    let values = 1 + rng.below(4);
+    let (span, long) = (1 + rng.below(40), 1 + rng.below(30));
+    let kinds = 4 + rng.below(5);
     (0..n)
         .map(|_| {
-            let (a, b) = (chance.below(values + 1) as u32, chance.below(values + 1) as u32);
-            let action = match chance.below(kinds) {
+            let (a, b) = (rng.below(values + 1) as u32, rng.below(values + 1) as u32);
+            let action = match rng.below(kinds) {
                 0 | 4 => Action::Read(a),
                 1 | 5 => Action::Write(a),
                 2 | 6 | 7 => Action::Swap(a, b),
                 _ => Action::Missed(a),
             };
             let observes = matches!(action, Action::Read(_) | Action::Missed(_));
-            let invoked = chance.below(span);
-            let known = observes || chance.below(4) > 0;
-            Op { call: action, invoked, returned: known.then_some(invoked + chance.below(long)) }
+            let invoked = rng.below(span);
+            let known = observes || rng.below(4) > 0;
+            Op { call: action, invoked, returned: known.then_some(invoked + rng.below(long)) }
         })
         .collect()
 }
 
 fn compare(from: u64, cases: u64) {
     for case in from..from + cases {
-        let mut chance = Chance(case);
+        let mut rng = Rng(case);
         let ops = match case % 2 {
-            0 => random(&mut chance),
-            _ => nearly_correct(&mut chance),
+            0 => random(&mut rng),
+            _ => nearly_correct(&mut rng),
         };
         let expected = expected(&ops);
-        is_proven(&ops, expected);
+        assert_proven(&ops, expected);
         assert_eq!(all(&ops), [expected; 3], "case {case}: {ops:?}");
     }
 }
 
-/// For more cases: `FIREDRILL_CASES=10000000 cargo test --release --lib search_tests`.
+/// For more cases: `FIREDRILL_CASES=10000000 cargo test --release -p firedrill-check --lib search_tests`.
 #[test]
 fn small_histories_match_brute_force() {
     compare(0, cases(10_000).cases.into());
@@ -219,7 +220,7 @@ fn many_unknown_writes_do_not_slow_down_the_search() {
 
 #[test]
 fn search_gives_up_when_budget_is_spent() {
-    let ops = nearly_correct(&mut Chance(1));
+    let ops = nearly_correct(&mut Rng(1));
     let most = ops.len();
     assert!(matches!(search(ops, &mut Budget::of_steps(1)), Answer::GaveUp(at) if at < most));
 }

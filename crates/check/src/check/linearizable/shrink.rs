@@ -23,42 +23,42 @@ use std::time::{Duration, Instant};
 use foldhash::fast::RandomState;
 
 use super::Register;
-use super::judge::{FEW, is_illegal};
+use super::judge::{BRUTE_FORCE_OPS, is_illegal};
 use super::model::{Action, Op};
 use super::zones::{self, Zones};
 use crate::check::Budget;
 
 /// Time limit for shrinking. The history is a proof at any time.
-const LONGEST: Duration = Duration::from_secs(2);
+const TIME_LIMIT: Duration = Duration::from_secs(2);
 
 struct Shrinker<'a> {
     left: Register<'a>,
-    until: Instant,
+    deadline: Instant,
     budget: Budget,
 }
 
 pub(super) fn shrink<'a>(register: Register<'a>, budget: Budget) -> Register<'a> {
-    if let Some(alone) = from_nowhere(&register.ops) {
+    if let Some(alone) = find_unwritten_read(&register.ops) {
         let (operations, ops) = (vec![register.operations[alone]], vec![register.ops[alone]]);
         return Register { operations, ops };
     }
-    let (until, budget) = (budget.proof_by(LONGEST), budget.up_to(10_000_000));
-    let mut shrinker = Shrinker { left: register, until, budget };
+    let (deadline, budget) = (budget.proof_by(TIME_LIMIT), budget.up_to(10_000_000));
+    let mut shrinker = Shrinker { left: register, deadline, budget };
     if let Zones::Broken(culprits) = zones::judge(&shrinker.left.ops) {
         let mut others = vec![true; shrinker.left.ops.len()];
         culprits.into_iter().for_each(|op| others[op] = false);
         shrinker.try_without(&others);
     }
-    shrinker.try_the_last();
+    shrinker.try_last_returns();
     // If no sixteenth of the history can be removed, smaller parts are unlikely to be, and trying them all takes
     // long.
     let all = shrinker.left.ops.len();
     shrinker.shrink(all / 16);
-    let is_stuck = all > FEW && shrinker.left.ops.len() == all;
+    let is_stuck = all > BRUTE_FORCE_OPS && shrinker.left.ops.len() == all;
     if !is_stuck {
         shrinker.shrink(0);
     }
-    if shrinker.left.ops.len() > FEW && shrinker.try_late_beginnings() || is_stuck {
+    if shrinker.left.ops.len() > BRUTE_FORCE_OPS && shrinker.try_suffixes() || is_stuck {
         shrinker.shrink(0);
     }
     shrinker.left
@@ -69,60 +69,61 @@ impl Shrinker<'_> {
     fn shrink(&mut self, finest: usize) {
         let mut chunk = match self.left.ops.len() {
             // Half of a short history can rarely be removed.
-            ..=FEW => 1,
+            ..=BRUTE_FORCE_OPS => 1,
             many => many.div_ceil(2),
         };
         // The number of single operations tried since the last removal.
-        let mut stayed = 0;
+        let mut failed_attempts = 0;
         loop {
             let mut end = self.left.ops.len();
-            while end > 0 && !self.spent() {
+            while end > 0 && !self.is_exhausted() {
                 let (start, before) = (end.saturating_sub(chunk), self.left.ops.len());
                 let inside: Vec<bool> = (0..before).map(|i| (start..end).contains(&i)).collect();
                 self.try_without(&inside);
                 let left = self.left.ops.len();
-                stayed = if chunk == 1 && left == before { stayed + 1 } else { 0 };
-                if stayed >= left {
+                failed_attempts =
+                    if chunk == 1 && left == before { failed_attempts + 1 } else { 0 };
+                if failed_attempts >= left {
                     return;
                 }
                 end = start.min(left);
             }
-            if self.spent() || chunk / 2 < finest {
+            if self.is_exhausted() || chunk / 2 < finest {
                 return;
             }
             chunk = (chunk / 2).max(1);
         }
     }
 
-    fn spent(&self) -> bool {
-        self.budget.steps == 0 || Instant::now() >= self.until
+    fn is_exhausted(&self) -> bool {
+        self.budget.steps == 0 || Instant::now() >= self.deadline
     }
 
     /// The last operations to return usually cause the violation, so this tries them alone, with the operations they
     /// depend on.
-    fn try_the_last(&mut self) {
+    fn try_last_returns(&mut self) {
         let all = self.left.ops.len();
         let mut order: Vec<usize> =
             (0..all).filter(|i| self.left.ops[*i].returned.is_some()).collect();
         order.sort_by_key(|i| std::cmp::Reverse((self.left.ops[*i].returned, *i)));
-        let mut few = 1;
-        while few < all / 2 && !self.spent() && self.left.ops.len() == all {
+        let mut count = 1;
+        while count < all / 2 && !self.is_exhausted() && self.left.ops.len() == all {
             let mut others = vec![true; all];
-            order.iter().take(few).for_each(|i| others[*i] = false);
+            order.iter().take(count).for_each(|i| others[*i] = false);
             self.try_without(&others);
-            few *= 4;
+            count *= 4;
         }
     }
 
     /// Tries histories that start late, at an operation that set a value, each attempt twice as far back. Keeps the
     /// first one that is illegal.
-    fn try_late_beginnings(&mut self) -> bool {
+    fn try_suffixes(&mut self) -> bool {
         let returned = |i: usize| Some((self.left.ops[i].returned?, i));
         let setters = (0..self.left.ops.len()).filter(|i| self.left.ops[*i].call.sets().is_some());
         let mut setters: Vec<(u64, usize)> = setters.filter_map(returned).collect();
         setters.sort_unstable();
         let mut back = 1;
-        while back <= setters.len() && !self.spent() {
+        while back <= setters.len() && !self.is_exhausted() {
             let later = since(&self.left, setters[setters.len() - back].1);
             if later.ops.len() < self.left.ops.len() && self.is_illegal(&later.ops) {
                 self.left = later;
@@ -134,23 +135,23 @@ impl Shrinker<'_> {
     }
 
     fn is_illegal(&mut self, ops: &[Op]) -> bool {
-        let mut own = self.budget.up_to(500_000);
-        let (all, illegal) = (own.steps, is_illegal(ops, &mut own));
-        self.budget.steps -= all - own.steps;
+        let mut attempt_budget = self.budget.up_to(500_000);
+        let (all, illegal) = (attempt_budget.steps, is_illegal(ops, &mut attempt_budget));
+        self.budget.steps -= all - attempt_budget.steps;
         illegal
     }
 
     /// Removes those of the marked operations that may be removed, if the rest is still illegal.
     fn try_without(&mut self, marked: &[bool]) {
-        let stays = stays(&self.left.ops, marked);
-        if stays.iter().all(|stays| *stays) {
+        let retained = retained(&self.left.ops, marked);
+        if retained.iter().all(|retained| *retained) {
             return;
         }
-        let left = stays.iter().filter(|stays| **stays).count();
+        let left = retained.iter().filter(|retained| **retained).count();
         let (operations, ops) = (Vec::with_capacity(left), Vec::with_capacity(left));
         let mut smaller = Register { operations, ops };
         for (i, (op, o)) in self.left.ops.iter().zip(&self.left.operations).enumerate() {
-            if stays[i] {
+            if retained[i] {
                 smaller.operations.push(o);
                 smaller.ops.push(*op);
             }
@@ -162,14 +163,14 @@ impl Shrinker<'_> {
 }
 
 /// An operation that observed a value before any operation had set it. It is illegal by itself.
-fn from_nowhere(ops: &[Op]) -> Option<usize> {
+fn find_unwritten_read(ops: &[Op]) -> Option<usize> {
     let mut since: HashMap<u32, u64, RandomState> = HashMap::default();
     for (value, op) in ops.iter().filter_map(|op| Some((op.call.sets()?, op))) {
         let since = since.entry(value).or_insert(op.invoked);
         *since = op.invoked.min(*since);
     }
     let is_set = |value: u32, by: u64| since.get(&value).is_some_and(|since| *since <= by);
-    ops.iter().position(|op| match (Needs::of(op.call), op.returned) {
+    ops.iter().position(|op| match (Needs::new(op.call), op.returned) {
         // 0 is the initial value.
         (Some(Needs::Value(value)), Some(returned)) => value != 0 && !is_set(value, returned),
         _ => false,
@@ -181,12 +182,12 @@ fn since<'a>(register: &Register<'a>, first: usize) -> Register<'a> {
     let (from, mut later) = (register.ops[first], Register::default());
     for (i, (op, o)) in register.ops.iter().zip(&register.operations).enumerate() {
         let is_before = op.returned.is_some_and(|returned| returned < from.invoked);
-        let is_beside = from.returned.is_some_and(|returned| op.invoked <= returned);
+        let overlaps = from.returned.is_some_and(|returned| op.invoked <= returned);
         let op = match op.call.sets() {
             Some(value) if i == first => Op { call: Action::Write(value), ..*op },
             _ if is_before => continue,
-            Some(_) if is_beside => Op { returned: None, ..*op },
-            None if is_beside => continue,
+            Some(_) if overlaps => Op { returned: None, ..*op },
+            None if overlaps => continue,
             _ => *op,
         };
         later.operations.push(o);
@@ -203,7 +204,7 @@ enum Needs {
 }
 
 impl Needs {
-    fn of(action: Action) -> Option<Needs> {
+    fn new(action: Action) -> Option<Needs> {
         match action {
             Action::Read(value) | Action::Swap(value, _) => Some(Needs::Value(value)),
             Action::Missed(value) => Some(Needs::Other(value)),
@@ -231,7 +232,7 @@ struct Setters {
 }
 
 impl Setters {
-    fn of(ops: &[Op]) -> Setters {
+    fn new(ops: &[Op]) -> Setters {
         let mut all = Setters { known: Vec::with_capacity(ops.len()), ..Setters::default() };
         for (i, op) in ops.iter().enumerate() {
             match (op.call.sets(), op.returned, op.call) {
@@ -255,15 +256,15 @@ impl Setters {
             earliest = earliest.min(known.3);
             known.3 = earliest;
         }
-        for (own, _) in all.unknown.values_mut() {
-            own.sort_by_key(|i| ops[*i].invoked);
+        for (writes, _) in all.unknown.values_mut() {
+            writes.sort_by_key(|i| ops[*i].invoked);
         }
         all
     }
 
-    /// Calls `stay` for each operation that this observer may have observed.
-    fn observed(&mut self, ops: &[Op], observer: &Op, mut stay: impl FnMut(usize)) {
-        let Some(needs) = Needs::of(observer.call) else { return };
+    /// Calls `retain` for each operation that this observer may have observed.
+    fn observed(&mut self, ops: &[Op], observer: &Op, mut retain: impl FnMut(usize)) {
+        let Some(needs) = Needs::new(observer.call) else { return };
         let end = observer.returned.unwrap_or(u64::MAX);
         let meets = |i: usize| ops[i].call.sets().is_some_and(|v| needs.is_met_by(v));
         // Operations that returned before this time were overwritten before the observer was invoked.
@@ -274,7 +275,7 @@ impl Setters {
         let mut is_explained = false;
         let mut keep = |i| {
             is_explained = true;
-            stay(i);
+            retain(i);
         };
         for (_, i, _, earliest) in &self.known[from..] {
             if *earliest > end {
@@ -287,40 +288,40 @@ impl Setters {
         for i in self.swaps.iter().filter(|i| ops[**i].invoked <= end && meets(**i)) {
             keep(*i);
         }
-        for (value, (own, kept)) in &mut self.unknown {
+        for (value, (writes, kept)) in &mut self.unknown {
             // If another observer already claimed the write that this one could have observed, this one needs the
             // next write.
-            let could = own.first().is_some_and(|first| ops[*first].invoked <= end);
+            let is_observable = writes.first().is_some_and(|first| ops[*first].invoked <= end);
             if needs.is_met_by(*value)
-                && could
-                && let Some(next) = own.get(*kept)
+                && is_observable
+                && let Some(next) = writes.get(*kept)
             {
                 *kept += 1;
                 keep(*next);
             }
         }
-        newest.into_iter().for_each(&mut stay);
+        newest.into_iter().for_each(&mut retain);
         if let (Needs::Value(_), false) = (needs, is_explained) {
-            let gone = self.known[..from].iter().rev().find(|known| meets(known.1));
-            gone.into_iter().for_each(|known| stay(known.1));
+            let last_overwritten = self.known[..from].iter().rev().find(|known| meets(known.1));
+            last_overwritten.into_iter().for_each(|known| retain(known.1));
         }
     }
 }
 
 /// Which operations remain if the marked ones are to be removed.
-pub(super) fn stays(ops: &[Op], marked: &[bool]) -> Vec<bool> {
-    let mut stays: Vec<bool> = marked.iter().map(|marked| !marked).collect();
-    let mut setters = Setters::of(ops);
+pub(super) fn retained(ops: &[Op], marked: &[bool]) -> Vec<bool> {
+    let mut retained: Vec<bool> = marked.iter().map(|marked| !marked).collect();
+    let mut setters = Setters::new(ops);
     let mut observers = Vec::with_capacity(ops.len());
-    observers.extend((0..ops.len()).filter(|i| stays[*i]));
+    observers.extend((0..ops.len()).filter(|i| retained[*i]));
     while let Some(observer) = observers.pop() {
         setters.observed(ops, &ops[observer], |i| {
-            if !std::mem::replace(&mut stays[i], true) {
+            if !std::mem::replace(&mut retained[i], true) {
                 observers.push(i);
             }
         });
     }
-    stays
+    retained
 }
 
 #[cfg(test)]
@@ -340,6 +341,6 @@ mod tests {
             op(Action::Write(3), 1, None),
         ];
         let marked = [false, false, false, true, false, false, true];
-        assert_eq!(stays(&ops, &marked), [true, true, true, false, true, true, true]);
+        assert_eq!(retained(&ops, &marked), [true, true, true, false, true, true, true]);
     }
 }

@@ -149,12 +149,12 @@ proptest! {
 
     #[test]
     fn shrunk_legal_history_is_legal(
-        ops in proptest::collection::vec(any_op(3), 3..9), going: u16
+        ops in proptest::collection::vec(any_op(3), 3..9), removal_mask: u16
     ) {
-        let marked: Vec<bool> = (0..ops.len()).map(|i| going >> i & 1 == 1).collect();
-        let stays = shrink::stays(&ops, &marked);
-        let left: Vec<Op> = ops.iter().zip(&stays).filter(|s| *s.1).map(|s| *s.0).collect();
-        prop_assert!(marked.iter().zip(&stays).all(|(marked, stays)| *marked || *stays));
+        let marked: Vec<bool> = (0..ops.len()).map(|i| removal_mask >> i & 1 == 1).collect();
+        let retained = shrink::retained(&ops, &marked);
+        let left: Vec<Op> = ops.iter().zip(&retained).filter(|s| *s.1).map(|s| *s.0).collect();
+        prop_assert!(marked.iter().zip(&retained).all(|(marked, retained)| *marked || *retained));
         prop_assert!(!oracle(&ops) || oracle(&left), "{:?} of {:?}", left, ops);
     }
 
@@ -370,17 +370,17 @@ fn exceeded_budget_is_inconclusive() {
 /// guess values which may not be written yet. One operation in twenty has an unknown outcome.
 fn long_run(seed: u64) -> Vec<Op> {
     use rand::{RngExt, SeedableRng};
-    let mut chance = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
+    let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
     let (mut value, mut ops) = (0, vec![]);
     for i in 0..20_000u64 {
-        let (at, own) = (100_000 + i * 100, i as u32 + 1);
-        let guess = own.saturating_sub(chance.random_range(0..4)).max(1);
-        let unknown = chance.random_bool(0.05);
-        let happens = !unknown || chance.random_bool(0.5);
-        let action = match chance.random_range(0..4) {
+        let (at, written) = (100_000 + i * 100, i as u32 + 1);
+        let guess = written.saturating_sub(rng.random_range(0..4)).max(1);
+        let unknown = rng.random_bool(0.05);
+        let happens = !unknown || rng.random_bool(0.5);
+        let action = match rng.random_range(0..4) {
             0 | 1 => Action::Read(value),
-            2 => Action::Write(own),
-            _ if guess == value || unknown => Action::Swap(guess, own),
+            2 => Action::Write(written),
+            _ if guess == value || unknown => Action::Swap(guess, written),
             _ => Action::Missed(guess),
         };
         value = match action {
@@ -388,8 +388,8 @@ fn long_run(seed: u64) -> Vec<Op> {
             Action::Swap(from, to) if happens && from == value => to,
             _ => value,
         };
-        let around = |chance: &mut rand_chacha::ChaCha8Rng| chance.random_range(0..3000u64);
-        let (invoked, returned) = (at - around(&mut chance), at + around(&mut chance));
+        let around = |rng: &mut rand_chacha::ChaCha8Rng| rng.random_range(0..3000u64);
+        let (invoked, returned) = (at - around(&mut rng), at + around(&mut rng));
         let unknown = unknown && !matches!(action, Action::Read(_) | Action::Missed(_));
         ops.push(Op { call: action, invoked, returned: (!unknown).then_some(returned) });
     }

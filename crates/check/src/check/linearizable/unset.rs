@@ -10,20 +10,21 @@ pub(super) fn judge(ops: &[Op], search: impl FnOnce(Vec<Op>) -> Answer) -> Optio
     let (end, at) = first(ops)?;
     let before = |(i, op): (usize, &Op)| {
         let returned = op.returned.filter(|t| (*t, i) < (end, at));
-        let seen = matches!(op.call, Action::Read(_) | Action::Missed(_));
+        let is_observation = matches!(op.call, Action::Read(_) | Action::Missed(_));
         // An operation that has not returned by then is pending: it may take effect or not, and has no result yet.
-        let counts = i != at && op.invoked <= end && (returned.is_some() || !seen);
-        counts.then_some((i, Op { returned, ..*op }))
+        let is_relevant = i != at && op.invoked <= end && (returned.is_some() || !is_observation);
+        is_relevant.then_some((i, Op { returned, ..*op }))
     };
-    let (places, before): (Vec<usize>, Vec<Op>) = ops.iter().enumerate().filter_map(before).unzip();
+    let (indexes, before): (Vec<usize>, Vec<Op>) =
+        ops.iter().enumerate().filter_map(before).unzip();
     Some(match search(before) {
-        Answer::No(earlier) => Answer::No(places.get(earlier).copied().unwrap_or(at)),
+        Answer::No(earlier) => Answer::No(indexes.get(earlier).copied().unwrap_or(at)),
         _ => Answer::No(at),
     })
 }
 
 /// Whether there is such an observation.
-pub(super) fn is_there(ops: &[Op]) -> bool {
+pub(super) fn exists(ops: &[Op]) -> bool {
     first(ops).is_some()
 }
 

@@ -27,7 +27,7 @@ mod tests;
 use std::collections::HashSet;
 
 pub(super) use order::order;
-pub(super) use plain::{Gathered, Plain};
+pub(super) use plain::{PlainVerdict, ValueZones};
 
 use super::model::{Action, Op, Value};
 
@@ -48,7 +48,7 @@ pub(super) fn judge(ops: &[Op]) -> Zones {
 }
 
 /// Whether an operation reads or writes one of these values. Always true for compare-and-sets.
-pub(super) fn is_on(action: Action, values: [Value; 2]) -> bool {
+pub(super) fn accesses_any(action: Action, values: [Value; 2]) -> bool {
     match action {
         Action::Read(value) | Action::Write(value) => values.contains(&value),
         Action::Swap(..) | Action::Missed(_) => true,
@@ -61,7 +61,7 @@ pub(super) fn is_on(action: Action, values: [Value; 2]) -> bool {
 /// the former.
 pub(super) fn first_broken(ops: &[Op], mut culprits: Vec<usize>) -> usize {
     let mut last = None;
-    for _ in 0..LEAPS {
+    for _ in 0..CULPRIT_ROUNDS {
         last = culprits.iter().filter_map(|i| Some((ops[*i].returned?, *i))).max().or(last);
         match judge_before(ops, last) {
             Zones::Broken(earlier) if last.is_some() => culprits = earlier,
@@ -73,13 +73,13 @@ pub(super) fn first_broken(ops: &[Op], mut culprits: Vec<usize>) -> usize {
     returns.retain(|end| last.is_none_or(|last| *end <= last));
     returns.sort_unstable();
     // The return that breaks the history is the last one before which the history is still legal.
-    let is_fine = |end: &(u64, usize)| !matches!(judge_before(ops, Some(*end)), Zones::Broken(_));
-    let at = returns.partition_point(is_fine);
+    let is_legal = |end: &(u64, usize)| !matches!(judge_before(ops, Some(*end)), Zones::Broken(_));
+    let at = returns.partition_point(is_legal);
     returns.get(at.saturating_sub(1)).map_or(0, |(_, i)| *i)
 }
 
 /// Attempts to find the first violation from its culprits, before falling back to a binary search.
-pub(super) const LEAPS: usize = 6;
+pub(super) const CULPRIT_ROUNDS: usize = 6;
 
 /// The time during which an operation was in flight. Time 0 is before all operations.
 #[derive(Debug, Clone, Copy)]
@@ -94,13 +94,13 @@ const NEVER: u64 = u64::MAX;
 pub(super) type End = Option<(u64, usize)>;
 
 /// An operation: its index, its action and its interval.
-type Seen = (usize, Action, Interval);
+type TimedAction = (usize, Action, Interval);
 
 /// An operation that took effect.
 #[derive(Debug, Clone, Copy)]
 struct Effect {
     op: usize,
-    during: Interval,
+    span: Interval,
     /// The register's value after the operation.
     value: Value,
 }
@@ -122,9 +122,12 @@ impl Block {
 
 /// The operations that were invoked by `end`, with their intervals. Those that had not returned before `end` have an
 /// unknown outcome.
-fn during(ops: impl Iterator<Item = (usize, Op)>, end: End) -> impl Iterator<Item = Seen> {
-    let seen = ops.filter(move |(_, op)| end.is_none_or(|end| op.invoked <= end.0));
-    seen.map(move |(i, op)| {
+fn actions_before(
+    ops: impl Iterator<Item = (usize, Op)>,
+    end: End,
+) -> impl Iterator<Item = TimedAction> {
+    let actions = ops.filter(move |(_, op)| end.is_none_or(|end| op.invoked <= end.0));
+    actions.map(move |(i, op)| {
         let returned = op.returned.map(|t| t.max(op.invoked));
         let returned = returned.filter(|t| end.is_none_or(|end| (*t, i) < end));
         (i, op.call, interval(op.invoked, returned))
@@ -139,35 +142,38 @@ fn interval(invoked: u64, returned: Option<u64>) -> Interval {
 
 /// Judges the operations as they were known right before the return `end`.
 fn judge_before(ops: &[Op], end: End) -> Zones {
-    let seen = || during(ops.iter().copied().enumerate(), end);
-    match Gathered::of(seen()).judged() {
-        Plain::Linearizable => return Zones::Linearizable,
-        Plain::Broken(a, b) => {
+    let actions = || actions_before(ops.iter().copied().enumerate(), end);
+    match ValueZones::from_actions(actions()).verdict() {
+        PlainVerdict::Linearizable => return Zones::Linearizable,
+        PlainVerdict::Broken(a, b) => {
             // The operations on the two values are few, so it is cheap to find those that prove the conflict.
-            let of_both = seen().filter(|(_, action, _)| is_on(*action, [a, b]));
-            if let Err(broken @ Zones::Broken(_)) = walked(of_both.collect()) {
+            let on_both = actions().filter(|(_, action, _)| accesses_any(*action, [a, b]));
+            if let Err(broken @ Zones::Broken(_)) = find_linearization(on_both.collect()) {
                 return broken;
             }
         }
-        Plain::Undecided => {}
+        PlainVerdict::Undecided => {}
     }
-    walked(seen().collect()).map_or_else(|zones| zones, |_| Zones::Linearizable)
+    find_linearization(actions().collect()).map_or_else(|zones| zones, |_| Zones::Linearizable)
 }
 
 /// The operations and a linearization of them.
-fn walked(mut settled: Vec<Seen>) -> Result<(Vec<Seen>, LinedUp), Zones> {
+fn find_linearization(
+    mut actions: Vec<TimedAction>,
+) -> Result<(Vec<TimedAction>, Linearization), Zones> {
     for round in 0..ROUNDS {
-        let lined_up = effects(&settled).and_then(|(effects, blocks)| line_up(effects, blocks));
-        let lined_up = match lined_up {
-            Ok(lined_up) => lined_up,
+        let linearization =
+            effects(&actions).and_then(|(effects, blocks)| linearize_blocks(effects, blocks));
+        let linearization = match linearization {
+            Ok(linearization) => linearization,
             Err(zones) if round == 0 => return Err(zones),
             Err(_) => return Err(Zones::Undecided),
         };
-        let homeless = homeless(&settled, &lined_up.values);
-        if homeless.is_empty() {
-            return Ok((settled, lined_up));
+        let unplaced_misses = unplaced_misses(&actions, &linearization.values);
+        if unplaced_misses.is_empty() {
+            return Ok((actions, linearization));
         }
-        if !misses::make_room(&mut settled, &lined_up, &homeless) {
+        if !misses::make_room(&mut actions, &linearization, &unplaced_misses) {
             return Err(Zones::Undecided);
         }
     }
@@ -184,8 +190,8 @@ struct ByValue(Vec<u32>);
 const NONE: u32 = u32::MAX;
 
 impl ByValue {
-    fn of(seen: &[Seen]) -> ByValue {
-        let highest = seen.iter().map(|(_, action, _)| match action {
+    fn new(actions: &[TimedAction]) -> ByValue {
+        let highest = actions.iter().map(|(_, action, _)| match action {
             Action::Read(value) | Action::Write(value) | Action::Missed(value) => *value,
             Action::Swap(from, to) => (*from).max(*to),
         });
@@ -209,29 +215,29 @@ impl ByValue {
 }
 
 /// The operations that took effect, grouped into blocks.
-fn effects(seen: &[Seen]) -> Result<(Vec<Effect>, Vec<Block>), Zones> {
-    let mut setters = ByValue::of(seen);
-    for (at, (_, action, _)) in seen.iter().enumerate() {
+fn effects(actions: &[TimedAction]) -> Result<(Vec<Effect>, Vec<Block>), Zones> {
+    let mut setters = ByValue::new(actions);
+    for (at, (_, action, _)) in actions.iter().enumerate() {
         if let Action::Write(value) | Action::Swap(_, value) = action
             && (*value == 0 || setters.insert(*value, at).is_some())
         {
             return Err(Zones::Undecided);
         }
     }
-    let Certain { certain, finders } = certain(seen, &setters)?;
+    let Certain { certain, finders } = certain(actions, &setters)?;
     // The given operations, and the operations that prove that they took effect.
-    let proven = |some: &mut dyn Iterator<Item = usize>| {
-        let all = some.flat_map(|at| finders_of(&finders, at));
-        Zones::Broken(all.map(|at| seen[at].0).collect())
+    let conflict_of = |indexes: &mut dyn Iterator<Item = usize>| {
+        let all = indexes.flat_map(|at| finders_of(&finders, at));
+        Zones::Broken(all.map(|at| actions[at].0).collect())
     };
     let mut reads: Vec<(Value, u64, usize)> = vec![];
-    let mut replaced = ByValue::of(seen);
-    for (at, (_, action, during)) in seen.iter().enumerate().filter(|(at, _)| certain[*at]) {
+    let mut replaced = ByValue::new(actions);
+    for (at, (_, action, span)) in actions.iter().enumerate().filter(|(at, _)| certain[*at]) {
         match action {
-            Action::Read(value) => reads.push((*value, during.invoked, at)),
+            Action::Read(value) => reads.push((*value, span.invoked, at)),
             Action::Swap(from, _) => {
                 if let Some(other) = replaced.insert(*from, at) {
-                    return Err(proven(&mut [other, at].into_iter()));
+                    return Err(conflict_of(&mut [other, at].into_iter()));
                 }
             }
             Action::Write(_) | Action::Missed(_) => {}
@@ -242,27 +248,27 @@ fn effects(seen: &[Seen]) -> Result<(Vec<Effect>, Vec<Block>), Zones> {
         let from = reads.partition_point(|(v, ..)| *v < value);
         reads[from..].iter().take_while(move |(v, ..)| *v == value).map(|(_, _, at)| *at)
     };
-    let (mut all, mut blocks) = (Vec::with_capacity(seen.len() + 1), vec![]);
+    let (mut all, mut blocks) = (Vec::with_capacity(actions.len() + 1), vec![]);
     let never_written = Interval { invoked: 0, returned: 0 };
-    let writes = seen.iter().enumerate().filter(|(at, _)| certain[*at]);
-    let writes = writes.filter_map(|(_, (i, action, during))| match action {
-        Action::Write(value) => Some((*i, *value, *during)),
+    let writes = actions.iter().enumerate().filter(|(at, _)| certain[*at]);
+    let writes = writes.filter_map(|(_, (i, action, span))| match action {
+        Action::Write(value) => Some((*i, *value, *span)),
         _ => None,
     });
     let mut swaps = replaced.all().count();
-    for (op, mut value, during) in std::iter::once((usize::MAX, 0, never_written)).chain(writes) {
+    for (op, mut value, span) in std::iter::once((usize::MAX, 0, never_written)).chain(writes) {
         let from = all.len();
-        all.push(Effect { op, during, value });
+        all.push(Effect { op, span, value });
         loop {
             all.extend(readers(value).map(|at| Effect {
-                op: seen[at].0,
-                during: seen[at].2,
+                op: actions[at].0,
+                span: actions[at].2,
                 value,
             }));
             let Some(swap) = replaced.get(value) else { break };
-            let (op, Action::Swap(_, to), during) = seen[swap] else { break };
+            let (op, Action::Swap(_, to), span) = actions[swap] else { break };
             value = to;
-            all.push(Effect { op, during, value });
+            all.push(Effect { op, span, value });
             swaps -= 1;
         }
         blocks.push(block(&all, from)?);
@@ -270,8 +276,8 @@ fn effects(seen: &[Seen]) -> Result<(Vec<Effect>, Vec<Block>), Zones> {
     if swaps > 0 {
         // These swaps form a cycle: each one found the value of another, so none can have been the first.
         let placed: HashSet<usize> = all.iter().map(|effect| effect.op).collect();
-        let rest = replaced.all().filter(|at| !placed.contains(&seen[*at].0));
-        return Err(proven(&mut rest.into_iter()));
+        let rest = replaced.all().filter(|at| !placed.contains(&actions[*at].0));
+        return Err(conflict_of(&mut rest.into_iter()));
     }
     Ok((all, blocks))
 }
@@ -285,12 +291,12 @@ struct Certain {
 
 /// Marks the operations of known outcome, those that set the values they found, and so on. Fails if no operation set
 /// a value that was found.
-fn certain(seen: &[Seen], setters: &ByValue) -> Result<Certain, Zones> {
+fn certain(actions: &[TimedAction], setters: &ByValue) -> Result<Certain, Zones> {
     let mut certain: Vec<bool> =
-        seen.iter().map(|(_, _, during)| during.returned != NEVER).collect();
-    let mut finders = vec![NONE; seen.len()];
+        actions.iter().map(|(_, _, span)| span.returned != NEVER).collect();
+    let mut finders = vec![NONE; actions.len()];
     let mut found: Vec<(Value, usize)> = vec![];
-    for (at, (_, action, _)) in seen.iter().enumerate().filter(|(at, _)| certain[*at]) {
+    for (at, (_, action, _)) in actions.iter().enumerate().filter(|(at, _)| certain[*at]) {
         if let Action::Read(value) | Action::Swap(value, _) = action {
             found.push((*value, at));
         }
@@ -300,11 +306,11 @@ fn certain(seen: &[Seen], setters: &ByValue) -> Result<Certain, Zones> {
             continue;
         }
         let Some(at) = setters.get(value) else {
-            return Err(Zones::Broken(finders_of(&finders, by).map(|at| seen[at].0).collect()));
+            return Err(Zones::Broken(finders_of(&finders, by).map(|at| actions[at].0).collect()));
         };
         if !std::mem::replace(&mut certain[at], true) {
             finders[at] = by as u32;
-            if let Action::Swap(from, _) = seen[at].1 {
+            if let Action::Swap(from, _) = actions[at].1 {
                 found.push((from, at));
             }
         }
@@ -323,16 +329,16 @@ fn block(all: &[Effect], from: usize) -> Result<Block, Zones> {
     let effects = &all[from..];
     let mut now = 0;
     for effect in effects {
-        now = effect.during.invoked.max(now);
-        if now > effect.during.returned {
+        now = effect.span.invoked.max(now);
+        if now > effect.span.returned {
             return Err(Zones::Broken(operations(effects)));
         }
     }
     Ok(Block {
         from,
         to: all.len(),
-        earliest_return: effects.iter().map(|e| e.during.returned).min().unwrap_or(NEVER),
-        latest_call: effects.iter().map(|e| e.during.invoked).max().unwrap_or(0),
+        earliest_return: effects.iter().map(|e| e.span.returned).min().unwrap_or(NEVER),
+        latest_call: effects.iter().map(|e| e.span.invoked).max().unwrap_or(0),
     })
 }
 
@@ -341,7 +347,7 @@ fn operations(effects: &[Effect]) -> Vec<usize> {
 }
 
 /// A linearization in which each operation takes effect as early as possible.
-struct LinedUp {
+struct Linearization {
     effects: Vec<Effect>,
     /// In order of effect.
     blocks: Vec<Block>,
@@ -350,7 +356,7 @@ struct LinedUp {
 }
 
 /// Orders the blocks. If that is impossible, returns the operations in conflict.
-fn line_up(effects: Vec<Effect>, mut blocks: Vec<Block>) -> Result<LinedUp, Zones> {
+fn linearize_blocks(effects: Vec<Effect>, mut blocks: Vec<Block>) -> Result<Linearization, Zones> {
     let conflict = |a: &Block, b: &Block| {
         let both = [&effects[a.from..a.to], &effects[b.from..b.to]];
         Zones::Broken(both.into_iter().flat_map(operations).collect())
@@ -377,31 +383,31 @@ fn line_up(effects: Vec<Effect>, mut blocks: Vec<Block>) -> Result<LinedUp, Zone
     });
     let (mut now, mut values) = (0, Vec::<(u64, Value)>::with_capacity(effects.len()));
     for effect in blocks.iter().flat_map(|block| &effects[block.from..block.to]) {
-        now = effect.during.invoked.max(now);
-        if now > effect.during.returned {
+        now = effect.span.invoked.max(now);
+        if now > effect.span.returned {
             return Err(Zones::Undecided);
         }
         if values.last().is_none_or(|(_, value)| *value != effect.value) {
             values.push((now, effect.value));
         }
     }
-    Ok(LinedUp { effects, blocks, values })
+    Ok(Linearization { effects, blocks, values })
 }
 
 /// The compare-and-sets that missed although the register had the expected value during the whole call, as value and
 /// interval.
-fn homeless(seen: &[Seen], values: &[(u64, Value)]) -> Vec<(Value, Interval)> {
-    let missed = seen.iter().filter(|(_, _, during)| during.returned != NEVER);
-    let missed = missed.filter_map(|(_, action, during)| match action {
-        Action::Missed(value) => Some((*value, *during)),
+fn unplaced_misses(actions: &[TimedAction], values: &[(u64, Value)]) -> Vec<(Value, Interval)> {
+    let missed = actions.iter().filter(|(_, _, span)| span.returned != NEVER);
+    let missed = missed.filter_map(|(_, action, span)| match action {
+        Action::Missed(value) => Some((*value, *span)),
         _ => None,
     });
-    let homeless = missed.filter(|(value, during)| {
+    let unplaced_misses = missed.filter(|(value, span)| {
         // From the value that is current at the call to the last one set by the return. No value occurs twice, so
         // two entries are different values.
-        let ended = values.partition_point(|(since, _)| *since < during.invoked);
-        let begun = values.partition_point(|(since, _)| *since <= during.returned);
-        matches!(&values[ended.saturating_sub(1)..begun], [(_, only)] if only == value)
+        let ended = values.partition_point(|(since, _)| *since < span.invoked);
+        let started = values.partition_point(|(since, _)| *since <= span.returned);
+        matches!(&values[ended.saturating_sub(1)..started], [(_, only)] if only == value)
     });
-    homeless.collect()
+    unplaced_misses.collect()
 }

@@ -44,7 +44,8 @@ impl Check for ListAppend {
             let operations = describe::operations(record, txns.operations(anomaly));
             words::evidence(&txns.history, anomaly).into_iter().chain(operations)
         });
-        let drawn = report.evidence.iter().filter_map(|evidence| evidence.drawn(&txns.history));
+        let drawn =
+            report.evidence.iter().filter_map(|evidence| evidence.explanation(&txns.history));
         finding
             .with_explanations(drawn.take(SHOWN))
             .with_evidence(lines)

@@ -15,7 +15,7 @@ pub fn summary(txns: &Txns, report: &Report, fault: Option<&FaultSpan>) -> Strin
     let Some(first) = report.evidence.first() else {
         let n = describe::count(txns.taken, "transaction");
         let valid = || format!("{n} are strictly serializable as far as their reads tell");
-        return report.why.as_ref().map_or_else(valid, |why| why.words(history));
+        return report.why.as_ref().map_or_else(valid, |why| why.describe(history));
     };
     let during = fault.map(|fault| format!(", during {}", describe::fault(fault)));
     let more = match report.evidence.len() - 1 {
@@ -23,18 +23,18 @@ pub fn summary(txns: &Txns, report: &Report, fault: Option<&FaultSpan>) -> Strin
         1 => " (and 1 more anomaly)".into(),
         more => format!(" (and {more} more anomalies)"),
     };
-    format!("{}{}{more}", anomaly(first, &first.words(history)), during.unwrap_or_default())
+    format!("{}{}{more}", anomaly(first, &first.describe(history)), during.unwrap_or_default())
 }
 
 /// Describes an anomaly, one line each.
 pub fn evidence(history: &Transactions, evidence: &Evidence) -> Vec<String> {
-    let words = evidence.words(history);
+    let words = evidence.describe(history);
     [format!("{}:", anomaly(evidence, &words))].into_iter().chain(words).collect()
 }
 
 /// Summarizes an anomaly in one line.
 fn anomaly(Evidence { anomaly, txns, .. }: &Evidence, words: &[String]) -> String {
-    let name = anomaly.told();
+    let name = anomaly.describe();
     match words {
         [] => name,
         [only] => format!("{name}: {only}"),

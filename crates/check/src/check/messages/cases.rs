@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::history::{Messages, Outcome, What};
-use super::places::{Message, NOBODY, Place, Places};
-use super::{Anomaly, Found, SHOWN};
+use super::history::{ActKind, Messages, Outcome};
+use super::places::{Message, NO_OPERATION, Place, Places};
+use super::{Anomaly, EXAMPLES_MAX, Found};
 
 /// A case of an anomaly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub enum Case {
     /// These messages are at one offset, or one message is at both places.
     Both(Place, Place),
     /// The message was sent and read by this operation.
-    Own(Sent),
+    Precommitted(Sent),
     /// The first message was acknowledged before the second one was sent.
     Overtaken(Place, Place),
     /// The first message was followed by the second one. The third one is between them, if there is one.
@@ -40,7 +40,7 @@ impl Case {
     pub fn key(&self) -> u32 {
         match self {
             Case::Unseen(sent) | Case::NeverSent(sent) | Case::NotSent(sent, _) => sent.key,
-            Case::Own(sent) => sent.key,
+            Case::Precommitted(sent) => sent.key,
             Case::Lost(place, _) | Case::Both(place, _) | Case::Overtaken(place, _) => place.key,
             Case::Followed(place, ..) => place.key,
         }
@@ -49,7 +49,7 @@ impl Case {
     /// Returns the operations, by index.
     fn operations(&self) -> impl Iterator<Item = u32> {
         let all = match self {
-            Case::Unseen(sent) | Case::NeverSent(sent) | Case::Own(sent) => {
+            Case::Unseen(sent) | Case::NeverSent(sent) | Case::Precommitted(sent) => {
                 [Some(sent.by), None, None]
             }
             Case::NotSent(sent, by) => [Some(sent.by), Some(*by), None],
@@ -79,22 +79,22 @@ pub struct Cases<'a> {
 }
 
 /// Finds the cases of all anomalies.
-pub fn of(history: &Messages, places: &Places) -> Vec<Found> {
+pub fn find_all(history: &Messages, places: &Places) -> Vec<Found> {
     let mut cases = Cases { view: View { history, places }, found: BTreeMap::new() };
     let messages = cases.view.messages();
     cases.unread(&messages);
     cases.unsent(&messages);
-    cases.crowded();
-    cases.several();
-    cases.own();
+    cases.shared_offsets();
+    cases.duplicates();
+    cases.precommitted_reads();
     cases.reorders();
-    cases.inside();
+    cases.within_operations();
     cases.sends();
     cases.polls();
     let mut found: Vec<Found> = cases.found.into_values().collect();
-    for own in &mut found {
-        own.lines.sort_unstable();
-        own.lines.dedup();
+    for entry in &mut found {
+        entry.lines.sort_unstable();
+        entry.lines.dedup();
     }
     found
 }
@@ -113,10 +113,10 @@ impl View<'_> {
     fn bounds(&self, messages: &[(u32, i64, Message)]) -> Vec<Option<Place>> {
         let mut bounds: Vec<Option<Place>> = vec![None; self.history.keys()];
         for (key, value, message) in messages {
-            if message.reader != NOBODY && message.stands() {
+            if message.reader != NO_OPERATION && message.has_offset() {
                 let (offset, by) = (message.first, message.reader);
-                let own = &mut bounds[*key as usize];
-                *own = (*own).max(Some(Place { key: *key, offset, value: *value, by }));
+                let bound = &mut bounds[*key as usize];
+                *bound = (*bound).max(Some(Place { key: *key, offset, value: *value, by }));
             }
         }
         bounds
@@ -128,11 +128,11 @@ impl Cases<'_> {
     pub fn add(&mut self, anomaly: Anomaly, excused: bool, case: Case) {
         let empty = Found { anomaly, excused, count: 0, cases: vec![], lines: vec![] };
         let all = self.view.history.operations();
-        let own = self.found.entry((excused, anomaly)).or_insert(empty);
-        own.count += 1;
-        if own.cases.len() < SHOWN {
-            own.cases.push(case);
-            own.lines.extend(case.operations().filter_map(|at| Some(all.get(at as usize)?.line)));
+        let entry = self.found.entry((excused, anomaly)).or_insert(empty);
+        entry.count += 1;
+        if entry.cases.len() < EXAMPLES_MAX {
+            entry.cases.push(case);
+            entry.lines.extend(case.operations().filter_map(|at| Some(all.get(at as usize)?.line)));
         }
     }
 
@@ -144,11 +144,11 @@ impl Cases<'_> {
             let (key, value, by) = (*key, *value, message.sender);
             let Some(sender) = view.places.sender(view.history, message) else { continue };
             // A message without a known offset may never have been in the log.
-            let bound = bounds[key as usize].filter(|_| message.stands());
+            let bound = bounds[key as usize].filter(|_| message.has_offset());
             match bound.filter(|bound| message.last <= bound.offset) {
                 Some(bound) => {
-                    let own = Place { key, offset: message.last, value, by };
-                    self.add(Anomaly::LostWrite, false, Case::Lost(own, bound));
+                    let lost = Place { key, offset: message.last, value, by };
+                    self.add(Anomaly::LostWrite, false, Case::Lost(lost, bound));
                 }
                 None if sender.outcome == Outcome::Ok => {
                     self.add(Anomaly::Unseen, true, Case::Unseen(Sent { key, value, by }));
@@ -161,7 +161,7 @@ impl Cases<'_> {
     /// Finds messages that were read although they were never sent, or their send failed.
     fn unsent(&mut self, messages: &[(u32, i64, Message)]) {
         let view = self.view;
-        for (key, value, message) in messages.iter().filter(|(.., m)| m.reader != NOBODY) {
+        for (key, value, message) in messages.iter().filter(|(.., m)| m.reader != NO_OPERATION) {
             let read = Sent { key: *key, value: *value, by: message.reader };
             match view.places.sender(view.history, message).map(|sender| sender.outcome) {
                 None => self.add(Anomaly::Phantom, false, Case::NeverSent(read)),
@@ -174,16 +174,16 @@ impl Cases<'_> {
     }
 
     /// Finds offsets with several messages.
-    fn crowded(&mut self) {
+    fn shared_offsets(&mut self) {
         let places = &self.view.places.places;
-        for own in places.chunk_by(|a, b| (a.key, a.offset) == (b.key, b.offset)) {
-            let [first, second, ..] = own else { continue };
+        for group in places.chunk_by(|a, b| (a.key, a.offset) == (b.key, b.offset)) {
+            let [first, second, ..] = group else { continue };
             self.add(Anomaly::InconsistentOffsets, false, Case::Both(*first, *second));
         }
     }
 
     /// Finds messages at several offsets.
-    fn several(&mut self) {
+    fn duplicates(&mut self) {
         let view = self.view;
         let mut places = view.places.places.clone();
         places.retain(|place| {
@@ -191,22 +191,22 @@ impl Cases<'_> {
             message.is_some_and(|message| message.first < message.last)
         });
         places.sort_unstable_by_key(|place| (place.key, place.value, place.offset));
-        for own in places.chunk_by(|a, b| (a.key, a.value) == (b.key, b.value)) {
-            let [first, .., last] = own else { continue };
+        for group in places.chunk_by(|a, b| (a.key, a.value) == (b.key, b.value)) {
+            let [first, .., last] = group else { continue };
             self.add(Anomaly::Duplicate, false, Case::Both(*first, *last));
         }
     }
 
     /// Finds messages that were polled by the same operation that sent them, before it ended.
-    fn own(&mut self) {
+    fn precommitted_reads(&mut self) {
         let view = self.view;
         for (at, operation) in view.history.operations().iter().enumerate() {
             let by = at as u32;
-            for act in view.history.acts(operation).iter().filter(|act| act.what == What::Read) {
+            for act in view.history.acts(operation).iter().filter(|act| act.what == ActKind::Read) {
                 let message = view.places.messages.get(&(act.key, act.value));
                 if message.is_some_and(|message| message.sender == by) {
-                    let own = Sent { key: act.key, value: act.value, by };
-                    self.add(Anomaly::PrecommittedRead, false, Case::Own(own));
+                    let sent = Sent { key: act.key, value: act.value, by };
+                    self.add(Anomaly::PrecommittedRead, false, Case::Precommitted(sent));
                 }
             }
         }

@@ -8,10 +8,11 @@ pub fn finding(history: &Messages) -> Finding {
     let (code, report) = judge(history);
     let lines = report.found.iter().flat_map(|found| {
         let head = format!("{}:", found.anomaly.name());
-        let words = found.words(history).into_iter().map(|words| format!("  {words}"));
-        std::iter::once(head).chain(words)
+        let description =
+            found.describe(history).into_iter().map(|description| format!("  {description}"));
+        std::iter::once(head).chain(description)
     });
-    let mut finding = Finding::new(code, report.words(history))
+    let mut finding = Finding::new(code, report.describe(history))
         .with_evidence(lines)
         .with_figure("acknowledged", report.acknowledged as f64)
         .with_figure("read", report.read as f64);

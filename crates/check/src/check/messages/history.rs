@@ -32,7 +32,7 @@ pub enum Turn {
 
 /// The type of an operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Does {
+pub enum OperationKind {
     /// Sends and polls, as one atomic operation.
     Messages,
     /// Changes the polled logs. They are listed in its acts.
@@ -53,7 +53,7 @@ pub struct Operation {
     /// How it ended.
     pub outcome: Outcome,
     /// The type of the operation.
-    pub does: Does,
+    pub does: OperationKind,
     pub(super) from: u32,
     pub(super) to: u32,
 }
@@ -64,7 +64,7 @@ pub struct Act {
     /// The log.
     pub key: u32,
     /// The type of the act.
-    pub what: What,
+    pub what: ActKind,
     /// The message.
     pub value: i64,
     /// The message's offset in the log, if it is known.
@@ -73,7 +73,7 @@ pub struct Act {
 
 /// The type of an act on a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum What {
+pub enum ActKind {
     /// Sends a message.
     Send,
     /// Reads a message.
@@ -168,8 +168,8 @@ impl Messages {
     /// The name of a message.
     pub fn value(&self, value: i64) -> Name<'_> {
         let place = usize::try_from(value.wrapping_sub(i64::MIN)).ok();
-        let own = place.and_then(|place| self.names.names.get(place));
-        own.map_or(Name::Number(value), |text| Name::Text(text))
+        let text_name = place.and_then(|place| self.names.names.get(place));
+        text_name.map_or(Name::Number(value), |text| Name::Text(text))
     }
 
     /// The names that are not numbers, in order of the numbers assigned to them.

@@ -38,6 +38,8 @@
 //! history.
 
 mod cases;
+mod deprecated;
+mod error;
 mod finding;
 mod history;
 mod linearizable;
@@ -45,7 +47,7 @@ mod order;
 mod places;
 mod polls;
 pub mod read;
-mod words;
+mod text;
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -54,7 +56,13 @@ use super::Code;
 use cases::Case;
 pub use finding::finding;
 
-pub use history::{Act, Does, Messages, Name, Operation, Outcome, Turn, What};
+pub use history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn};
+
+// Former names. These are re-exports, because `use` cannot import variants through a type alias.
+#[deprecated(note = "renamed to `ActKind`")]
+pub use history::ActKind as What;
+#[deprecated(note = "renamed to `OperationKind`")]
+pub use history::OperationKind as Does;
 
 /// The anomalies of a log, as defined in the module documentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -177,7 +185,7 @@ pub struct Report {
 }
 
 /// The maximum number of cases kept for each anomaly.
-const SHOWN: usize = 8;
+const EXAMPLES_MAX: usize = 8;
 
 /// Judges a history of logs. Never panics.
 pub fn check(history: &Messages) -> Report {
@@ -186,7 +194,7 @@ pub fn check(history: &Messages) -> Report {
 
 /// Judges a history. Also returns the code of the finding.
 fn judge(history: &Messages) -> (Code, Report) {
-    let places = match places::Places::of(history) {
+    let places = match places::Places::new(history) {
         Ok(places) => places,
         Err(why) => {
             let verdict = Verdict::Undecided(why);
@@ -194,7 +202,7 @@ fn judge(history: &Messages) -> (Code, Report) {
             return (Code::Undecided, report);
         }
     };
-    let found = cases::of(history, &places);
+    let found = cases::find_all(history, &places);
     let (acknowledged, read) = places.counts(history);
     let (code, verdict) = match found.iter().find(|found| !found.excused) {
         Some(worst) => (worst.anomaly.code(), Verdict::Violated),

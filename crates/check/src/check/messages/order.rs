@@ -7,7 +7,7 @@ use foldhash::fast::RandomState;
 
 use super::Anomaly;
 use super::cases::{Case, Cases, View};
-use super::history::{Act, Does, What};
+use super::history::{Act, ActKind, OperationKind};
 use super::places::Place;
 
 /// An acknowledged send: the time of the return, the process and the place.
@@ -18,7 +18,7 @@ impl View<'_> {
     fn sent(&self) -> Vec<Place> {
         let mut sent = vec![];
         for (at, operation) in self.history.operations().iter().enumerate() {
-            let sends = self.history.acts(operation).iter().filter(|act| act.what == What::Send);
+            let sends = self.history.acts(operation).iter().filter(|act| act.what == ActKind::Send);
             sent.extend(sends.filter_map(|act| self.place(act, at as u32)));
         }
         sent
@@ -27,8 +27,8 @@ impl View<'_> {
     /// The place of an act, if its offset is known. A send must also have taken effect.
     fn place(&self, act: &Act, by: u32) -> Option<Place> {
         let offset = match act.what {
-            What::Send if !self.places.happened(by) => None,
-            What::Send => self.places.offset(act),
+            ActKind::Send if !self.places.happened(by) => None,
+            ActKind::Send => self.places.offset(act),
             _ => act.offset,
         };
         offset.map(|offset| Place { key: act.key, offset, value: act.value, by })
@@ -41,11 +41,11 @@ impl View<'_> {
         sent.sort_unstable_by_key(|place| (place.key, Reverse(place.offset)));
         let operation = |place: &Place| self.history.operations().get(place.by as usize);
         let mut pairs = vec![];
-        for own in sent.chunk_by(|a, b| a.key == b.key) {
+        for log_sends in sent.chunk_by(|a, b| a.key == b.key) {
             // Among the messages with higher offsets: the first one to be acknowledged, and the first one of another
             // process.
             let mut first: [Option<Sent>; 2] = [None; 2];
-            for same in own.chunk_by(|a, b| a.offset == b.offset) {
+            for same in log_sends.chunk_by(|a, b| a.offset == b.offset) {
                 for place in same {
                     let Some(o) = operation(place) else { continue };
                     let other =
@@ -88,25 +88,27 @@ impl Cases<'_> {
     }
 
     /// Checks consecutive messages of one operation.
-    pub(super) fn inside(&mut self) {
+    pub(super) fn within_operations(&mut self) {
         let view = self.view;
         for (at, operation) in view.history.operations().iter().enumerate() {
             let acts = view.history.acts(operation);
-            if operation.does != Does::Messages || acts.len() < 2 {
+            if operation.does != OperationKind::Messages || acts.len() < 2 {
                 continue;
             }
-            let turned: HashSet<u32, RandomState> =
-                acts.iter().filter(|act| act.what == What::Turn).map(|act| act.key).collect();
-            let mut last: HashMap<(What, u32), Option<Place>, RandomState> = HashMap::default();
-            for act in acts.iter().filter(|act| act.what != What::Turn) {
+            let reassigned: HashSet<u32, RandomState> =
+                acts.iter().filter(|act| act.what == ActKind::Turn).map(|act| act.key).collect();
+            let mut last: HashMap<(ActKind, u32), Option<Place>, RandomState> = HashMap::default();
+            for act in acts.iter().filter(|act| act.what != ActKind::Turn) {
                 let place = view.place(act, at as u32);
                 let before = last.insert((act.what, act.key), place).flatten();
                 let (Some(before), Some(place)) = (before, place) else { continue };
                 let kinds = (Anomaly::IntPollSkip, Anomaly::IntNonmonotonicPoll);
                 match act.what {
-                    What::Send => self.sent_back(Anomaly::IntNonmonotonicSend, before, place),
-                    _ if turned.contains(&act.key) => {}
-                    _ => self.moved(kinds, before, place, false),
+                    ActKind::Send => {
+                        self.check_send_order(Anomaly::IntNonmonotonicSend, before, place)
+                    }
+                    _ if reassigned.contains(&act.key) => {}
+                    _ => self.check_read_order(kinds, before, place, false),
                 }
             }
         }
@@ -120,19 +122,19 @@ impl Cases<'_> {
             let process = view.history.operations()[place.by as usize].process;
             let before = last.insert((process, place.key), place);
             if let Some(before) = before.filter(|before| before.by != place.by) {
-                self.sent_back(Anomaly::NonmonotonicSend, before, place);
+                self.check_send_order(Anomaly::NonmonotonicSend, before, place);
             }
         }
     }
 
-    fn sent_back(&mut self, anomaly: Anomaly, before: Place, next: Place) {
+    fn check_send_order(&mut self, anomaly: Anomaly, before: Place, next: Place) {
         if next.offset <= before.offset {
             self.add(anomaly, false, Case::Followed(before, next, None));
         }
     }
 
     /// Checks two consecutive reads.
-    pub(super) fn moved(
+    pub(super) fn check_read_order(
         &mut self,
         (skip, back): (Anomaly, Anomaly),
         before: Place,

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use foldhash::fast::RandomState;
 
 use super::Undecided;
-use super::history::{Act, Messages, Operation, Outcome, What};
+use super::history::{Act, ActKind, Messages, Operation, Outcome};
 
 /// No operation.
-pub const NOBODY: u32 = u32::MAX;
+pub const NO_OPERATION: u32 = u32::MAX;
 
 /// The known facts about a message. Operations are given by index.
 #[derive(Debug, Clone, Copy)]
@@ -45,17 +45,22 @@ pub struct Places {
 
 impl Message {
     /// Whether an offset of the message is known.
-    pub fn stands(&self) -> bool {
+    pub fn has_offset(&self) -> bool {
         self.first <= self.last
     }
 }
 
-const UNKNOWN: Message =
-    Message { sender: NOBODY, reader: NOBODY, is_read: false, first: u64::MAX, last: 0 };
+const UNKNOWN: Message = Message {
+    sender: NO_OPERATION,
+    reader: NO_OPERATION,
+    is_read: false,
+    first: u64::MAX,
+    last: 0,
+};
 
 impl Places {
     /// Fails if a message was sent twice.
-    pub fn of(history: &Messages) -> Result<Places, Undecided> {
+    pub fn new(history: &Messages) -> Result<Places, Undecided> {
         let happened = vec![false; history.len()];
         let mut places = Places { messages: HashMap::default(), places: vec![], happened };
         places.send(history)?;
@@ -63,7 +68,7 @@ impl Places {
         for (at, operation) in history.operations().iter().enumerate() {
             places.happened[at] = places.has_happened(history, operation);
         }
-        places.stand(history);
+        places.collect_places(history);
         Ok(places)
     }
 
@@ -101,7 +106,7 @@ impl Places {
 
     fn send(&mut self, history: &Messages) -> Result<(), Undecided> {
         for (at, operation) in history.operations().iter().enumerate() {
-            for act in history.acts(operation).iter().filter(|act| act.what == What::Send) {
+            for act in history.acts(operation).iter().filter(|act| act.what == ActKind::Send) {
                 let message = self.messages.entry((act.key, act.value)).or_insert(UNKNOWN);
                 let before = history.operations().get(message.sender as usize);
                 let failed = operation.outcome == Outcome::Fail;
@@ -120,10 +125,10 @@ impl Places {
 
     fn read(&mut self, history: &Messages) {
         for (at, operation) in history.operations().iter().enumerate() {
-            for act in history.acts(operation).iter().filter(|act| act.what == What::Read) {
+            for act in history.acts(operation).iter().filter(|act| act.what == ActKind::Read) {
                 let message = self.messages.entry((act.key, act.value)).or_insert(UNKNOWN);
                 message.is_read = true;
-                if operation.outcome == Outcome::Ok && message.reader == NOBODY {
+                if operation.outcome == Outcome::Ok && message.reader == NO_OPERATION {
                     message.reader = at as u32;
                 }
             }
@@ -132,7 +137,7 @@ impl Places {
 
     fn has_happened(&self, history: &Messages, operation: &Operation) -> bool {
         let is_read = |key, value| self.messages.get(&(key, value)).is_some_and(|m| m.is_read);
-        let mut sent = history.acts(operation).iter().filter(|act| act.what == What::Send);
+        let mut sent = history.acts(operation).iter().filter(|act| act.what == ActKind::Send);
         match operation.outcome {
             Outcome::Ok => true,
             Outcome::Fail => false,
@@ -140,10 +145,11 @@ impl Places {
         }
     }
 
-    fn stand(&mut self, history: &Messages) {
+    fn collect_places(&mut self, history: &Messages) {
         for (at, operation) in history.operations().iter().enumerate() {
             for act in history.acts(operation) {
-                let counts = act.what == What::Read || act.what == What::Send && self.happened[at];
+                let counts =
+                    act.what == ActKind::Read || act.what == ActKind::Send && self.happened[at];
                 let Some(offset) = act.offset.filter(|_| counts) else { continue };
                 let (key, value, by) = (act.key, act.value, at as u32);
                 self.places.push(Place { key, offset, value, by });

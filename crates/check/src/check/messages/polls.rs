@@ -6,7 +6,7 @@ use foldhash::fast::RandomState;
 
 use super::Anomaly;
 use super::cases::Cases;
-use super::history::{Act, Does, Operation, Outcome, Turn, What};
+use super::history::{Act, ActKind, Operation, OperationKind, Outcome, Turn};
 use super::places::Place;
 
 /// The position of a process in the logs that it polls.
@@ -38,8 +38,10 @@ impl Cases<'_> {
         for (at, operation) in view.history.operations().iter().enumerate() {
             let position = positions.entry(operation.process).or_default();
             match operation.does {
-                Does::Turns(turn) => position.turn(turn, operation, view.history.acts(operation)),
-                Does::Messages => self.poll(position, at as u32, operation),
+                OperationKind::Turns(turn) => {
+                    position.turn(turn, operation, view.history.acts(operation))
+                }
+                OperationKind::Messages => self.poll(position, at as u32, operation),
             }
         }
     }
@@ -49,14 +51,14 @@ impl Cases<'_> {
         let mut last: HashMap<u32, Place, RandomState> = HashMap::default();
         for act in view.history.acts(operation) {
             match (act.what, act.offset) {
-                (What::Turn, _) => drop(position.last.remove(&act.key)),
-                (What::Read, Some(offset)) => {
+                (ActKind::Turn, _) => drop(position.last.remove(&act.key)),
+                (ActKind::Read, Some(offset)) => {
                     let place = Place { key: act.key, offset, value: act.value, by };
                     let first = last.insert(act.key, place).is_none();
                     let before = position.last.get(&act.key).filter(|_| first);
                     if let Some(before) = before.copied() {
                         let kinds = (Anomaly::PollSkip, Anomaly::NonmonotonicPoll);
-                        self.moved(kinds, before, place, position.subscribed);
+                        self.check_read_order(kinds, before, place, position.subscribed);
                     }
                 }
                 _ => {}

@@ -11,11 +11,11 @@ use super::space::{Progress, Space};
 use super::{Answer, Object};
 use crate::check::used::Used;
 
-/// The kept nodes may use 1/`KEPT` of the memory budget.
-const KEPT: usize = 4;
+/// The kept nodes may use 1/`MEMORY_DIVISOR` of the memory budget.
+const MEMORY_DIVISOR: usize = 4;
 
 /// Number of comparisons that take about as long as trying one operation.
-const COMPARED_IN_A_STEP: usize = 8;
+const COMPARISONS_PER_STEP: usize = 8;
 
 /// The breadth-first search over the operations of an object.
 pub(super) struct BreadthFirst<S> {
@@ -36,7 +36,7 @@ pub(super) struct BreadthFirst<S> {
 }
 
 /// Size of a trail entry for each node, in bytes.
-const OF_A_TRAIL: usize = size_of::<(u32, u32)>();
+const TRAIL_ENTRY_BYTES: usize = size_of::<(u32, u32)>();
 
 type Possible<S> = HashMap<Key<S>, Vec<Used>, foldhash::fast::FixedState>;
 
@@ -49,15 +49,16 @@ struct Level<S> {
 }
 
 impl<S: Clone + Eq + Hash> BreadthFirst<S> {
-    /// `memory`: limit for both searches, in bytes. `tells`: whether to record the path to the end.
-    pub fn new<O: Object<State = S>>(space: &Space<O>, memory: usize, tells: bool) -> Self {
-        let (levels, next, kept_max) = (BTreeMap::new(), vec![space.first()], memory / KEPT);
-        let trails = tells.then(Vec::new);
+    /// `memory`: limit for both searches, in bytes. `records_path`: whether to record the path to the end.
+    pub fn new<O: Object<State = S>>(space: &Space<O>, memory: usize, records_path: bool) -> Self {
+        let (levels, next, kept_max) =
+            (BTreeMap::new(), vec![space.first()], memory / MEMORY_DIVISOR);
+        let trails = records_path.then(Vec::new);
         BreadthFirst { levels, next, kept: 0, kept_max, compared: 0, last: 0, trails, found: 0 }
     }
 
     /// Continues the search for at most `steps` steps.
-    pub fn go<O: Object<State = S>>(&mut self, space: &Space<O>, steps: &mut u64) -> Progress {
+    pub fn run<O: Object<State = S>>(&mut self, space: &Space<O>, steps: &mut u64) -> Progress {
         loop {
             while let Some(node) = self.next.pop() {
                 self.found = node.trail;
@@ -66,10 +67,10 @@ impl<S: Clone + Eq + Hash> BreadthFirst<S> {
                 }
             }
             if self.kept > self.kept_max {
-                return Progress::TooMany;
+                return Progress::OutOfMemory;
             }
             if *steps == 0 {
-                return Progress::More;
+                return Progress::OutOfSteps;
             }
             let Some(mut level) = self.levels.first_entry() else {
                 return Progress::Done(Answer::No(self.last));
@@ -80,14 +81,14 @@ impl<S: Clone + Eq + Hash> BreadthFirst<S> {
                 continue;
             };
             if level.get().is_possible(&node) {
-                let ways = space.ways(&node);
+                let choices = space.choice_count(&node);
                 // With many possible nodes, comparisons take a significant part of the time.
-                let cost = ways + self.compared / COMPARED_IN_A_STEP;
+                let cost = choices + self.compared / COMPARISONS_PER_STEP;
                 self.compared = 0;
                 *steps = steps.saturating_sub(cost as u64);
-                for way in 0..ways {
-                    if let Some(mut after) = space.follow(&node, way, &mut |_| ()) {
-                        after.trail = self.trail(node.trail, way);
+                for choice in 0..choices {
+                    if let Some(mut after) = space.follow(&node, choice, &mut |_| ()) {
+                        after.trail = self.trail(node.trail, choice);
                         self.next.push(after);
                     }
                 }
@@ -96,21 +97,21 @@ impl<S: Clone + Eq + Hash> BreadthFirst<S> {
     }
 
     /// Extends a trail and returns the new one.
-    fn trail(&mut self, from: u32, way: usize) -> u32 {
+    fn trail(&mut self, from: u32, choice: usize) -> u32 {
         let Some(trails) = &mut self.trails else { return 0 };
-        trails.push((from, way as u32));
-        self.kept += OF_A_TRAIL;
+        trails.push((from, choice as u32));
+        self.kept += TRAIL_ENTRY_BYTES;
         trails.len() as u32
     }
 
     /// The choices that led to the end, if they were recorded.
-    pub fn ways(&self) -> Vec<usize> {
+    pub fn choices(&self) -> Vec<usize> {
         let trails = self.trails.as_deref().unwrap_or_default();
         let before = |trail: u32| trails.get((trail as usize).checked_sub(1)?);
         let steps = std::iter::successors(before(self.found), |(from, _)| before(*from));
-        let mut ways: Vec<usize> = steps.map(|(_, way)| *way as usize).collect();
-        ways.reverse();
-        ways
+        let mut choices: Vec<usize> = steps.map(|(_, choice)| *choice as usize).collect();
+        choices.reverse();
+        choices
     }
 
     /// Advances the node to its next decision. Returns false at the end of the history.
@@ -123,9 +124,9 @@ impl<S: Clone + Eq + Hash> BreadthFirst<S> {
             queue: VecDeque::new(),
             bytes: 0,
         });
-        let (compared, more) = level.add(node, size);
+        let (compared, added_bytes) = level.add(node, size);
         self.compared += compared;
-        self.kept += more;
+        self.kept += added_bytes;
         true
     }
 }
@@ -134,17 +135,17 @@ impl<S: Clone + Eq + Hash> Level<S> {
     /// Adds a node unless another one makes it redundant. Returns the number of comparisons and the additional bytes
     /// kept.
     fn add(&mut self, node: Node<S>, bytes_of_state: usize) -> (usize, usize) {
-        let like = self.possible.entry(key(&node)).or_default();
-        let compared = like.len();
-        if like.iter().any(|used| used.is_within(&node.used)) {
+        let comparable = self.possible.entry(key(&node)).or_default();
+        let compared = comparable.len();
+        if comparable.iter().any(|used| used.is_within(&node.used)) {
             return (compared, 0);
         }
-        like.retain(|used| !node.used.is_within(used));
-        like.push(node.used.clone());
-        let more = 2 * bytes(&node, bytes_of_state);
-        self.bytes += more;
+        comparable.retain(|used| !node.used.is_within(used));
+        comparable.push(node.used.clone());
+        let added_bytes = 2 * bytes(&node, bytes_of_state);
+        self.bytes += added_bytes;
         self.queue.push_back(node);
-        (compared, more)
+        (compared, added_bytes)
     }
 
     /// Whether no better node has replaced it since.

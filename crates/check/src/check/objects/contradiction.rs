@@ -1,43 +1,44 @@
 //! A few operations that contradict each other in any history: a proof that needs no search.
 
-mod words;
+mod text;
 
 use super::Object;
-use super::models::{Beyond, Lacking};
-use super::monitor::log::Wrong;
+use super::models::{OutOfBounds, SetViolation};
+use super::monitor::log::LogViolation;
 
 /// Operations that cannot all have happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Contradiction {
     /// The total of a counter is out of bounds.
-    Counter(Beyond),
+    Counter(OutOfBounds),
     /// A log is wrong.
-    Log(Wrong),
+    Log(LogViolation),
     /// A set lacks an element, or has one too many.
-    Set(Lacking),
+    Set(SetViolation),
 }
 
 impl Contradiction {
     /// Returns the operations, by index.
     pub fn culprits(&self) -> Vec<usize> {
         match *self {
-            Contradiction::Counter(Beyond { at, earlier, .. }) => {
+            Contradiction::Counter(OutOfBounds { at, earlier, .. }) => {
                 earlier.into_iter().chain([at]).collect()
             }
-            Contradiction::Log(wrong) => match wrong {
-                Wrong::Invented { read: by, .. }
-                | Wrong::Beyond { by, .. }
-                | Wrong::Missing { by, .. } => vec![by],
-                Wrong::Differ { one, other, .. } | Wrong::Twice { one, other, .. } => {
+            Contradiction::Log(violation) => match violation {
+                LogViolation::Invented { read: by, .. }
+                | LogViolation::Beyond { by, .. }
+                | LogViolation::Missing { by, .. } => vec![by],
+                LogViolation::Differ { one, other, .. }
+                | LogViolation::Twice { one, other, .. } => {
                     vec![one, other]
                 }
-                Wrong::Shrunk { earlier, later } => vec![earlier, later],
-                Wrong::Lost { append, read } => vec![append, read],
+                LogViolation::Shrunk { earlier, later } => vec![earlier, later],
+                LogViolation::Lost { append, read } => vec![append, read],
             },
-            Contradiction::Set(lacking) => match lacking {
-                Lacking::Invented { read, .. } => vec![read],
-                Lacking::Lost { by, read, .. } => vec![by, read],
-                Lacking::Forked { one, other } => vec![one, other],
+            Contradiction::Set(violation) => match violation {
+                SetViolation::Invented { read, .. } => vec![read],
+                SetViolation::Lost { by, read, .. } => vec![by, read],
+                SetViolation::Forked { one, other } => vec![one, other],
             },
         }
     }

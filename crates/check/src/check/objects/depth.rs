@@ -3,8 +3,8 @@
 use std::hash::Hash;
 
 use super::node::{Node, bytes};
-use super::seen::Seen;
 use super::space::{Progress, Space};
+use super::visited::Visited;
 use super::{Answer, Object};
 
 /// A generation of visited nodes may use 1/`GENERATION` of the memory, and the path of the depth-first search
@@ -20,7 +20,7 @@ struct Frame<S> {
 
 /// The depth-first search over the operations of an object.
 pub(super) struct DepthFirst<S> {
-    seen: Seen<S>,
+    visited: Visited<S>,
     path: Vec<Frame<S>>,
     /// Approximate size of the path and its limit, in bytes.
     bytes: usize,
@@ -33,12 +33,12 @@ pub(super) struct DepthFirst<S> {
 
 impl<S: Clone + Eq + Hash> DepthFirst<S> {
     pub fn new<O: Object<State = S>>(space: &Space<O>, memory: usize) -> DepthFirst<S> {
-        let (seen, next) = (Seen::new(memory / GENERATION), Some(space.first()));
+        let (visited, next) = (Visited::new(memory / GENERATION), Some(space.first()));
         let (bytes_max, deepest) = (memory / PATH, (0, 0));
-        DepthFirst { seen, path: vec![], bytes: 0, bytes_max, next, deepest }
+        DepthFirst { visited, path: vec![], bytes: 0, bytes_max, next, deepest }
     }
 
-    pub fn go<O: Object<State = S>>(&mut self, space: &Space<O>, steps: &mut u64) -> Progress {
+    pub fn run<O: Object<State = S>>(&mut self, space: &Space<O>, steps: &mut u64) -> Progress {
         loop {
             if let Some(mut node) = self.next.take() {
                 let Some(op) = space.advance(&mut node, &mut |_| ()) else {
@@ -48,12 +48,12 @@ impl<S: Clone + Eq + Hash> DepthFirst<S> {
                     self.deepest = (node.event, op);
                 }
                 let size = space.bytes(&node);
-                if !self.seen.before_or_now(&node, size) {
+                if !self.visited.check_and_insert(&node, size) {
                     self.bytes += bytes(&node, size);
                     self.path.push(Frame { node, tried: 0 });
                 }
                 if self.bytes > self.bytes_max {
-                    return Progress::TooMany;
+                    return Progress::OutOfMemory;
                 }
             }
             let Some(frame) = self.path.last_mut() else {
@@ -61,23 +61,26 @@ impl<S: Clone + Eq + Hash> DepthFirst<S> {
             };
             // The first pass tries successors in which the returning operation has taken effect, the second pass all
             // others.
-            let ways = space.ways(&frame.node);
-            while frame.tried < 2 * ways && self.next.is_none() && *steps > 0 {
-                let (way, at_once) = (frame.tried % ways, frame.tried < ways);
+            let choices = space.choice_count(&frame.node);
+            while frame.tried < 2 * choices && self.next.is_none() && *steps > 0 {
+                let (choice, applies_return) = (frame.tried % choices, frame.tried < choices);
                 frame.tried += 1;
-                if space.decides(&frame.node, way).is_some_and(|explains| explains != at_once) {
+                if space
+                    .applies_return(&frame.node, choice)
+                    .is_some_and(|applies| applies != applies_return)
+                {
                     continue;
                 }
                 *steps -= 1;
                 self.next = space
-                    .follow(&frame.node, way, &mut |_| ())
-                    .filter(|after| space.explains_the_return(after) == at_once);
+                    .follow(&frame.node, choice, &mut |_| ())
+                    .filter(|after| space.has_applied_return(after) == applies_return);
             }
             if self.next.is_some() {
                 continue;
             }
             if *steps == 0 {
-                return Progress::More;
+                return Progress::OutOfSteps;
             }
             if let Some(Frame { node, .. }) = self.path.pop() {
                 self.bytes -= bytes(&node, space.bytes(&node));
@@ -86,8 +89,8 @@ impl<S: Clone + Eq + Hash> DepthFirst<S> {
     }
 
     /// The choices on the current path.
-    pub fn ways<O: Object<State = S>>(&self, space: &Space<O>) -> Vec<usize> {
-        let way = |frame: &Frame<S>| (frame.tried - 1) % space.ways(&frame.node);
-        self.path.iter().map(way).collect()
+    pub fn choices<O: Object<State = S>>(&self, space: &Space<O>) -> Vec<usize> {
+        let choice = |frame: &Frame<S>| (frame.tried - 1) % space.choice_count(&frame.node);
+        self.path.iter().map(choice).collect()
     }
 }

@@ -1,4 +1,7 @@
 //! Judges the counters, sets and logs of a drill as linearizable objects.
+//!
+//! Counters, sets, queues and logs of a drill have two checks. One looks for lost, duplicated or reordered elements,
+//! and a system with lagging replicas can pass it. The other one, `linearizable`, is stricter.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -7,7 +10,7 @@ use foldhash::fast::RandomState;
 
 use super::Op;
 use super::failed::Values;
-use super::finding::{Place, Places, judged, words};
+use super::finding::{Place, Places, judge_objects, text};
 use super::models::{Counter, CounterCall, LogCall, SetCall};
 use super::recorded::{Failed, History, Recorded, Source};
 use crate::check::view::{is_counted, possible, reply, settled};
@@ -18,24 +21,24 @@ use crate::history::{Call, Key, Message, Operation, Record, Reply};
 pub fn finding(record: &Record, budget: Budget) -> Finding {
     let mut messages = Messages::default();
     let objects = match record.header.workload.model.as_str() {
-        "counter" => each(record, counter, |ops| History::Counter(Counter::default(), ops)),
-        "set" => each(record, set, History::Set),
-        _ => each(record, |o| log(o, &mut messages), History::Log),
+        "counter" => split_by_key(record, counter, |ops| History::Counter(Counter::default(), ops)),
+        "set" => split_by_key(record, set, History::Set),
+        _ => split_by_key(record, |o| log(o, &mut messages), History::Log),
     };
     let (names, faults) = (messages.names.into(), describe::faults(record));
     let mut places = BTreeMap::new();
-    let recorded = objects.into_iter().map(|(key, (own, failed, history))| {
+    let recorded = objects.into_iter().map(|(key, (indexes, failed, history))| {
         let source =
             |at: &usize| Source { process: record.operations[*at].process.into(), line: 0 };
-        let one = Recorded::of(history, own.iter().map(source).collect());
+        let one = Recorded::new(history, indexes.iter().map(source).collect());
         let key = format!("k{key}");
-        places.insert(key.clone(), own);
+        places.insert(key.clone(), indexes);
         let (key, names, faults) = (Some(key), Arc::clone(&names), faults.clone());
         Recorded { key, names, faults, failed, ..one }
     });
     let recorded: Vec<Recorded> = recorded.collect();
     if recorded.is_empty() {
-        return Finding::new(Code::NoOperations, words::NO_OPERATION);
+        return Finding::new(Code::NoOperations, text::NO_OPERATION);
     }
     let operation =
         |one: &Recorded, at: usize| record.operations.get(*places.get(one.key.as_ref()?)?.get(at)?);
@@ -55,19 +58,19 @@ pub fn finding(record: &Record, budget: Budget) -> Finding {
             write.map_or_else(String::new, |write| describe::failed_write(record, write))
         },
     };
-    judged(&recorded, budget, &places)
+    judge_objects(&recorded, budget, &places)
 }
 
 /// The operations of an object, by their indexes in the record, its failed writes, and its history.
-type Drilled<H> = (Vec<usize>, Vec<Failed>, H);
+type ObjectHistory<H> = (Vec<usize>, Vec<Failed>, H);
 
 /// Separates the objects.
-fn each<C: Values>(
+fn split_by_key<C: Values>(
     record: &Record,
     mut call: impl FnMut(&Operation) -> Option<(Key, C)>,
     history: impl Fn(Vec<Op<C>>) -> History,
-) -> BTreeMap<Key, Drilled<History>> {
-    let mut objects: BTreeMap<Key, Drilled<Vec<Op<C>>>> = BTreeMap::new();
+) -> BTreeMap<Key, ObjectHistory<History>> {
+    let mut objects: BTreeMap<Key, ObjectHistory<Vec<Op<C>>>> = BTreeMap::new();
     for (at, o) in record.operations.iter().enumerate() {
         let Some((key, call)) = call(o).filter(|_| is_counted(o)) else { continue };
         if possible(o) {
@@ -81,8 +84,8 @@ fn each<C: Values>(
             objects.entry(key).or_default().1.push(Failed { value, source, span });
         }
     }
-    let whole = |(key, (places, failed, ops))| (key, (places, failed, history(ops)));
-    objects.into_iter().map(whole).collect()
+    let with_history = |(key, (places, failed, ops))| (key, (places, failed, history(ops)));
+    objects.into_iter().map(with_history).collect()
 }
 
 fn counter(o: &Operation) -> Option<(Key, CounterCall)> {
@@ -147,7 +150,13 @@ mod tests {
 
     /// A history with a successful change, a concurrent change of unknown outcome, and then a read that returns
     /// `reply`.
-    fn judged(model: &str, change: [Call; 2], answer: Reply, read: Call, reply: Reply) -> Finding {
+    fn check_history(
+        model: &str,
+        change: [Call; 2],
+        answer: Reply,
+        read: Call,
+        reply: Reply,
+    ) -> Finding {
         let mut record = record(model);
         let [change, lost] = change;
         add(&mut record, 1, change, ms(0.0), ms(5.0), Outcome::Ok(answer));
@@ -160,7 +169,7 @@ mod tests {
     fn drilled_objects_are_judged() {
         let counter = |total| {
             let change = [3, 4].map(|delta| Call::Add { key: 1, delta });
-            judged(
+            check_history(
                 "counter",
                 change,
                 Reply::Done,
@@ -171,17 +180,23 @@ mod tests {
         let set = |elements: &[i64]| {
             let change = [3, 4].map(|element| Call::Insert { key: 1, element });
             let read = Reply::Values(elements.to_vec());
-            judged("set", change, Reply::Done, Call::Elements { key: 1 }, read)
+            check_history("set", change, Reply::Done, Call::Elements { key: 1 }, read)
         };
         let queue = |head| {
             let change = [3, 4].map(|element| Call::Enqueue { key: 1, element });
-            judged("queue", change, Reply::Done, Call::Dequeue { key: 1 }, Reply::Value(head))
+            check_history(
+                "queue",
+                change,
+                Reply::Done,
+                Call::Dequeue { key: 1 },
+                Reply::Value(head),
+            )
         };
         let message = |sender| Message { sender, sequence: 0 };
         let log = |at, read: &[u32]| {
             let change = [1, 2].map(|sender| Call::Append { key: 1, message: message(sender) });
             let read = Reply::Messages(read.iter().map(|sender| message(*sender)).collect());
-            judged("log", change, Reply::Offset(at), Call::ReadLog { key: 1, from: 0 }, read)
+            check_history("log", change, Reply::Offset(at), Call::ReadLog { key: 1, from: 0 }, read)
         };
         let good =
             [counter(3), counter(7), set(&[3]), set(&[4, 3]), queue(Some(3)), queue(Some(4))];

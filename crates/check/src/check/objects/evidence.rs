@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::{Answer, Budget, Object, Op, events};
 
 /// Time limit for shrinking. The operations are a proof at any time.
-const LONGEST: Duration = Duration::from_secs(2);
+const TIME_LIMIT: Duration = Duration::from_secs(2);
 
 /// A small subset of a history that is not linearizable.
 #[derive(Debug, Clone)]
@@ -57,8 +57,8 @@ pub fn find<O: Object>(
     let (mut left, explained) = prefix(ops, at);
     // An observation of unknown outcome reveals nothing.
     left.retain(|(_, op)| op.returned.is_some() || !object.observes(&op.call));
-    let (until, budget) = (budget.proof_by(LONGEST), budget.trusting());
-    let mut shrinker = Shrinker { object, left, judge, until, budget };
+    let (deadline, budget) = (budget.proof_by(TIME_LIMIT), budget.trusting());
+    let mut shrinker = Shrinker { object, left, judge, deadline, budget };
     let is_minimal = shrinker.shrink();
     Evidence { culprits: shrinker.left, explained, is_minimal }
 }
@@ -74,7 +74,7 @@ struct Shrinker<'a, O: Object, J> {
     object: &'a O,
     left: Vec<(usize, Op<O::Call>)>,
     judge: J,
-    until: Instant,
+    deadline: Instant,
     budget: Budget,
 }
 
@@ -83,11 +83,11 @@ impl<O: Object, J: Fn(&[Op<O::Call>], &mut Budget) -> Answer> Shrinker<'_, O, J>
         let mut chunk = self.units().len().div_ceil(2).max(1);
         loop {
             let (units, before) = (self.units(), self.left.len());
-            for some in units.rchunks(chunk) {
-                if self.budget.steps == 0 || Instant::now() >= self.until {
+            for removed in units.rchunks(chunk) {
+                if self.budget.steps == 0 || Instant::now() >= self.deadline {
                     return false;
                 }
-                self.try_without(some);
+                self.try_without(removed);
             }
             if chunk == 1 && self.left.len() == before {
                 return true;
@@ -100,9 +100,9 @@ impl<O: Object, J: Fn(&[Op<O::Call>], &mut Budget) -> Answer> Shrinker<'_, O, J>
         let mut units: Vec<Unit> = vec![];
         let unseen = unseen(self.object, &self.left);
         for (place, (at, op)) in self.left.iter().enumerate() {
-            let may_go = self.object.observes(&op.call) || unseen.get(place) == Some(&true);
+            let is_removable = self.object.observes(&op.call) || unseen.get(place) == Some(&true);
             units.extend(self.object.group(&op.call).map(Unit::Group));
-            units.extend(may_go.then_some(Unit::One(*at)));
+            units.extend(is_removable.then_some(Unit::One(*at)));
         }
         units.sort_unstable();
         units.dedup();
@@ -110,32 +110,32 @@ impl<O: Object, J: Fn(&[Op<O::Call>], &mut Budget) -> Answer> Shrinker<'_, O, J>
     }
 
     /// Removes these units if the rest is still illegal, and with them all operations between them that are no
-    /// longer observed. `some` is ascending.
-    fn try_without(&mut self, some: &[Unit]) {
-        let goes = |unit: Unit| some.binary_search(&unit).is_ok();
-        let stays = |(at, op): &&(usize, Op<O::Call>)| {
-            !goes(Unit::One(*at))
-                && !self.object.group(&op.call).is_some_and(|g| goes(Unit::Group(g)))
+    /// longer observed. `removed` is ascending.
+    fn try_without(&mut self, removed: &[Unit]) {
+        let is_removed = |unit: Unit| removed.binary_search(&unit).is_ok();
+        let is_retained = |(at, op): &&(usize, Op<O::Call>)| {
+            !is_removed(Unit::One(*at))
+                && !self.object.group(&op.call).is_some_and(|g| is_removed(Unit::Group(g)))
         };
-        let mut less: Vec<_> = self.left.iter().filter(stays).cloned().collect();
-        if let (Some(Unit::One(first)), Some(Unit::One(last))) = (some.first(), some.last()) {
-            let mut unseen = unseen(self.object, &less).into_iter();
-            less.retain(|(at, _)| {
+        let mut remaining: Vec<_> = self.left.iter().filter(is_retained).cloned().collect();
+        if let (Some(Unit::One(first)), Some(Unit::One(last))) = (removed.first(), removed.last()) {
+            let mut unseen = unseen(self.object, &remaining).into_iter();
+            remaining.retain(|(at, _)| {
                 let is_unseen = unseen.next() == Some(true);
                 !is_unseen || at < first || at > last
             });
         }
-        if less.len() == self.left.len() {
+        if remaining.len() == self.left.len() {
             return;
         }
-        let own: Vec<Op<O::Call>> = less.iter().map(|(_, op)| op.clone()).collect();
+        let ops: Vec<Op<O::Call>> = remaining.iter().map(|(_, op)| op.clone()).collect();
         let mut budget = self.budget.up_to(1_000_000);
         let all = budget.steps;
-        if matches!((self.judge)(&own, &mut budget), Answer::No(_)) {
-            self.left = less;
+        if matches!((self.judge)(&ops, &mut budget), Answer::No(_)) {
+            self.left = remaining;
         }
-        let taken = (all - budget.steps).max(own.len() as u64);
-        self.budget.steps = self.budget.steps.saturating_sub(taken);
+        let spent = (all - budget.steps).max(ops.len() as u64);
+        self.budget.steps = self.budget.steps.saturating_sub(spent);
     }
 }
 

@@ -1,7 +1,9 @@
 //! Writes that were reported as failed. If an operation found the value of one, that report was wrong, and the finding
 //! names the write.
 
-use super::models::{Access, ContainerCall, CounterCall, Found, LogCall, MutexCall, Said, SetCall};
+use super::models::{
+    Access, ContainerCall, CounterCall, Describe, Found, LogCall, MutexCall, SetCall,
+};
 use super::recorded::{Failed, History, Recorded};
 
 /// A value, with the register that holds it; 0 for objects that are not registers.
@@ -81,20 +83,24 @@ impl Values for Vec<Access> {
 
 impl Recorded {
     /// Returns the failed writes whose values these operations found, if no other operation wrote the same value.
-    pub fn denied(&self, operations: impl IntoIterator<Item = usize>) -> Vec<&Failed> {
+    pub fn observed_failed_writes(
+        &self,
+        operations: impl IntoIterator<Item = usize>,
+    ) -> Vec<&Failed> {
         if self.failed.is_empty() {
             return vec![];
         }
         let call = |at: usize| self.history.values(at);
         let found: Vec<Value> =
             operations.into_iter().filter_map(call).flat_map(Values::found).collect();
-        let mut denied: Vec<_> = self.failed.iter().filter(|f| found.contains(&f.value)).collect();
-        if !denied.is_empty() {
+        let mut misreported: Vec<_> =
+            self.failed.iter().filter(|f| found.contains(&f.value)).collect();
+        if !misreported.is_empty() {
             let all = (0..self.sources.len()).filter_map(call);
             let written: Vec<Value> = all.flat_map(Values::written).collect();
-            denied.retain(|failed| !written.contains(&failed.value));
+            misreported.retain(|failed| !written.contains(&failed.value));
         }
-        denied
+        misreported
     }
 }
 

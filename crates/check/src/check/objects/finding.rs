@@ -1,6 +1,6 @@
 //! Turns the judgement of a history of objects into the finding of a check.
 
-pub(super) mod words;
+pub(super) mod text;
 
 use super::recorded::{Failed, Recorded};
 use super::{Answer, EVIDENCE_STEPS, STEPS};
@@ -13,7 +13,7 @@ use crate::parallel;
 type Culprits = Vec<(usize, String)>;
 
 /// The maximum number of failed writes in a finding.
-const SHOWN: usize = 8;
+const EXAMPLES_MAX: usize = 8;
 
 /// Where an operation is in the history.
 pub enum Place {
@@ -44,22 +44,22 @@ pub fn finding(recorded: &[Recorded], budget: Budget) -> Finding {
         one: &|one, at| Place::Line(line(one, at)),
         ids: &|_, culprits| culprits.iter().map(|(at, _)| *at as u64).collect(),
         all: &|_, culprits| culprits.into_iter().map(|(_, line)| line).collect(),
-        failed: &|one, failed| words::failed(&one.failed_line(failed)),
+        failed: &|one, failed| text::failed(&one.failed_line(failed)),
     };
-    judged(recorded, budget, &places)
+    judge_objects(recorded, budget, &places)
 }
 
 /// Like [`finding`], with custom references to operations.
-pub fn judged(recorded: &[Recorded], budget: Budget, places: &Places) -> Finding {
+pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> Finding {
     let budget = budget.usually(STEPS);
-    let own = budget.shared_by(parallel::at_a_time().min(recorded.len()));
+    let object_budget = budget.shared_by(parallel::at_a_time().min(recorded.len()));
     let operations: usize = recorded.iter().map(|one| one.sources.len()).sum();
     let (mut broken, mut undecided, mut unproven) = (vec![], None, None);
-    let judged = parallel::each(recorded.iter().collect(), |one: &Recorded| {
-        let mut left = own;
+    let results = parallel::each(recorded.iter().collect(), |one: &Recorded| {
+        let mut left = object_budget;
         (one, one.history.judge(&mut left), left)
     });
-    for (one, answer, left) in judged {
+    for (one, answer, left) in results {
         match answer {
             Answer::Yes => {}
             Answer::Unproven(why) => drop(unproven.get_or_insert((one, why))),
@@ -68,21 +68,21 @@ pub fn judged(recorded: &[Recorded], budget: Budget, places: &Places) -> Finding
         }
     }
     let finding = match (broken.first(), undecided) {
-        _ if operations == 0 => Finding::new(Code::NoSuccess, words::NO_SUCCESS),
+        _ if operations == 0 => Finding::new(Code::NoSuccess, text::NO_SUCCESS),
         (Some((one, at)), _) => {
             let mut finding = refuted(one, *at, budget, places);
             if broken.len() > 1 {
-                finding.summary += &words::more_broken(broken.len() - 1);
+                finding.summary += &text::more_broken(broken.len() - 1);
             }
             finding
         }
         (None, Some((one, at, left))) => {
             let (reached, place) = (budget.reached(&left), (places.one)(one, at));
-            let summary = words::undecided(one, &reached, &place);
+            let summary = text::undecided(one, &reached, &place);
             Finding { object: one.key.clone(), ..Finding::new(Code::LimitReached, summary) }
         }
         (None, None) if !recorded.iter().any(|one| one.history.is_observed()) => {
-            Finding::new(Code::NoReads, words::NO_READ)
+            Finding::new(Code::NoReads, text::NO_READ)
         }
         (None, None) => Linearized {
             operations,
@@ -97,19 +97,20 @@ pub fn judged(recorded: &[Recorded], budget: Budget, places: &Places) -> Finding
 }
 
 fn refuted(one: &Recorded, at: usize, budget: Budget, places: &Places) -> Finding {
-    let mut shown = one.evidence(at, budget.up_to(EVIDENCE_STEPS));
-    let mut finding = match shown.defect {
+    let mut counterexample = one.evidence(at, budget.up_to(EVIDENCE_STEPS));
+    let mut finding = match counterexample.defect {
         None => {
-            let summary = words::broken(one, &(places.one)(one, at));
+            let summary = text::broken(one, &(places.one)(one, at));
             Finding::new(Code::NotLinearizable, summary)
         }
-        Some(why) => Finding::new(Code::Unproven, words::defect(one, why)),
+        Some(why) => Finding::new(Code::Unproven, text::defect(one, why)),
     };
     finding.object.clone_from(&one.key);
-    finding.operations = (places.ids)(one, &shown.culprits);
-    let denied = one.denied(shown.culprits.iter().map(|(at, _)| *at));
-    let denied = denied.into_iter().take(SHOWN).map(|write| (places.failed)(one, write));
-    let drawn = shown.drawn.take();
-    let lines = shown.lines(|culprits| (places.all)(one, culprits));
-    finding.with_evidence(lines).with_evidence(denied).with_explanations(drawn)
+    finding.operations = (places.ids)(one, &counterexample.culprits);
+    let misreported = one.observed_failed_writes(counterexample.culprits.iter().map(|(at, _)| *at));
+    let misreported =
+        misreported.into_iter().take(EXAMPLES_MAX).map(|write| (places.failed)(one, write));
+    let drawn = counterexample.drawn.take();
+    let lines = counterexample.lines(|culprits| (places.all)(one, culprits));
+    finding.with_evidence(lines).with_evidence(misreported).with_explanations(drawn)
 }

@@ -8,12 +8,24 @@
 //!
 //! Callers leave out failed operations. An operation of unknown outcome (`returned` is `None`) may take effect at
 //! any instant after its call, or never. At equal times, calls precede returns.
+//!
+//! # Algorithms
+//!
+//! All objects share one search, and each key is an object of its own. These cases have faster algorithms:
+//!
+//! - Stacks, queues and priority queues with unique values, and logs ([`monitor`]). A log gives its own order, because
+//!   each reply says how long it was.
+//! - Sets that only grow (`models/set/grow_only.rs`), in O(n log n).
+//! - Counters that only grow (`models/sums.rs`): only the sum of their unknown additions matters.
+//! - Operations that use several registers or read a whole set (`composed`): a search orders only these.
+//! - Two operations that are enough to show a violation (`contradiction`): the evidence needs no search.
 
 mod breadth;
 mod composed;
 mod contradiction;
 mod depth;
 pub mod drilled;
+mod error;
 pub mod evidence;
 mod failed;
 mod finding;
@@ -26,8 +38,8 @@ mod read;
 pub mod recorded;
 mod regular;
 mod search;
-mod seen;
 mod space;
+mod visited;
 
 #[cfg(test)]
 mod oracle;
@@ -157,21 +169,21 @@ impl Answer {
 /// in any part, else the first undecided one, else the reason for a missing proof.
 pub fn all_parts<C>(ops: &[Op<C>], answers: impl IntoIterator<Item = Answer>) -> Answer {
     let when = |at: usize| (ops.get(at).map(|op| op.returned.unwrap_or(u64::MAX)), at);
-    let (mut broken, mut stuck, mut unproven) = (None::<usize>, None::<usize>, None);
+    let (mut broken, mut undecided, mut unproven) = (None::<usize>, None::<usize>, None);
     for answer in answers {
         match answer {
             Answer::Yes => {}
             Answer::No(at) if broken.is_none_or(|known| when(at) < when(known)) => {
                 broken = Some(at)
             }
-            Answer::GaveUp(at) if stuck.is_none_or(|known| when(at) < when(known)) => {
-                stuck = Some(at)
+            Answer::GaveUp(at) if undecided.is_none_or(|known| when(at) < when(known)) => {
+                undecided = Some(at)
             }
             Answer::No(_) | Answer::GaveUp(_) => {}
             Answer::Unproven(why) => unproven = unproven.or(Some(why)),
         }
     }
-    match (broken, stuck) {
+    match (broken, undecided) {
         (Some(at), _) => Answer::No(at),
         (None, Some(at)) => Answer::GaveUp(at),
         (None, None) => unproven.map_or(Answer::Yes, Answer::Unproven),
@@ -191,9 +203,10 @@ pub fn by_parts<C: Clone + Send + Sync, K: Ord>(
         parts.entry(part(&op.call)).or_default().push(at);
     }
     let parts: Vec<Vec<usize>> = parts.into_values().collect();
-    let own = budget.shared_by(parts.len().min(parallel::at_a_time()));
-    let judged = parallel::each(parts, |places| {
-        let (all, mut left) = (places.iter().map(|at| ops[*at].clone()).collect::<Vec<_>>(), own);
+    let part_budget = budget.shared_by(parts.len().min(parallel::at_a_time()));
+    let results = parallel::each(parts, |places| {
+        let (all, mut left) =
+            (places.iter().map(|at| ops[*at].clone()).collect::<Vec<_>>(), part_budget);
         let place = |at: usize| places.get(at).copied().unwrap_or(0);
         match judge(&all, &mut left) {
             Answer::No(at) => (Answer::No(place(at)), left),
@@ -201,10 +214,11 @@ pub fn by_parts<C: Clone + Send + Sync, K: Ord>(
             other => (other, left),
         }
     });
-    if let Some((_, left)) = judged.iter().find(|(answer, _)| matches!(answer, Answer::GaveUp(_))) {
+    if let Some((_, left)) = results.iter().find(|(answer, _)| matches!(answer, Answer::GaveUp(_)))
+    {
         *budget = *left;
     }
-    all_parts(ops, judged.into_iter().map(|(answer, _)| answer))
+    all_parts(ops, results.into_iter().map(|(answer, _)| answer))
 }
 
 /// Follows all events.

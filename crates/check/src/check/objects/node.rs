@@ -7,30 +7,30 @@ use crate::check::mask::Mask;
 use crate::check::used::Used;
 
 /// A state with its hash, shared by all nodes in this state.
-pub(super) struct Held<S>(Rc<(u64, S)>);
+pub(super) struct HashedState<S>(Rc<(u64, S)>);
 
-impl<S: Hash> Held<S> {
-    pub fn new(state: S) -> Held<S> {
-        Held(Rc::new((foldhash::fast::FixedState::default().hash_one(&state), state)))
+impl<S: Hash> HashedState<S> {
+    pub fn new(state: S) -> HashedState<S> {
+        HashedState(Rc::new((foldhash::fast::FixedState::default().hash_one(&state), state)))
     }
 }
-impl<S> Held<S> {
+impl<S> HashedState<S> {
     pub fn get(&self) -> &S {
         &self.0.1
     }
 }
-impl<S> Clone for Held<S> {
+impl<S> Clone for HashedState<S> {
     fn clone(&self) -> Self {
-        Held(Rc::clone(&self.0))
+        HashedState(Rc::clone(&self.0))
     }
 }
-impl<S: PartialEq> PartialEq for Held<S> {
+impl<S: PartialEq> PartialEq for HashedState<S> {
     fn eq(&self, other: &Self) -> bool {
         Rc::ptr_eq(&self.0, &other.0) || (self.0.0 == other.0.0 && self.0.1 == other.0.1)
     }
 }
-impl<S: Eq> Eq for Held<S> {}
-impl<S> Hash for Held<S> {
+impl<S: Eq> Eq for HashedState<S> {}
+impl<S> Hash for HashedState<S> {
     fn hash<H: Hasher>(&self, to: &mut H) {
         to.write_u64(self.0.0);
     }
@@ -42,7 +42,7 @@ pub(super) struct Node<S> {
     pub event: u32,
     /// The operations in flight that have taken effect, by slot.
     pub done: Mask,
-    pub state: Held<S>,
+    pub state: HashedState<S>,
     pub used: Used,
     pub last: Last<S>,
     /// The path to this node, if paths are recorded.
@@ -51,19 +51,19 @@ pub(super) struct Node<S> {
 
 /// The class of the unknown operation that led here, and the state before it. `None` if the last operation was not
 /// an unknown one, or if an observation has used its effect.
-pub(super) type Last<S> = Option<(u32, Held<S>)>;
+pub(super) type Last<S> = Option<(u32, HashedState<S>)>;
 
 /// Size of a node in bytes, without its state and its used operations: the map entry and the overhead of
 /// allocations.
-const NODE: usize = 200;
+const NODE_BYTES: usize = 200;
 
 /// Approximate size of a node in bytes.
 pub(super) fn bytes<S>(node: &Node<S>, bytes_of_state: usize) -> usize {
-    NODE + node.used.bytes() + node.done.bytes() + bytes_of_state
+    NODE_BYTES + node.used.bytes() + node.done.bytes() + bytes_of_state
 }
 
 /// Everything in which nodes can differ, except the used operations.
-pub(super) type Key<S> = (Mask, Held<S>, Last<S>);
+pub(super) type Key<S> = (Mask, HashedState<S>, Last<S>);
 
 pub(super) fn key<S: Clone>(node: &Node<S>) -> Key<S> {
     (node.done.clone(), node.state.clone(), node.last.clone())

@@ -80,7 +80,7 @@ pub(super) struct Prepared {
 
 impl Prepared {
     /// Fails if there are too many operations in flight; the error is the operation at which the limit was exceeded.
-    pub fn of<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Result<Prepared, usize> {
+    pub fn new<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Result<Prepared, usize> {
         let mut prepared = Prepared::default();
         let mut kinds: HashMap<&O::Call, u32, RandomState> = HashMap::default();
         let mut classes: HashMap<u32, usize, RandomState> = HashMap::default();

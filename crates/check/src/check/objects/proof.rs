@@ -1,7 +1,11 @@
 //! Proves a verdict independently of the algorithm that found it, with code that is short enough to review. It
 //! verifies a given order for all operations, or tries every order of a few operations to show that none is valid.
+//!
+//! `--prove` requests these proofs. The order comes from the algorithm that decided: zones build one, a queue's follows
+//! from which operation returned first (`monitor/queue/order.rs`), and the search records its path. Property tests
+//! require the proof of either verdict for every small history.
 
-mod words;
+mod text;
 
 use std::collections::HashSet;
 
@@ -10,10 +14,10 @@ use foldhash::fast::RandomState;
 use super::{Object, Op};
 
 /// The maximum number of operations.
-const MOST: usize = 128;
+const OPS_MAX: usize = 128;
 
 /// Step limit for trying every order.
-const EVERY_ORDER: u64 = 2_000_000;
+const BRUTE_FORCE_STEPS: u64 = 2_000_000;
 
 /// Whether this order proves that the operations have a linearization. The error is the reason why it does not.
 pub fn confirm<O: Object>(
@@ -23,8 +27,8 @@ pub fn confirm<O: Object>(
 ) -> Result<(), &'static str> {
     match order {
         Some(order) if holds(object, ops, &order) => Ok(()),
-        Some(_) => Err(words::WRONG_ORDER),
-        None => Err(words::NO_ORDER),
+        Some(_) => Err(text::WRONG_ORDER),
+        None => Err(text::NO_ORDER),
     }
 }
 
@@ -47,10 +51,10 @@ pub fn holds<O: Object>(object: &O, ops: &[Op<O::Call>], order: &[usize]) -> boo
 
 /// Tries every order of operations that supposedly have none, and describes the result. Fails if an order is valid.
 pub fn refute<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Result<&'static str, &'static str> {
-    match explains(object, ops, EVERY_ORDER) {
-        Some(false) => Ok(words::ALL_TRIED),
-        None => Ok(words::TOO_MANY),
-        Some(true) => Err(words::VALID_ORDER),
+    match explains(object, ops, BRUTE_FORCE_STEPS) {
+        Some(false) => Ok(text::ALL_TRIED),
+        None => Ok(text::TOO_MANY),
+        Some(true) => Err(text::VALID_ORDER),
     }
 }
 
@@ -62,11 +66,11 @@ pub fn refute<O: Object>(object: &O, ops: &[Op<O::Call>]) -> Result<&'static str
 pub fn explains<O: Object>(object: &O, ops: &[Op<O::Call>], steps: u64) -> Option<bool> {
     let all = match ops.len() {
         0 => return Some(true),
-        n if n > MOST => return None,
-        n => u128::MAX >> (MOST - n),
+        n if n > OPS_MAX => return None,
+        n => u128::MAX >> (OPS_MAX - n),
     };
     let mut search = Search { object, ops, seen: HashSet::default(), steps };
-    search.go(all, object.first())
+    search.extend(all, object.first())
 }
 
 /// A return that was recorded before its call counts as simultaneous with the call.
@@ -82,19 +86,19 @@ struct Search<'a, O: Object> {
 }
 
 impl<O: Object> Search<'_, O> {
-    fn go(&mut self, left: u128, state: O::State) -> Option<bool> {
+    fn extend(&mut self, left: u128, state: O::State) -> Option<bool> {
         let ops = self.ops;
-        let those = || (0..ops.len()).filter(|i| left >> i & 1 == 1);
-        let Some(first_return) = those().filter_map(|i| end(&ops[i])).min() else {
+        let remaining = || (0..ops.len()).filter(|i| left >> i & 1 == 1);
+        let Some(first_return) = remaining().filter_map(|i| end(&ops[i])).min() else {
             return Some(true);
         };
         if !self.seen.insert((left, state.clone())) {
             return Some(false);
         }
         self.steps = self.steps.checked_sub(1)?;
-        for i in those().filter(|i| ops[*i].invoked <= first_return) {
+        for i in remaining().filter(|i| ops[*i].invoked <= first_return) {
             if let Some(state) = self.object.apply(&state, &ops[i].call)
-                && self.go(left & !(1 << i), state)?
+                && self.extend(left & !(1 << i), state)?
             {
                 return Some(true);
             }
@@ -119,7 +123,7 @@ mod tests {
         ];
         let holds = |order: &[usize]| holds(&Counter::default(), &ops, order);
         assert!(holds(&[0, 2, 1, 3]));
-        let wrong: [(&[usize], &str); 6] = [
+        let invalid: [(&[usize], &str); 6] = [
             (&[0, 2, 1], "one is missing"),
             (&[0, 2, 1, 3, 1], "one is there twice"),
             (&[0, 1, 2, 3], "1 is read of 3"),
@@ -127,7 +131,7 @@ mod tests {
             (&[0, 2, 1, 3, 9], "there is no such operation"),
             (&[], "nothing"),
         ];
-        for (order, why) in wrong {
+        for (order, why) in invalid {
             assert!(!holds(order), "{why}");
         }
         let late = [op(CounterCall::Read(0), 0, Some(1)), op(CounterCall::Read(0), 2, Some(3))];

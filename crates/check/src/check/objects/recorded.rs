@@ -1,6 +1,7 @@
 //! A recorded history of any object: its kind, how it is judged, and how its operations are described.
 
-mod words;
+mod deprecated;
+mod text;
 
 use std::sync::Arc;
 
@@ -11,6 +12,9 @@ use super::monitor::log;
 use super::{Answer, Budget, Object, Op, proof, search};
 use crate::check::explanation::{self, Explanation, timeline};
 use crate::history::foreign::names::name_of;
+
+#[expect(deprecated, reason = "exports the former name")]
+pub use deprecated::Shown;
 
 /// The operations on an object, by its kind.
 #[derive(Debug, Clone)]
@@ -97,7 +101,7 @@ pub struct Failed {
 
 /// The evidence for a violation.
 #[derive(Debug, Clone, Default)]
-pub struct Shown {
+pub struct Counterexample {
     /// The operations that prove it: the index of each, and its line of text.
     pub culprits: Vec<(usize, String)>,
     /// Text before the operations.
@@ -179,12 +183,14 @@ impl History {
         fn any<C>(ops: &[Op<C>], observes: impl Fn(&C) -> bool) -> bool {
             ops.iter().any(|op| op.returned.is_some() && observes(&op.call))
         }
-        let took = |call: &ContainerCall| match call {
+        let reveals_element = |call: &ContainerCall| match call {
             ContainerCall::Take(found) | ContainerCall::Peek(found) => *found != Found::Unknown,
             ContainerCall::Put(_) => false,
         };
         match self {
-            History::Stack(ops) | History::Queue(ops) | History::Priority(_, ops) => any(ops, took),
+            History::Stack(ops) | History::Queue(ops) | History::Priority(_, ops) => {
+                any(ops, reveals_element)
+            }
             History::Set(ops) => {
                 any(ops, |call| !matches!(call, SetCall::Add(_, None) | SetCall::Remove(_, None)))
             }
@@ -220,20 +226,20 @@ impl History {
     }
 }
 
-impl Shown {
+impl Counterexample {
     /// The evidence as lines of text. `operations` formats the operations.
     pub fn lines(
         self,
         operations: impl FnOnce(Vec<(usize, String)>) -> Vec<String>,
     ) -> Vec<String> {
-        let told = operations(self.culprits);
-        self.before.into_iter().chain(told).chain(self.after).collect()
+        let lines = operations(self.culprits);
+        self.before.into_iter().chain(lines).chain(self.after).collect()
     }
 }
 
 impl Recorded {
     /// A single object whose values are numbers.
-    pub fn of(history: History, sources: Vec<Source>) -> Recorded {
+    pub fn new(history: History, sources: Vec<Source>) -> Recorded {
         Recorded {
             key: None,
             history,
@@ -246,105 +252,120 @@ impl Recorded {
     }
 
     /// The evidence that the history is not linearizable since the return of operation `at`.
-    pub fn evidence(&self, at: usize, budget: Budget) -> Shown {
+    pub fn evidence(&self, at: usize, budget: Budget) -> Counterexample {
         match &self.history {
-            History::Stack(ops) => self.told(&Stack, ops, at, judge_stack, budget),
-            History::Queue(ops) => self.told(&Queue, ops, at, judge_queue, budget),
+            History::Stack(ops) => self.shrink_evidence(&Stack, ops, at, judge_stack, budget),
+            History::Queue(ops) => self.shrink_evidence(&Queue, ops, at, judge_queue, budget),
             History::Priority(queue, ops) => {
                 let judge = |ops: &[_], budget: &mut _| judge_priority(*queue, ops, budget);
-                self.told(queue, ops, at, judge, budget)
+                self.shrink_evidence(queue, ops, at, judge, budget)
             }
             History::Set(ops) => {
                 let is_read = ops.iter().any(|op| matches!(op.call, SetCall::All(_)));
-                match lacking(ops, at) {
-                    Some(lacking) => self.contradicted(ops, Contradiction::Set(lacking), budget),
-                    None => self.told(&Set { is_read }, ops, at, judge_set, budget),
+                match find_set_violation(ops, at) {
+                    Some(violation) => {
+                        self.contradiction_evidence(ops, Contradiction::Set(violation), budget)
+                    }
+                    None => self.shrink_evidence(&Set { is_read }, ops, at, judge_set, budget),
                 }
             }
-            History::Counter(counter, ops) => match beyond(counter, ops) {
-                Some(beyond) => self.contradicted(ops, Contradiction::Counter(beyond), budget),
+            History::Counter(counter, ops) => match find_out_of_bounds(counter, ops) {
+                Some(out_of_bounds) => {
+                    self.contradiction_evidence(ops, Contradiction::Counter(out_of_bounds), budget)
+                }
                 None => {
-                    let judge = |ops: &[_], budget: &mut _| suits_counter(counter, ops, budget);
-                    self.told(counter, ops, at, judge, budget)
+                    let judge = |ops: &[_], budget: &mut _| decide_counter(counter, ops, budget);
+                    self.shrink_evidence(counter, ops, at, judge, budget)
                 }
             },
-            History::Semaphore(semaphore, ops) => self.searched(semaphore, ops, at, budget),
-            History::Mutex(ops) => self.searched(&Mutex, ops, at, budget),
+            History::Semaphore(semaphore, ops) => self.search_evidence(semaphore, ops, at, budget),
+            History::Mutex(ops) => self.search_evidence(&Mutex, ops, at, budget),
             History::Rmw(register, ops) => {
                 let judge = |ops: &[_], budget: &mut _| judge_rmw(*register, ops, budget);
-                self.told(register, ops, at, judge, budget)
+                self.shrink_evidence(register, ops, at, judge, budget)
             }
             History::Registers(registers, ops) => {
                 let judge = |ops: &[_], budget: &mut _| judge_registers(registers, ops, budget);
-                self.told(registers, ops, at, judge, budget)
+                self.shrink_evidence(registers, ops, at, judge, budget)
             }
-            History::Log(ops) => match log::wrong(ops, at) {
-                Some(wrong) => self.contradicted(ops, Contradiction::Log(wrong), budget),
-                None => self.told(&Log, ops, at, judge_log, budget),
+            History::Log(ops) => match log::find_violation(ops, at) {
+                Some(violation) => {
+                    self.contradiction_evidence(ops, Contradiction::Log(violation), budget)
+                }
+                None => self.shrink_evidence(&Log, ops, at, judge_log, budget),
             },
-            History::Store(ops) => self.searched(&Text, ops, at, budget),
+            History::Store(ops) => self.search_evidence(&Text, ops, at, budget),
         }
     }
 
-    fn searched<O>(&self, object: &O, ops: &[Op<O::Call>], at: usize, budget: Budget) -> Shown
+    fn search_evidence<O>(
+        &self,
+        object: &O,
+        ops: &[Op<O::Call>],
+        at: usize,
+        budget: Budget,
+    ) -> Counterexample
     where
-        O: Object<Call: Said>,
+        O: Object<Call: Describe>,
     {
-        self.told(object, ops, at, |ops, budget| search(object, ops, budget), budget)
+        self.shrink_evidence(object, ops, at, |ops, budget| search(object, ops, budget), budget)
     }
 
-    fn told<O>(
+    fn shrink_evidence<O>(
         &self,
         object: &O,
         ops: &[Op<O::Call>],
         at: usize,
         judge: impl Fn(&[Op<O::Call>], &mut Budget) -> Answer,
         budget: Budget,
-    ) -> Shown
+    ) -> Counterexample
     where
-        O: Object<Call: Said>,
+        O: Object<Call: Describe>,
     {
         let Evidence { culprits, explained, .. } = evidence::find(object, ops, at, judge, budget);
-        let before = words::unexplained(culprits.len(), ops.len(), explained);
-        let own: Vec<Op<O::Call>> = culprits.iter().map(|(_, op)| op.clone()).collect();
-        let tried = budget.proves().then(|| proof::refute(object, &own)).transpose();
-        let after = tried.ok().flatten().map(String::from);
-        let calls: Vec<O::Call> = own.into_iter().map(|op| op.call).collect();
+        let before = text::unexplained(culprits.len(), ops.len(), explained);
+        let subset: Vec<Op<O::Call>> = culprits.iter().map(|(_, op)| op.clone()).collect();
+        let refutation = budget.proves().then(|| proof::refute(object, &subset)).transpose();
+        let after = refutation.ok().flatten().map(String::from);
+        let calls: Vec<O::Call> = subset.into_iter().map(|op| op.call).collect();
         let drawn = || {
-            let shown = culprits.iter().map(|(place, op)| self.drawn(*place, op)).collect();
-            explanation::drawn(object, &calls, shown, self.faults.clone())
+            let operations =
+                culprits.iter().map(|(place, op)| self.timeline_operation(*place, op)).collect();
+            explanation::drawn(object, &calls, operations, self.faults.clone())
         };
         let drawn = budget.draws().then(drawn).flatten();
         let culprits = culprits.iter().map(|(at, op)| (*at, self.line(*at, op))).collect();
-        Shown { culprits, before: Some(before), after, drawn, defect: tried.err() }
+        Counterexample { culprits, before: Some(before), after, drawn, defect: refutation.err() }
     }
 
     /// The evidence for a contradiction, which needs no search.
-    fn contradicted<C: Said>(
+    fn contradiction_evidence<C: Describe>(
         &self,
         ops: &[Op<C>],
         contradiction: Contradiction,
         budget: Budget,
-    ) -> Shown {
+    ) -> Counterexample {
         let culprits = contradiction.culprits();
         let drawn = || {
-            let shown = culprits.iter().filter_map(|at| Some(self.drawn(*at, ops.get(*at)?)));
+            let operations =
+                culprits.iter().filter_map(|at| Some(self.timeline_operation(*at, ops.get(*at)?)));
             let (object, calls) = (NotAll(culprits.len()), vec![(); culprits.len()]);
-            explanation::drawn(&object, &calls, shown.collect(), self.faults.clone())
+            explanation::drawn(&object, &calls, operations.collect(), self.faults.clone())
         };
         let drawn = budget.draws().then(drawn).flatten();
         let line = |at: usize| Some((at, self.line(at, ops.get(at)?)));
         let culprits: Vec<(usize, String)> = culprits.into_iter().filter_map(line).collect();
-        let is_denied = !self.denied(culprits.iter().map(|(at, _)| *at)).is_empty();
-        let after = Some(contradiction.words(&|value| self.name(value), is_denied));
-        Shown { culprits, before: None, after, drawn, defect: None }
+        let is_misreported =
+            !self.observed_failed_writes(culprits.iter().map(|(at, _)| *at)).is_empty();
+        let after = Some(contradiction.describe(&|value| self.name(value), is_misreported));
+        Counterexample { culprits, before: None, after, drawn, defect: None }
     }
 
-    fn drawn<C: Said>(&self, place: usize, op: &Op<C>) -> timeline::Operation {
+    fn timeline_operation<C: Describe>(&self, place: usize, op: &Op<C>) -> timeline::Operation {
         let Source { process, line } = self.sources.get(place).copied().unwrap_or_default();
         timeline::Operation {
             process,
-            label: self.said(&op.call),
+            label: self.describe_call(&op.call),
             invoked: op.invoked,
             returned: op.returned,
             line: (line > 0).then_some(line),
@@ -352,20 +373,20 @@ impl Recorded {
     }
 
     /// Describes an operation, given by its index.
-    fn line<C: Said>(&self, place: usize, op: &Op<C>) -> String {
+    fn line<C: Describe>(&self, place: usize, op: &Op<C>) -> String {
         let Source { process, line } = self.sources.get(place).copied().unwrap_or_default();
         let returned = op.returned.map(|end| end + self.later);
-        words::operation(line, process, [Some(op.invoked), returned], &self.said(&op.call))
+        text::operation(line, process, [Some(op.invoked), returned], &self.describe_call(&op.call))
     }
 
     /// Describes a write that was reported as failed.
     pub fn failed_line(&self, failed: &Failed) -> String {
         let Source { process, line } = failed.source;
         let write = self.history.write(failed.value, &|value| self.name(value));
-        words::operation(line, process, failed.span, &write)
+        text::operation(line, process, failed.span, &write)
     }
 
-    fn said<C: Said>(&self, call: &C) -> String {
+    fn describe_call<C: Describe>(&self, call: &C) -> String {
         call.describe(&|value| self.name(value))
     }
 

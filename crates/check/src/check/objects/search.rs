@@ -18,6 +18,10 @@
 //! needs that state ([`Object::overwrites`], [`Object::needs`]).
 //!
 //! Time: a step tries one operation. Memory: the visited nodes and the current path are bounded ([`Budget`]).
+//!
+//! The depth-first and the breadth-first search take turns within one budget. Both drop a node only if another one
+//! allows everything that it does, wherever the history ends. So the reported operation is the first whose return
+//! leaves no valid order. Property tests compare this with every order of every prefix.
 
 use super::breadth::BreadthFirst;
 use super::depth::DepthFirst;
@@ -27,7 +31,7 @@ use super::{Answer, Budget, Object, Op, proof};
 /// Steps that each search takes in the first round, before the other one continues: the minimum, and the number per
 /// operation. The slices double with each round.
 const SLICE: u64 = 2_000;
-const SLICE_FOR_EACH: u64 = 8;
+const SLICE_PER_OP: u64 = 8;
 
 /// Default memory limit for both searches, in bytes (approximate).
 const MEMORY: usize = 896 << 20;
@@ -41,8 +45,8 @@ pub fn search<O: Object>(object: &O, ops: &[Op<O::Call>], budget: &mut Budget) -
         Ok(space) => space,
         Err(op) => return Answer::GaveUp(op),
     };
-    let (answer, ways) = take_turns(&space, budget);
-    answer.proven(budget, |_| proof::confirm(object, ops, space.order(&ways)))
+    let (answer, choices) = take_turns(&space, budget);
+    answer.proven(budget, |_| proof::confirm(object, ops, space.order(&choices)))
 }
 
 /// Proves that there is a linearization if another algorithm says so: finds one and verifies it.
@@ -65,33 +69,33 @@ pub(super) fn order<O: Object>(
     budget: &mut Budget,
 ) -> Option<Vec<usize>> {
     let space = Space::new(object, ops).ok()?;
-    let (answer, ways) = take_turns(&space, budget);
-    space.order(&ways).filter(|_| answer == Answer::Yes)
+    let (answer, choices) = take_turns(&space, budget);
+    space.order(&choices).filter(|_| answer == Answer::Yes)
 }
 
 /// The answer of the search that ends first, and its path to the end if a proof is requested.
 fn take_turns<O: Object>(space: &Space<O>, budget: &mut Budget) -> (Answer, Vec<usize>) {
-    let (memory, tells) = (budget.bytes(MEMORY), budget.proves());
+    let (memory, records_path) = (budget.bytes(MEMORY), budget.proves());
     let mut depth = Some(DepthFirst::new(space, memory));
-    let mut breadth = Some(BreadthFirst::new(space, memory, tells));
-    let (mut slice, mut at) = (SLICE.max(SLICE_FOR_EACH.saturating_mul(space.ops.len() as u64)), 0);
+    let mut breadth = Some(BreadthFirst::new(space, memory, records_path));
+    let (mut slice, mut at) = (SLICE.max(SLICE_PER_OP.saturating_mul(space.ops.len() as u64)), 0);
     loop {
         for depth_first in [true, false] {
-            let progress = budget.slice(slice, |own| match depth_first {
-                true => depth.as_mut().map(|depth| depth.go(space, own)),
-                false => breadth.as_mut().map(|breadth| breadth.go(space, own)),
+            let progress = budget.slice(slice, |steps| match depth_first {
+                true => depth.as_mut().map(|depth| depth.run(space, steps)),
+                false => breadth.as_mut().map(|breadth| breadth.run(space, steps)),
             });
             match progress {
                 Some(Progress::Done(answer)) => {
-                    let ways = match depth_first {
-                        true => depth.filter(|_| tells).map(|depth| depth.ways(space)),
-                        false => breadth.map(|breadth| breadth.ways()),
+                    let choices = match depth_first {
+                        true => depth.filter(|_| records_path).map(|depth| depth.choices(space)),
+                        false => breadth.map(|breadth| breadth.choices()),
                     };
-                    return (answer, ways.unwrap_or_default());
+                    return (answer, choices.unwrap_or_default());
                 }
-                Some(Progress::TooMany) if depth_first => depth = None,
-                Some(Progress::TooMany) => breadth = None,
-                Some(Progress::More) | None => {}
+                Some(Progress::OutOfMemory) if depth_first => depth = None,
+                Some(Progress::OutOfMemory) => breadth = None,
+                Some(Progress::OutOfSteps) | None => {}
             }
         }
         at = depth.as_ref().map_or(at, |depth| depth.deepest.1);
@@ -109,8 +113,8 @@ pub fn alone<O: Object>(object: &O, ops: &[Op<O::Call>]) -> [Answer; 2] {
     let mut steps = u64::MAX;
     let done = |progress| match progress {
         Progress::Done(answer) => answer,
-        Progress::More | Progress::TooMany => Answer::GaveUp(0),
+        Progress::OutOfSteps | Progress::OutOfMemory => Answer::GaveUp(0),
     };
-    let depth = DepthFirst::new(&space, MEMORY).go(&space, &mut steps);
-    [done(depth), done(BreadthFirst::new(&space, MEMORY, false).go(&space, &mut steps))]
+    let depth = DepthFirst::new(&space, MEMORY).run(&space, &mut steps);
+    [done(depth), done(BreadthFirst::new(&space, MEMORY, false).run(&space, &mut steps))]
 }

@@ -1,7 +1,10 @@
 //! Compares each judge with trying every order, for small random histories with some wrong answers and some unknown
 //! outcomes.
 
+mod samples;
+
 use proptest::prelude::*;
+use samples::Rising;
 
 use super::models::*;
 use super::search::{alone, search};
@@ -17,144 +20,6 @@ pub(super) trait Sample: Object {
     fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> Self::Call;
 }
 
-fn found(truth: Option<i64>, lie: Option<i64>) -> Found {
-    match lie {
-        Some(value) if value < 0 => Found::Nothing,
-        Some(value) => Found::Value(value),
-        None => truth.map_or(Found::Nothing, Found::Value),
-    }
-}
-
-fn container(pick: u8, value: i64, found: Found) -> ContainerCall {
-    match pick {
-        0..=3 => ContainerCall::Put(value),
-        4..=8 => ContainerCall::Take(found),
-        _ => ContainerCall::Peek(found),
-    }
-}
-
-impl Sample for Stack {
-    fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> ContainerCall {
-        container(pick, value, found(state.pop().map(|top| top.0), lie))
-    }
-}
-impl Sample for Queue {
-    fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> ContainerCall {
-        container(pick, value, found(state.front().copied(), lie))
-    }
-}
-impl Sample for Priority {
-    fn sample(&self, state: &Vec<i64>, pick: u8, value: i64, lie: Option<i64>) -> ContainerCall {
-        let turn = if self.smallest_first { state.first() } else { state.last() };
-        container(pick, value, found(turn.copied(), lie))
-    }
-}
-impl Sample for Set {
-    fn sample(&self, state: &Vec<i64>, pick: u8, value: i64, lie: Option<i64>) -> SetCall {
-        let value = value % 3;
-        let is_in = state.contains(&value) != lie.is_some();
-        match pick {
-            0 => SetCall::Add(value, None),
-            1..=2 => SetCall::Add(value, Some(!is_in)),
-            3..=5 => SetCall::Remove(value, Some(is_in)),
-            6 => SetCall::Remove(value, None),
-            7..=8 if self.is_read => SetCall::All(match lie {
-                Some(lie) => state.iter().copied().filter(|e| *e != lie % 3).collect(),
-                None => state.clone(),
-            }),
-            _ => SetCall::Contains(value, is_in),
-        }
-    }
-}
-impl Sample for Counter {
-    fn sample(&self, state: &i64, pick: u8, value: i64, lie: Option<i64>) -> CounterCall {
-        let by = value % 3 - 1;
-        match pick {
-            0..=3 => CounterCall::Add(by),
-            4..=7 => CounterCall::Read(state + lie.unwrap_or(0)),
-            _ => CounterCall::AddAndGet(by, state + by + lie.unwrap_or(0)),
-        }
-    }
-}
-/// A counter that only goes up.
-struct Rising;
-
-impl Object for Rising {
-    type State = i64;
-    type Call = CounterCall;
-
-    fn first(&self) -> i64 {
-        0
-    }
-    fn apply(&self, state: &i64, call: &CounterCall) -> Option<i64> {
-        Counter::default().apply(state, call)
-    }
-    fn observes(&self, call: &CounterCall) -> bool {
-        Counter::default().observes(call)
-    }
-}
-impl Sample for Rising {
-    fn sample(&self, state: &i64, pick: u8, value: i64, lie: Option<i64>) -> CounterCall {
-        match pick {
-            0..=5 => CounterCall::Add(value),
-            _ => CounterCall::Read(state + lie.unwrap_or(0)),
-        }
-    }
-}
-impl Sample for Semaphore {
-    fn sample(&self, state: &u64, pick: u8, _: i64, lie: Option<i64>) -> SemaphoreCall {
-        match pick {
-            0..=3 => SemaphoreCall::Up,
-            _ => SemaphoreCall::Down(Some((*state > 0) != lie.is_some())),
-        }
-    }
-}
-impl Sample for Mutex {
-    fn sample(&self, held: &bool, pick: u8, _: i64, lie: Option<i64>) -> MutexCall {
-        match (held, pick) {
-            _ if lie.is_some() => [MutexCall::Acquire, MutexCall::Release][usize::from(pick % 2)],
-            (true, 0..=2) => MutexCall::Refused,
-            (true, _) => MutexCall::Release,
-            (false, _) => MutexCall::Acquire,
-        }
-    }
-}
-impl Sample for Rmw {
-    fn sample(&self, state: &i64, pick: u8, value: i64, lie: Option<i64>) -> RmwCall {
-        let seen = lie.unwrap_or(*state);
-        match pick {
-            0..=3 => RmwCall::ReadModifyWrite(seen, value),
-            4..=7 => RmwCall::Read(seen),
-            _ => RmwCall::Write(value),
-        }
-    }
-}
-impl Sample for Registers {
-    fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> Vec<Access> {
-        let of = |key: i64| state.iter().find(|(k, _)| *k == key).map_or(self.initial, |(_, v)| *v);
-        let read = |key: i64| Access::Read(key, lie.or(of(key)));
-        let (one, half) = (value % 4, Some(value / 2));
-        let (other, value) = ((one + 1 + i64::from(pick % 3)) % 4, Some(value));
-        match pick {
-            0 => vec![Access::Write(one, None)],
-            1..=2 => vec![Access::Write(one, value)],
-            3..=4 => vec![Access::Write(one, value), Access::Write(other, half)],
-            5..=7 => vec![read(one), read(other)],
-            _ => vec![read(one), Access::Write(other, value), Access::Read(other, value)],
-        }
-    }
-}
-impl Sample for Text {
-    fn sample(&self, state: &Self::State, pick: u8, value: i64, lie: Option<i64>) -> TextCall {
-        let text = ["a", "b", "ab", "ba", "", "bb"][value.rem_euclid(6) as usize];
-        match (pick, lie) {
-            (0..=3, _) => TextCall::Append(text.into()),
-            (4, _) => TextCall::Put(text.into()),
-            (_, Some(_)) => TextCall::Get(text.into()),
-            (_, None) => TextCall::Get(state.clone()),
-        }
-    }
-}
 /// The plan for a random operation: the call, its time, its length, the time at which it takes effect, and whether
 /// its answer is wrong or its outcome unknown.
 #[derive(Debug, Clone, Copy)]
@@ -171,9 +36,9 @@ pub(super) struct Raw {
 
 pub(super) fn raw(known: f64, true_to_false: u32, end: u64) -> impl Strategy<Value = Raw> {
     let lie = prop_oneof![true_to_false => Just(None), 1 => (-1..6_i64).prop_map(Some)];
-    let fate = (prop::bool::weighted(known), any::<bool>());
+    let completion = (prop::bool::weighted(known), any::<bool>());
     let when = (0..end, 0..7_u64, 0..7_u64);
-    (0..10_u8, 0..6_i64, when, lie, fate).prop_map(
+    (0..10_u8, 0..6_i64, when, lie, completion).prop_map(
         |(pick, value, (call, length, effect), lie, (known, never))| {
             let effect = call + effect.min(length);
             Raw { pick, value, call, length, effect, lie, known, never }
@@ -188,9 +53,11 @@ pub(super) fn history<O: Sample>(object: &O, raw: &[Raw], unique: bool) -> Vec<O
     let (mut state, mut ops) = (object.first(), vec![None; raw.len()]);
     for i in order {
         let r = raw[i];
-        let of = |i: i64| i / 7 * 7 + i * 5 % 7;
+        let value_of = |i: i64| i / 7 * 7 + i * 5 % 7;
         let (value, lie) = match unique {
-            true => (of(i as i64), r.lie.map(|lie| if lie < 0 { lie } else { of(lie) })),
+            true => {
+                (value_of(i as i64), r.lie.map(|lie| if lie < 0 { lie } else { value_of(lie) }))
+            }
             false => (r.value, r.lie),
         };
         let call = object.sample(&state, r.pick, value, lie);
@@ -248,7 +115,7 @@ proptest! {
         let is_read = ops.iter().any(|op| matches!(op.call, SetCall::All(_)));
         let steps = if is_read { 0 } else { STEPS };
         prop_assert_eq!(judge_set(&ops, &mut Budget::of_steps(steps)), truth, "{:?}", ops);
-        for at in (0..ops.len()).filter(|at| lacking(&ops, *at).is_some()) {
+        for at in (0..ops.len()).filter(|at| find_set_violation(&ops, *at).is_some()) {
             prop_assert!(is_broken_by(&ops, truth, at), "{at} of {:?}", ops);
         }
     }
@@ -256,9 +123,9 @@ proptest! {
     fn counters(raw in some(), initial in -2..2_i64) {
         agrees(&Counter { initial }, &raw)?;
         let ops = history(&Counter { initial }, &raw, false);
-        if let Some(beyond) = beyond(&Counter { initial }, &ops) {
+        if let Some(out_of_bounds) = find_out_of_bounds(&Counter { initial }, &ops) {
             let truth = oracle::judge(&Counter { initial }, &ops);
-            prop_assert!(is_broken_by(&ops, truth, beyond.at), "{:?}", ops);
+            prop_assert!(is_broken_by(&ops, truth, out_of_bounds.at), "{:?}", ops);
         }
     }
     /// For counters that only go up, the sums agree whenever they decide, regardless of the number of unknown
@@ -272,8 +139,8 @@ proptest! {
             Some(answer) => prop_assert_eq!(answer, truth, "{:?}", ops),
             None => {}
         }
-        if let Some(beyond) = beyond(&counter, &ops) {
-            prop_assert!(is_broken_by(&ops, truth, beyond.at), "{:?}", ops);
+        if let Some(out_of_bounds) = find_out_of_bounds(&counter, &ops) {
+            prop_assert!(is_broken_by(&ops, truth, out_of_bounds.at), "{:?}", ops);
         }
         prop_assert_eq!(judge_counter(&counter, &ops, &mut all()), truth, "{:?}", ops);
     }
@@ -302,10 +169,10 @@ proptest! {
 
     /// If each value is put once, monitors agree. They always decide unless there is a take with an unknown value.
     #[test]
-    fn monitored_stacks(raw in some(), takes: bool) { is_monitored(&Stack, &raw, takes)?; }
+    fn monitored_stacks(raw in some(), takes: bool) { assert_monitor_matches_oracle(&Stack, &raw, takes)?; }
     #[test]
     fn monitored_priority_queues(raw in some(), smallest_first: bool, takes: bool) {
-        is_monitored(&Priority { smallest_first }, &raw, takes)?;
+        assert_monitor_matches_oracle(&Priority { smallest_first }, &raw, takes)?;
     }
 
     #[test]
@@ -314,8 +181,8 @@ proptest! {
         which in 0..3_u8,
     ) {
         match which {
-            0 => is_monitored_at_large(&Priority { smallest_first: true }, &raw)?,
-            _ => is_monitored_at_large(&Stack, &raw)?,
+            0 => assert_monitor_matches_search(&Priority { smallest_first: true }, &raw)?,
+            _ => assert_monitor_matches_search(&Stack, &raw)?,
         }
     }
 
@@ -323,10 +190,10 @@ proptest! {
     #[test]
     fn groups_can_be_removed(raw in some(), which in 0..4_u8) {
         match which {
-            0 => goes_in_groups(&Stack, &raw)?,
-            3 => goes_in_groups(&Queue, &raw)?,
-            1 => goes_in_groups(&Priority { smallest_first: false }, &raw)?,
-            _ => goes_in_groups(&Set { is_read: false }, &raw)?,
+            0 => assert_groups_removable(&Stack, &raw)?,
+            3 => assert_groups_removable(&Queue, &raw)?,
+            1 => assert_groups_removable(&Priority { smallest_first: false }, &raw)?,
+            _ => assert_groups_removable(&Set { is_read: false }, &raw)?,
         }
     }
 
@@ -334,9 +201,9 @@ proptest! {
     #[test]
     fn evidence_is_illegal_and_minimal(raw in some(), which in 0..3_u8) {
         match which {
-            0 => proves(&Stack, &raw)?,
-            1 => proves(&Priority { smallest_first: true }, &raw)?,
-            _ => proves(&Set { is_read: false }, &raw)?,
+            0 => assert_minimal_evidence(&Stack, &raw)?,
+            1 => assert_minimal_evidence(&Priority { smallest_first: true }, &raw)?,
+            _ => assert_minimal_evidence(&Set { is_read: false }, &raw)?,
         }
     }
 }
@@ -348,7 +215,11 @@ fn is_broken_by<C>(ops: &[Op<C>], truth: Answer, at: usize) -> bool {
 }
 
 /// `takes`: whether takes of unknown outcome also have an unknown value.
-fn is_monitored<O>(object: &O, raw: &[Raw], takes: bool) -> Result<(), TestCaseError>
+fn assert_monitor_matches_oracle<O>(
+    object: &O,
+    raw: &[Raw],
+    takes: bool,
+) -> Result<(), TestCaseError>
 where
     O: Sample + Container,
 {
@@ -378,7 +249,7 @@ where
     Ok(())
 }
 
-fn is_monitored_at_large<O: Sample + Container>(
+fn assert_monitor_matches_search<O: Sample + Container>(
     object: &O,
     raw: &[Raw],
 ) -> Result<(), TestCaseError> {
@@ -392,7 +263,7 @@ fn is_monitored_at_large<O: Sample + Container>(
     Ok(())
 }
 
-fn goes_in_groups<O: Sample>(object: &O, raw: &[Raw]) -> Result<(), TestCaseError>
+fn assert_groups_removable<O: Sample>(object: &O, raw: &[Raw]) -> Result<(), TestCaseError>
 where
     O::Call: std::fmt::Debug,
 {
@@ -407,7 +278,7 @@ where
     Ok(())
 }
 
-fn proves<O: Sample>(object: &O, raw: &[Raw]) -> Result<(), TestCaseError>
+fn assert_minimal_evidence<O: Sample>(object: &O, raw: &[Raw]) -> Result<(), TestCaseError>
 where
     O::Call: std::fmt::Debug,
 {
@@ -416,23 +287,28 @@ where
     let judge = |ops: &[Op<O::Call>], budget: &mut Budget| search(object, ops, budget);
     let found = evidence::find(object, &ops, at, judge, all());
     prop_assert!(found.is_minimal);
-    let own: Vec<Op<O::Call>> = found.culprits.iter().map(|(_, op)| op.clone()).collect();
-    prop_assert!(matches!(oracle::judge(object, &own), Answer::No(_)), "{:?} of {:?}", own, ops);
+    let subset: Vec<Op<O::Call>> = found.culprits.iter().map(|(_, op)| op.clone()).collect();
+    prop_assert!(
+        matches!(oracle::judge(object, &subset), Answer::No(_)),
+        "{:?} of {:?}",
+        subset,
+        ops
+    );
     for (_, gone) in &found.culprits {
         let group = object.group(&gone.call);
-        let mut less = own.clone();
+        let mut less = subset.clone();
         match group {
             Some(_) => less.retain(|op| object.group(&op.call) != group),
             None if object.observes(&gone.call) => less.retain(|op| op != gone),
             None => continue,
         }
-        prop_assert_eq!(oracle::judge(object, &less), Answer::Yes, "{:?} of {:?}", less, own);
+        prop_assert_eq!(oracle::judge(object, &less), Answer::Yes, "{:?} of {:?}", less, subset);
     }
     let when = |op: &Op<O::Call>, i: usize| op.returned.map(|t| (t, i));
     let before = ops
         .iter()
         .enumerate()
-        .filter(|(i, op)| when(op, *i).is_some_and(|own| Some(own) < when(&ops[at], at)));
+        .filter(|(i, op)| when(op, *i).is_some_and(|subset| Some(subset) < when(&ops[at], at)));
     prop_assert_eq!(found.explained, before.count());
     Ok(())
 }
@@ -445,23 +321,23 @@ fn more_than_64_operations_in_flight_are_supported() {
     ops.extend([read(70, 300), read(199, 500), read(200, 2_000)]);
     assert_eq!(search(&Counter::default(), &ops, &mut all()), Answer::Yes);
     ops.push(read(198, 600));
-    let judged = search(&Counter::default(), &ops, &mut all());
-    assert!(matches!(judged, Answer::No(203)), "{judged:?}");
+    let result = search(&Counter::default(), &ops, &mut all());
+    assert!(matches!(result, Answer::No(203)), "{result:?}");
 }
 
 /// A thousand additions and reads, about ten at a time. One in twenty has an unknown outcome.
 #[test]
 fn counters_with_many_unknown_amounts_are_decided() {
     let mut seed = 7_u64;
-    let mut chance = |below: u64| {
+    let mut rng = |below: u64| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (seed >> 33) % below
     };
     let raw: Vec<Raw> = (0..1_000_u64)
         .map(|i| {
-            let (call, length) = (4 * i, 10 + chance(60));
-            let (pick, value, effect) = (chance(10) as u8, chance(6) as i64, call + chance(length));
-            let (known, never) = (chance(20) > 0, chance(2) > 0);
+            let (call, length) = (4 * i, 10 + rng(60));
+            let (pick, value, effect) = (rng(10) as u8, rng(6) as i64, call + rng(length));
+            let (known, never) = (rng(20) > 0, rng(2) > 0);
             Raw { pick, value, call, length, effect, lie: None, known, never }
         })
         .collect();
@@ -469,11 +345,11 @@ fn counters_with_many_unknown_amounts_are_decided() {
     assert!(matches!(search(&counter, &ops, &mut Budget::of_steps(500_000)), Answer::GaveUp(_)));
     assert_eq!(judge_counter(&counter, &ops, &mut all()), Answer::Yes);
     // The last read returns more than all additions together.
-    let mut wrong = ops.clone();
+    let mut altered = ops.clone();
     let is_read = |op: &Op<_>| matches!(op.call, CounterCall::Read(_)) && op.returned.is_some();
-    let last = wrong.iter().rposition(is_read).unwrap();
-    wrong[last].call = CounterCall::Read(1_000_000);
-    assert_eq!(judge_counter(&counter, &wrong, &mut all()), Answer::No(last));
+    let last = altered.iter().rposition(is_read).unwrap();
+    altered[last].call = CounterCall::Read(1_000_000);
+    assert_eq!(judge_counter(&counter, &altered, &mut all()), Answer::No(last));
 }
 
 #[test]
@@ -491,6 +367,6 @@ fn search_names_the_operation_where_it_gave_up() {
     let mut ops: Vec<_> = (1..40).map(|v| one(1 << v, Some(9))).collect();
     ops.extend([one(2, None), one(4, None)]);
     ops.push(Op { call: CounterCall::Read((1 << 39) + 1), invoked: 5, returned: Some(7) });
-    let judged = judge_counter(&Counter::default(), &ops, &mut Budget::of_steps(100_000));
-    assert!(matches!(judged, Answer::GaveUp(_)), "{judged:?}");
+    let result = judge_counter(&Counter::default(), &ops, &mut Budget::of_steps(100_000));
+    assert!(matches!(result, Answer::GaveUp(_)), "{result:?}");
 }

@@ -10,7 +10,7 @@ const CLOCKS_MAX: usize = 1 << 27;
 type Clock = Box<[u32]>;
 
 /// The clock of a read, and that of the write it read from.
-pub struct Seen<'a> {
+pub struct ReadClocks<'a> {
     pub read: u32,
     pub clock: &'a [u32],
     /// Empty if the read found nothing.
@@ -20,7 +20,7 @@ pub struct Seen<'a> {
 struct Walk<'a> {
     history: &'a History<'a>,
     /// Whether a session knows its own steps. If not, it only knows those that it learns from others.
-    own: bool,
+    knows_own_steps: bool,
     /// The clock of each write that has outstanding reads.
     clocks: Vec<Option<Clock>>,
     /// The number of outstanding reads of each write.
@@ -30,16 +30,16 @@ struct Walk<'a> {
     next: Vec<u32>,
     /// The first session that waits for each write, and for each session the next one that waits for the same write.
     waiting: Vec<u32>,
-    also: Vec<u32>,
+    next_waiting: Vec<u32>,
     live: usize,
 }
 
-/// Calls `tell` for each read. Returns `false` if some reads were not reached because reads and session order form a
+/// Calls `visit` for each read. Returns `false` if some reads were not reached because reads and session order form a
 /// cycle.
 pub fn walk(
     history: &History,
-    own: bool,
-    mut tell: impl FnMut(Seen) -> Result<(), Undecided>,
+    knows_own_steps: bool,
+    mut visit: impl FnMut(ReadClocks) -> Result<(), Undecided>,
 ) -> Result<bool, Undecided> {
     let (steps, sessions) = (history.steps.len(), history.sessions());
     let mut uses = vec![0; steps];
@@ -48,11 +48,21 @@ pub fn walk(
     }
     let next = history.starts[..sessions].to_vec();
     let (clocks, current) = (vec![None; steps], vec![None; sessions]);
-    let (waiting, also) = (vec![NOTHING; steps], vec![NOTHING; sessions]);
-    let mut walk = Walk { history, own, clocks, uses, current, next, waiting, also, live: 0 };
+    let (waiting, next_waiting) = (vec![NOTHING; steps], vec![NOTHING; sessions]);
+    let mut walk = Walk {
+        history,
+        knows_own_steps,
+        clocks,
+        uses,
+        current,
+        next,
+        waiting,
+        next_waiting,
+        live: 0,
+    };
     let mut ready: Vec<u32> = (0..sessions as u32).rev().collect();
     while let Some(session) = ready.pop() {
-        walk.session(session, &mut ready, &mut tell)?;
+        walk.session(session, &mut ready, &mut visit)?;
     }
     let done = |session: &u32| walk.next[*session as usize] == history.session(*session).end;
     Ok((0..sessions as u32).all(|session| done(&session)))
@@ -64,13 +74,13 @@ impl Walk<'_> {
         &mut self,
         session: u32,
         ready: &mut Vec<u32>,
-        tell: &mut impl FnMut(Seen) -> Result<(), Undecided>,
+        visit: &mut impl FnMut(ReadClocks) -> Result<(), Undecided>,
     ) -> Result<(), Undecided> {
         let (s, end) = (session as usize, self.history.session(session).end);
         let mut clock = self.begin(s);
         while self.next[s] < end {
             let step = self.next[s];
-            if self.own {
+            if self.knows_own_steps {
                 clock[s] = step;
             }
             match self.history.step(step).kind {
@@ -78,16 +88,19 @@ impl Walk<'_> {
                     self.keep(step, s, &clock)?;
                     self.wake(step, ready);
                 }
-                Kind::Read(NOTHING) => tell(Seen { read: step, clock: &clock, known: &[] })?,
+                Kind::Read(NOTHING) => visit(ReadClocks { read: step, clock: &clock, known: &[] })?,
                 Kind::Read(from) => {
                     let writer = self.history.step(from).session;
                     if self.next[writer as usize] <= from {
-                        self.also[s] = std::mem::replace(&mut self.waiting[from as usize], session);
+                        self.next_waiting[s] =
+                            std::mem::replace(&mut self.waiting[from as usize], session);
                         break;
                     }
                     let known = self.clocks[from as usize].as_deref().unwrap_or_default();
-                    tell(Seen { read: step, clock: &clock, known })?;
-                    clock.iter_mut().zip(known).for_each(|(own, other)| *own = (*own).max(*other));
+                    visit(ReadClocks { read: step, clock: &clock, known })?;
+                    clock.iter_mut().zip(known).for_each(|(knows_own_steps, other)| {
+                        *knows_own_steps = (*knows_own_steps).max(*other)
+                    });
                     self.used(from);
                 }
             }
@@ -134,7 +147,7 @@ impl Walk<'_> {
         let mut waits = self.waiting[write as usize];
         while waits != NOTHING {
             ready.push(waits);
-            waits = self.also[waits as usize];
+            waits = self.next_waiting[waits as usize];
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Groups steps by key and session, and provides compact edges from a range of writes to one write.
 
-use super::cycle::{Edge, NOBODY};
+use super::cycle::{Edge, NO_READER};
 use super::steps::History;
 
 /// The steps of one session on one key: `from..to` of the items.
@@ -20,9 +20,9 @@ pub struct Groups {
 }
 
 impl Groups {
-    /// Groups the steps that `wanted` accepts.
-    pub fn of(history: &History, wanted: impl Fn(u32) -> bool) -> Groups {
-        let all = (0..history.steps.len() as u32).filter(|step| wanted(*step));
+    /// Groups the steps that `filter` accepts.
+    pub fn new(history: &History, filter: impl Fn(u32) -> bool) -> Groups {
+        let all = (0..history.steps.len() as u32).filter(|step| filter(*step));
         let mut places = vec![0_u32; history.keys + 1];
         all.clone().for_each(|step| places[history.step(step).key as usize + 1] += 1);
         for key in 0..history.keys {
@@ -38,9 +38,9 @@ impl Groups {
         let (mut offsets, mut groups) = (vec![0], vec![]);
         for key in places.windows(2) {
             let mut from = key[0];
-            let own = &items[from as usize..key[1] as usize];
+            let steps = &items[from as usize..key[1] as usize];
             let session = |step: u32| history.step(step).session;
-            for part in own.chunk_by(|a, b| session(*a) == session(*b)) {
+            for part in steps.chunk_by(|a, b| session(*a) == session(*b)) {
                 let to = from + part.len() as u32;
                 groups.push(Group { session: session(part[0]), from, to });
                 from = to;
@@ -65,8 +65,8 @@ impl Groups {
 
     /// Returns how many items of a group come before a step.
     pub fn before(&self, group: Group, step: u32) -> usize {
-        let own = &self.items[group.from as usize..group.to as usize];
-        own.partition_point(|item| *item < step)
+        let steps = &self.items[group.from as usize..group.to as usize];
+        steps.partition_point(|item| *item < step)
     }
 }
 
@@ -103,31 +103,31 @@ impl Cover {
         for parent in 1..row.len() {
             for child in [2 * parent, 2 * parent + 1] {
                 let (from, to) = (self.node(at, child), self.node(at, parent));
-                edges.push(Edge { from, to, by: NOBODY });
+                edges.push(Edge { from, to, by: NO_READER });
             }
         }
     }
 
     fn node(&self, row: usize, place: usize) -> u32 {
-        let own = self.row(row);
-        match place.checked_sub(own.len()) {
-            Some(leaf) => own[leaf],
+        let leaves = self.row(row);
+        match place.checked_sub(leaves.len()) {
+            Some(leaf) => leaves[leaf],
             None => self.first + self.starts[row] + place as u32,
         }
     }
 
-    /// Calls `tell` with the nodes that cover the writes `from..to` of a row.
-    pub fn of(&self, row: usize, from: usize, to: usize, mut tell: impl FnMut(u32)) {
+    /// Calls `visit` with the nodes that cover the writes `from..to` of a row.
+    pub fn for_each_node(&self, row: usize, from: usize, to: usize, mut visit: impl FnMut(u32)) {
         let len = self.row(row).len();
         let (mut low, mut high) = (from + len, to + len);
         while low < high {
             if low % 2 == 1 {
-                tell(self.node(row, low));
+                visit(self.node(row, low));
                 low += 1;
             }
             if high % 2 == 1 {
                 high -= 1;
-                tell(self.node(row, high));
+                visit(self.node(row, high));
             }
             (low, high) = (low / 2, high / 2);
         }

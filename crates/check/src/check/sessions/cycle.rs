@@ -6,10 +6,10 @@
 use std::cmp::Reverse;
 
 /// Marks an edge that the arbitration must respect regardless of any read.
-pub const NOBODY: u32 = u32::MAX;
+pub const NO_READER: u32 = u32::MAX;
 
 /// The line of an edge that never merges with another.
-pub const ALONE: u32 = u32::MAX;
+pub const UNMERGED: u32 = u32::MAX;
 /// The line of an edge that needs no explanation of its own.
 pub const FREE: u32 = u32::MAX - 1;
 
@@ -18,22 +18,22 @@ pub const FREE: u32 = u32::MAX - 1;
 pub struct Edge {
     pub from: u32,
     pub to: u32,
-    /// The read that implies the edge, or [`NOBODY`].
+    /// The read that implies the edge, or [`NO_READER`].
     pub by: u32,
 }
 
 impl Edge {
     /// Whether this edge and `next`, on the same line, are explained as one.
-    pub fn goes_on_with(&self, next: &Edge) -> bool {
+    pub fn continues_with(&self, next: &Edge) -> bool {
         match self.by {
-            NOBODY => next.by == NOBODY,
-            by => next.by != NOBODY && by < next.by,
+            NO_READER => next.by == NO_READER,
+            by => next.by != NO_READER && by < next.by,
         }
     }
 }
 
 /// Interprets the edges of a graph.
-pub trait Meaning {
+pub trait EdgeLines {
     /// Returns the line of an edge.
     fn line(&self, edge: &Edge) -> u32;
     /// Returns the time of a node, if it has one. Every cycle goes back in time somewhere, so the search starts at
@@ -50,13 +50,13 @@ const WORK_MAX: usize = 1 << 24;
 const UNSEEN: u32 = u32::MAX;
 
 /// The successors of each node.
-struct Next {
+struct Successors {
     offsets: Vec<u32>,
     nodes: Vec<u32>,
 }
 
-impl Next {
-    fn of(nodes: usize, edges: &[Edge]) -> Next {
+impl Successors {
+    fn new(nodes: usize, edges: &[Edge]) -> Successors {
         let mut offsets = offsets(nodes, edges.iter().map(|edge| edge.from));
         let mut next = vec![0; edges.len()];
         for edge in edges {
@@ -67,7 +67,7 @@ impl Next {
         // Each offset is now the end of its range, which is the start of the next one.
         offsets.rotate_right(1);
         offsets[0] = 0;
-        Next { offsets, nodes: next }
+        Successors { offsets, nodes: next }
     }
 
     fn get(&self, node: u32, at: usize) -> Option<u32> {
@@ -94,7 +94,7 @@ struct Graph {
 }
 
 impl Graph {
-    fn of(nodes: usize, mut edges: Vec<(Edge, u32)>) -> Graph {
+    fn new(nodes: usize, mut edges: Vec<(Edge, u32)>) -> Graph {
         edges.sort_unstable_by_key(|(edge, line)| (edge.from, *line, edge.by));
         Graph { offsets: offsets(nodes, edges.iter().map(|(edge, _)| edge.from)), edges }
     }
@@ -106,26 +106,28 @@ impl Graph {
 }
 
 /// Returns the shortest cycles found in the smallest strongly connected component; empty if there is no cycle.
-pub fn shortest(nodes: usize, edges: &[Edge], meaning: &impl Meaning) -> Vec<Vec<Edge>> {
-    let Some(knot) = knot(&Next::of(nodes, edges), nodes) else { return vec![] };
+pub fn shortest(nodes: usize, edges: &[Edge], lines: &impl EdgeLines) -> Vec<Vec<Edge>> {
+    let Some(component) = smallest_component(&Successors::new(nodes, edges), nodes) else {
+        return vec![];
+    };
     let mut inside = vec![UNSEEN; nodes];
-    for (at, node) in knot.iter().enumerate() {
+    for (at, node) in component.iter().enumerate() {
         inside[*node as usize] = at as u32;
     }
     let is_inside =
         |edge: &&Edge| [edge.from, edge.to].iter().all(|n| inside[*n as usize] != UNSEEN);
-    let own: Vec<Edge> = edges.iter().filter(is_inside).copied().collect();
+    let inner_edges: Vec<Edge> = edges.iter().filter(is_inside).copied().collect();
     // Renumber the nodes, because most of a history belongs to no cycle.
-    let renamed = own.iter().map(|edge| {
+    let renamed = inner_edges.iter().map(|edge| {
         let [from, to] = [edge.from, edge.to].map(|node| inside[node as usize]);
-        (Edge { from, to, by: edge.by }, meaning.line(edge))
+        (Edge { from, to, by: edge.by }, lines.line(edge))
     });
-    let graph = Graph::of(knot.len(), renamed.collect());
+    let graph = Graph::new(component.len(), renamed.collect());
     // In a small component, collect all cycles that are as short as the best one.
-    let also = u32::from(own.len() < SMALL);
+    let slack = u32::from(inner_edges.len() < SMALL);
     let (mut least, mut cycles) = (UNSEEN - 1, vec![]);
-    for start in starts(&own, &knot, meaning) {
-        let cycle = graph.around(inside[start as usize], knot.len(), least + also);
+    for start in starts(&inner_edges, &component, lines) {
+        let cycle = graph.shortest_through(inside[start as usize], component.len(), least + slack);
         let Some((changes, cycle)) = cycle else { continue };
         if changes < least {
             cycles.clear();
@@ -134,29 +136,29 @@ pub fn shortest(nodes: usize, edges: &[Edge], meaning: &impl Meaning) -> Vec<Vec
         cycles.push(cycle);
     }
     for edge in cycles.iter_mut().flatten() {
-        (edge.from, edge.to) = (knot[edge.from as usize], knot[edge.to as usize]);
+        (edge.from, edge.to) = (component[edge.from as usize], component[edge.to as usize]);
     }
     cycles
 }
 
 /// Returns the nodes from which to search for cycles.
-fn starts(edges: &[Edge], knot: &[u32], meaning: &impl Meaning) -> Vec<u32> {
+fn starts(edges: &[Edge], component: &[u32], lines: &impl EdgeLines) -> Vec<u32> {
     let mut back: Vec<(u64, u32)> = vec![];
     for edge in edges {
-        let (from, to) = (meaning.instant(edge.from), meaning.instant(edge.to));
+        let (from, to) = (lines.instant(edge.from), lines.instant(edge.to));
         let (Some(from), Some(to)) = (from, to) else { continue };
         back.extend((from > to).then(|| (from.saturating_sub(to), edge.to)));
     }
     back.sort_unstable_by_key(|(span, to)| (Reverse(*span), *to));
     back.dedup_by_key(|(_, to)| *to);
-    let anywhere = knot.iter().step_by(knot.len().div_ceil(STARTS)).copied();
+    let anywhere = component.iter().step_by(component.len().div_ceil(STARTS)).copied();
     back.into_iter().take(STARTS).map(|(_, to)| to).chain(anywhere).collect()
 }
 
 impl Graph {
     /// Returns the shortest cycle through a node and its length, if that is below `limit`. The search is
     /// breadth-first by changes of line.
-    fn around(&self, start: u32, nodes: usize, limit: u32) -> Option<(u32, Vec<Edge>)> {
+    fn shortest_through(&self, start: u32, nodes: usize, limit: u32) -> Option<(u32, Vec<Edge>)> {
         // For each edge: the number of line changes up to it, and the previous edge.
         let mut reached = vec![(UNSEEN, UNSEEN); self.edges.len()];
         let mut left = vec![false; nodes];
@@ -180,9 +182,9 @@ impl Graph {
                     }
                 };
                 if work < WORK_MAX {
-                    for place in self.same(edge.to, line) {
+                    for place in self.on_line(edge.to, line) {
                         work += 1;
-                        if edge.goes_on_with(&self.edges[place].0) {
+                        if edge.continues_with(&self.edges[place].0) {
                             reach(place, 0);
                         }
                     }
@@ -198,14 +200,14 @@ impl Graph {
     }
 
     /// Returns the range of the edges that leave a node on a line.
-    fn same(&self, node: u32, line: u32) -> std::ops::Range<usize> {
+    fn on_line(&self, node: u32, line: u32) -> std::ops::Range<usize> {
         let out = self.out(node);
         if line >= FREE {
             return 0..0;
         }
-        let own = &self.edges[out.clone()];
-        let from = own.partition_point(|(_, other)| *other < line);
-        let to = own.partition_point(|(_, other)| *other <= line);
+        let outgoing = &self.edges[out.clone()];
+        let from = outgoing.partition_point(|(_, other)| *other < line);
+        let to = outgoing.partition_point(|(_, other)| *other <= line);
         out.start + from..out.start + to
     }
 
@@ -222,7 +224,7 @@ impl Graph {
 
 /// Returns the smallest strongly connected component with more than one node (Tarjan's algorithm, with an explicit
 /// stack).
-fn knot(graph: &Next, nodes: usize) -> Option<Vec<u32>> {
+fn smallest_component(graph: &Successors, nodes: usize) -> Option<Vec<u32>> {
     let (mut index, mut low) = (vec![UNSEEN; nodes], vec![0_u32; nodes]);
     let mut open = vec![false; nodes];
     let (mut stack, mut path): (Vec<u32>, Vec<(u32, usize)>) = (vec![], vec![]);

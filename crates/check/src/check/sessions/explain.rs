@@ -1,30 +1,30 @@
 //! Explains violations: the operations involved, and why a read had to see a write.
 
-use super::cycle::{ALONE, Edge, FREE, Meaning, NOBODY};
-use super::reason::{Did, Known, Reason, Version};
+use super::cycle::{Edge, EdgeLines, FREE, NO_READER, UNMERGED};
+use super::reason::{Access, Reason, Version, Visibility};
 use super::steps::{History, Kind, NOTHING, key, read, written};
 use super::{Guarantee, Outcome};
 use crate::history::Outcome as End;
 
 /// Why a read must see a write: the reads that connect them, each with the write that it read from.
-struct Way {
+struct VisibilityPath {
     hops: Vec<(u32, u32)>,
     write: u32,
 }
 
 /// Consecutive steps of a session are explained as one, and so are a session's reads of a key: a write that must be
 /// visible to one read must also be visible to the session's later reads.
-impl Meaning for History<'_> {
+impl EdgeLines for History<'_> {
     fn line(&self, edge: &Edge) -> u32 {
         let real = |node: u32| (node as usize) < self.steps.len();
-        if edge.by != NOBODY {
+        if edge.by != NO_READER {
             return self.sessions() as u32 + self.step(edge.by).session;
         }
         match (real(edge.from) && real(edge.to), real(edge.to)) {
             (true, _) if self.step(edge.from).session == self.step(edge.to).session => {
                 self.step(edge.from).session
             }
-            (_, true) => ALONE,
+            (_, true) => UNMERGED,
             (_, false) => FREE,
         }
     }
@@ -36,12 +36,14 @@ impl Meaning for History<'_> {
 
 /// Explains a read that found nothing although a write must be visible. Picks the read with the simplest explanation.
 pub fn missed(history: &History, guarantee: Guarantee, all: &[(u32, u32)]) -> Option<Outcome> {
-    let ways = all.iter().map(|(write, read)| (*read, way(history, guarantee, *write, *read)));
-    let (read, way) = ways.min_by_key(|(_, way)| way.hops.len())?;
+    let paths =
+        all.iter().map(|(write, read)| (*read, visibility_path(history, guarantee, *write, *read)));
+    let (read, visibility_path) =
+        paths.min_by_key(|(_, visibility_path)| visibility_path.hops.len())?;
     let o = history.operation(read);
-    let known = way.known(history);
+    let known = visibility_path.known(history);
     let reason = Reason::Missed { process: o.process, key: key(&o.call), known };
-    let mut steps = way.steps();
+    let mut steps = visibility_path.steps();
     steps.push(read);
     Some(violated(history, vec![reason], steps))
 }
@@ -51,16 +53,17 @@ pub fn cycle(history: &History, guarantee: Guarantee, cycle: &[Edge]) -> Outcome
     let (mut reasons, mut steps) = (vec![], vec![]);
     for hop in hops(history, cycle) {
         let (from, to) = (hop.from, hop.to);
-        if hop.by != NOBODY {
-            let way = way(history, guarantee, from, hop.by);
-            let (process, known) = (history.operation(hop.by).process, way.known(history));
+        if hop.by != NO_READER {
+            let visibility_path = visibility_path(history, guarantee, from, hop.by);
+            let (process, known) =
+                (history.operation(hop.by).process, visibility_path.known(history));
             let (older, newer) = (version(history, from), version(history, to));
             reasons.push(Reason::Overwritten { process, older, newer, known });
-            steps.extend(way.steps());
+            steps.extend(visibility_path.steps());
             steps.extend([hop.by, to]);
         } else if history.step(from).session == history.step(to).session {
             let process = history.operation(from).process;
-            reasons.push(Reason::Before(process, [did(history, from), did(history, to)]));
+            reasons.push(Reason::Before(process, [access(history, from), access(history, to)]));
             steps.extend([from, to]);
         } else {
             if history.step(to).kind == Kind::Write {
@@ -97,7 +100,7 @@ pub fn never_written(history: &History, read: u32, value: i64) -> Outcome {
 }
 
 /// Explains a read of a value that the same session wrote later.
-pub fn own_future(history: &History, read: u32, write: u32, value: i64) -> Outcome {
+pub fn read_before_own_write(history: &History, read: u32, write: u32, value: i64) -> Outcome {
     let o = history.operation(read);
     let version = Version { key: key(&o.call), value: Some(value) };
     let reason = Reason::WrittenLater(o.process, version);
@@ -110,9 +113,9 @@ fn hops(history: &History, cycle: &[Edge]) -> Vec<Edge> {
     // Start where the line changes, preferably at an edge that a read implies.
     let changes = |at: usize| {
         let before = &cycle[(at + cycle.len() - 1) % cycle.len()];
-        real(cycle[at].from) && !goes_on(history, before, &cycle[at])
+        real(cycle[at].from) && !continues(history, before, &cycle[at])
     };
-    let reads = |at: usize| changes(at) && (cycle[at].by != NOBODY || !real(cycle[at].to));
+    let reads = |at: usize| changes(at) && (cycle[at].by != NO_READER || !real(cycle[at].to));
     let places = 0..cycle.len();
     let begin =
         places.clone().find(|at| reads(*at)).or_else(|| places.clone().find(|at| changes(*at)));
@@ -122,7 +125,7 @@ fn hops(history: &History, cycle: &[Edge]) -> Vec<Edge> {
     for edge in cycle {
         match all.last_mut() {
             Some(last) if !real(last.to) => (last.to, last.by) = (edge.to, edge.by),
-            Some(last) if last.from != edge.to && goes_on(history, last, &edge) => {
+            Some(last) if last.from != edge.to && continues(history, last, &edge) => {
                 (last.to, last.by) = (edge.to, edge.by)
             }
             _ => all.push(edge),
@@ -131,9 +134,9 @@ fn hops(history: &History, cycle: &[Edge]) -> Vec<Edge> {
     all
 }
 
-fn goes_on(history: &History, one: &Edge, next: &Edge) -> bool {
+fn continues(history: &History, one: &Edge, next: &Edge) -> bool {
     let line = history.line(one);
-    line < FREE && line == history.line(next) && one.goes_on_with(next)
+    line < FREE && line == history.line(next) && one.continues_with(next)
 }
 
 /// Returns what a step wrote or read.
@@ -146,22 +149,22 @@ fn version(history: &History, step: u32) -> Version {
     Version { key: key(&o.call), value }
 }
 
-fn did(history: &History, step: u32) -> Did {
+fn access(history: &History, step: u32) -> Access {
     match history.step(step).kind {
-        Kind::Write => Did::Wrote(version(history, step)),
-        Kind::Read(_) => Did::Read(version(history, step)),
+        Kind::Write => Access::Wrote(version(history, step)),
+        Kind::Read(_) => Access::Read(version(history, step)),
     }
 }
 
-impl Way {
+impl VisibilityPath {
     fn steps(&self) -> Vec<u32> {
         let hops = self.hops.iter().flat_map(|(read, found)| [*read, *found]);
         hops.chain([self.write]).collect()
     }
 
-    fn known(&self, history: &History) -> Known {
+    fn known(&self, history: &History) -> Visibility {
         let Some(((_, first), rest)) = self.hops.split_first() else {
-            return Known::Wrote(version(history, self.write));
+            return Visibility::Wrote(version(history, self.write));
         };
         let (mut through, mut writer) = (vec![], *first);
         for (_, found) in rest {
@@ -170,7 +173,7 @@ impl Way {
         }
         let wrote = (writer != self.write)
             .then(|| (history.operation(writer).process, version(history, self.write)));
-        Known::Read { first: version(history, *first), through, wrote }
+        Visibility::Read { first: version(history, *first), through, wrote }
     }
 }
 
@@ -185,14 +188,19 @@ struct Part {
 
 /// Explains why a read must see a write, with as few reads between them as possible. The search is breadth-first and
 /// visits each step at most twice.
-fn way(history: &History, guarantee: Guarantee, write: u32, read: u32) -> Way {
+fn visibility_path(
+    history: &History,
+    guarantee: Guarantee,
+    write: u32,
+    read: u32,
+) -> VisibilityPath {
     use Guarantee::{
         Causal, MonotonicReads, MonotonicWrites, Pram, ReadYourWrites, WritesFollowReads,
     };
-    let own = matches!(guarantee, ReadYourWrites | Pram | Causal);
-    let found = matches!(guarantee, MonotonicReads | Pram | Causal);
-    let brought = matches!(guarantee, MonotonicWrites | Pram | Causal);
-    let further = matches!(guarantee, WritesFollowReads | Causal);
+    let sees_own_writes = matches!(guarantee, ReadYourWrites | Pram | Causal);
+    let sees_read_writes = matches!(guarantee, MonotonicReads | Pram | Causal);
+    let sees_earlier_writes = matches!(guarantee, MonotonicWrites | Pram | Causal);
+    let is_transitive = matches!(guarantee, WritesFollowReads | Causal);
     let target = history.step(write).session;
     let session = history.step(read).session;
     let mut known = history.starts.clone();
@@ -201,34 +209,37 @@ fn way(history: &History, guarantee: Guarantee, write: u32, read: u32) -> Way {
     let mut at = 0;
     while let Some(part) = parts.get(at) {
         let (part_session, from, to, first) = (part.session, part.from, part.to, part.by.is_none());
-        if part_session == target && write < to && if first { own } else { brought } {
+        if part_session == target
+            && write < to
+            && if first { sees_own_writes } else { sees_earlier_writes }
+        {
             return back(&parts, at, None, write);
         }
         for step in from..to {
             let Some(from) = history.found(step) else { continue };
-            if from == write && if first { found } else { further } {
+            if from == write && if first { sees_read_writes } else { is_transitive } {
                 return back(&parts, at, Some(step), write);
             }
             let session = history.step(from).session;
             let before = &mut known[session as usize];
-            if (first || further) && *before < from {
+            if (first || is_transitive) && *before < from {
                 parts.push(Part { session, from: *before, to: from, by: Some((at, step, from)) });
                 *before = from;
             }
         }
         at += 1;
     }
-    Way { hops: vec![], write }
+    VisibilityPath { hops: vec![], write }
 }
 
-fn back(parts: &[Part], mut at: usize, last: Option<u32>, write: u32) -> Way {
+fn back(parts: &[Part], mut at: usize, last: Option<u32>, write: u32) -> VisibilityPath {
     let mut hops: Vec<(u32, u32)> = last.map(|read| (read, write)).into_iter().collect();
     while let Some((from, read, found)) = parts[at].by {
         hops.push((read, found));
         at = from;
     }
     hops.reverse();
-    Way { hops, write }
+    VisibilityPath { hops, write }
 }
 
-const _: () = assert!(NOTHING == NOBODY);
+const _: () = assert!(NOTHING == NO_READER);

@@ -1,6 +1,6 @@
 //! Turns the results for the required guarantees into the finding of a check.
 
-use super::{Guarantee, Outcome, check, steps, words};
+use super::{Guarantee, Outcome, check, steps, text};
 use crate::check::names::Scene;
 use crate::check::view::{counted, reply};
 use crate::check::{Check, Code, Finding, Names, describe};
@@ -25,45 +25,45 @@ impl Check for Sessions {
         };
         let operations: Vec<&Operation> = counted(record).filter(register).collect();
         if !operations.iter().any(|o| o.outcome.is_ok()) {
-            return Finding::new(Code::NoOperations, words::NO_OPERATION);
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
         }
         let (mut broken, mut undecided) = (vec![], vec![]);
         for guarantee in &self.0 {
             let outcome = check(&operations, *guarantee);
-            let reasons = outcome.words(names);
+            let reasons = outcome.describe(names);
             match outcome {
                 Outcome::Holds => {}
-                Outcome::Violated { operations: shown, .. } => {
-                    let shown = shown.iter().filter_map(|at| operations.get(*at).copied());
-                    broken.push((*guarantee, reasons, shown.collect::<Vec<_>>()));
+                Outcome::Violated { operations: culprits, .. } => {
+                    let culprits = culprits.iter().filter_map(|at| operations.get(*at).copied());
+                    broken.push((*guarantee, reasons, culprits.collect::<Vec<_>>()));
                 }
                 Outcome::Undecided(_) => undecided.push((*guarantee, reasons)),
             }
         }
         let finding = match (broken.first(), undecided.first()) {
-            (Some((guarantee, reasons, shown)), _) => {
-                let last = shown.iter().max_by_key(|o| o.invoked);
+            (Some((guarantee, reasons, culprits)), _) => {
+                let last = culprits.iter().max_by_key(|o| o.invoked);
                 let fault = last.and_then(|o| describe::during(record, o));
                 let all: Vec<Guarantee> = broken.iter().map(|(guarantee, ..)| *guarantee).collect();
-                let summary = words::broken(&all, reasons, fault);
+                let summary = text::broken(&all, reasons, fault);
                 let mut finding = Finding::new(code(*guarantee), summary).during(fault);
-                finding.concern(broken.iter().flat_map(|(.., shown)| shown.iter().copied()));
-                let mut keys = shown.iter().map(|o| steps::key(&o.call));
+                finding.concern(broken.iter().flat_map(|(.., culprits)| culprits.iter().copied()));
+                let mut keys = culprits.iter().map(|o| steps::key(&o.call));
                 let key = keys.next().filter(|first| keys.all(|key| key == *first));
                 finding.object = key.map(|key| format!("k{key}"));
                 finding
             }
             (None, Some((guarantee, why))) => {
-                Finding::new(Code::Undecided, words::undecided_guarantee(*guarantee, why))
+                Finding::new(Code::Undecided, text::undecided_guarantee(*guarantee, why))
             }
             (None, None) if !operations.iter().any(|o| is_observed(o)) => {
-                Finding::new(Code::NoReads, words::NO_READ)
+                Finding::new(Code::NoReads, text::NO_READ)
             }
-            (None, None) => Finding::pass(words::kept(&self.0, operations.len())),
+            (None, None) => Finding::pass(text::all_hold(&self.0, operations.len())),
         };
-        let lines = broken.iter().flat_map(|(guarantee, reasons, shown)| {
-            std::iter::once(words::heading(*guarantee, reasons))
-                .chain(describe::operations(Scene { record, names }, shown.iter().copied()))
+        let lines = broken.iter().flat_map(|(guarantee, reasons, culprits)| {
+            std::iter::once(text::heading(*guarantee, reasons))
+                .chain(describe::operations(Scene { record, names }, culprits.iter().copied()))
         });
         finding
             .with_evidence(lines)
@@ -112,8 +112,8 @@ mod tests {
     #[test]
     fn violated_guarantee_is_named_with_its_operations() {
         let all = Sessions(Guarantee::ALL.to_vec());
-        let kept = all.check(&record(2));
-        assert_eq!((kept.verdict, kept.evidence.len()), (Verdict::Pass, 0));
+        let passed = all.check(&record(2));
+        assert_eq!((passed.verdict, passed.evidence.len()), (Verdict::Pass, 0));
         let broken = all.check(&record(1));
         assert_eq!(broken.code, Code::ReadYourWritesViolated);
         assert_eq!(broken.figures["broken_guarantees"], 3.0);

@@ -12,7 +12,7 @@ type Writes = HashMap<(Key, i64), u32, RandomState>;
 
 impl<'a> History<'a> {
     /// Builds the history. Returns the outcome as an error if it is already clear.
-    pub fn of(operations: &'a [&'a Operation]) -> Result<History<'a>, Outcome> {
+    pub fn new(operations: &'a [&'a Operation]) -> Result<History<'a>, Outcome> {
         if operations.len() >= (NOTHING / 4) as usize {
             return Err(Outcome::Undecided(Undecided::TooLong(operations.len())));
         }
@@ -40,11 +40,11 @@ impl<'a> History<'a> {
             }
         }
         let mut keys: HashMap<Key, u32, RandomState> = HashMap::default();
-        for own in sessions.values_mut() {
+        for session_ops in sessions.values_mut() {
             let at = |place: u32| self.operations[place as usize];
-            own.sort_by_key(|place| (at(*place).invoked, at(*place).id));
-            alone(own.iter().map(|place| at(*place)))?;
-            for place in own.iter().copied() {
+            session_ops.sort_by_key(|place| (at(*place).invoked, at(*place).id));
+            check_sequential(session_ops.iter().map(|place| at(*place)))?;
+            for place in session_ops.iter().copied() {
                 let o = self.operations[place as usize];
                 let (reads, writes) = parts(o, self.happened(place));
                 let next = keys.len() as u32;
@@ -86,7 +86,7 @@ impl<'a> History<'a> {
                 return Err(explain::never_written(self, at as u32, value));
             };
             if self.steps[write as usize].session == step.session && write > at as u32 {
-                return Err(explain::own_future(self, at as u32, write, value));
+                return Err(explain::read_before_own_write(self, at as u32, write, value));
             }
             self.steps[at].kind = Kind::Read(write);
         }
@@ -95,9 +95,9 @@ impl<'a> History<'a> {
 }
 
 /// Checks that operations of a process do not overlap. Otherwise they have no order.
-fn alone<'a>(own: impl Iterator<Item = &'a Operation>) -> Result<(), Outcome> {
+fn check_sequential<'a>(session_ops: impl Iterator<Item = &'a Operation>) -> Result<(), Outcome> {
     let mut before: Option<&Operation> = None;
-    for o in own {
+    for o in session_ops {
         if before.and_then(|b| b.returned).is_some_and(|end| end > o.invoked) {
             return Err(Outcome::Undecided(Undecided::Overlap(o.process, o.invoked)));
         }

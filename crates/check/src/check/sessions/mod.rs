@@ -76,13 +76,14 @@
 mod clocks;
 mod cover;
 mod cycle;
+mod deprecated;
 mod explain;
 mod finding;
 mod link;
 mod reason;
 mod require;
 mod steps;
-mod words;
+mod text;
 
 #[cfg(test)]
 mod tests;
@@ -138,7 +139,7 @@ impl Guarantee {
     }
 
     /// Finds a guarantee by its name.
-    pub fn of(name: &str) -> Option<Guarantee> {
+    pub fn from_name(name: &str) -> Option<Guarantee> {
         Guarantee::ALL.into_iter().find(|guarantee| guarantee.name() == name)
     }
 }
@@ -171,11 +172,11 @@ impl Outcome {
 
 /// Checks the reads, writes and compare-and-sets among these operations; others are ignored. Never panics.
 pub fn check(operations: &[&Operation], guarantee: Guarantee) -> Outcome {
-    let history = match steps::History::of(operations) {
+    let history = match steps::History::new(operations) {
         Ok(history) => history,
         Err(outcome) => return outcome,
     };
-    let found = match require::of(&history, guarantee) {
+    let found = match require::collect(&history, guarantee) {
         Ok(found) => found,
         Err(why) => return Outcome::Undecided(why),
     };
@@ -183,6 +184,6 @@ pub fn check(operations: &[&Operation], guarantee: Guarantee) -> Outcome {
         return violation;
     }
     let cycles = cycle::shortest(found.nodes, &found.edges, &history);
-    let told = cycles.iter().map(|cycle| explain::cycle(&history, guarantee, cycle));
-    told.min_by_key(Outcome::size).unwrap_or(Outcome::Holds)
+    let violations = cycles.iter().map(|cycle| explain::cycle(&history, guarantee, cycle));
+    violations.min_by_key(Outcome::size).unwrap_or(Outcome::Holds)
 }

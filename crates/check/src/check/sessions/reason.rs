@@ -1,4 +1,4 @@
-//! The data that shows why a guarantee does not hold, or cannot be judged. `words` describes it.
+//! The data that shows why a guarantee does not hold, or cannot be judged. `text` describes it.
 
 use crate::history::{Key, Process, Time};
 
@@ -11,14 +11,14 @@ pub struct Version {
 
 /// A step of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Did {
+pub enum Access {
     Read(Version),
     Wrote(Version),
 }
 
 /// Why a process had to see a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Known {
+pub enum Visibility {
     /// It had written this version.
     Wrote(Version),
     /// It had read the version `first`. Each process of `through` wrote the previous version after it read this one.
@@ -31,11 +31,11 @@ pub enum Known {
 #[expect(missing_docs, reason = "the description of each variant names its fields")]
 pub enum Reason {
     /// The process read nothing from the key.
-    Missed { process: Process, key: Key, known: Known },
+    Missed { process: Process, key: Key, known: Visibility },
     /// The process read `newer` although it had to see `older`, so `older` came first.
-    Overwritten { process: Process, older: Version, newer: Version, known: Known },
+    Overwritten { process: Process, older: Version, newer: Version, known: Visibility },
     /// The process did the first step before the second.
-    Before(Process, [Did; 2]),
+    Before(Process, [Access; 2]),
     /// The process replaced the first version by the second.
     Swapped(Process, [Version; 2]),
     /// The process read a version that the writer had failed to write.

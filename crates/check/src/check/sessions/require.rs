@@ -5,9 +5,9 @@ use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
 
-use super::clocks::{self, Seen};
+use super::clocks::{self, ReadClocks};
 use super::cover::{Cover, Groups};
-use super::cycle::{Edge, NOBODY};
+use super::cycle::{Edge, NO_READER};
 use super::steps::{History, Kind, NOTHING};
 use super::{Guarantee, Undecided};
 
@@ -26,18 +26,18 @@ pub struct Required {
 }
 
 /// Collects the requirements of a guarantee for a history.
-pub fn of(history: &History, guarantee: Guarantee) -> Result<Required, Undecided> {
+pub fn collect(history: &History, guarantee: Guarantee) -> Result<Required, Undecided> {
     let nodes = history.steps.len();
     let mut all = Required { nodes, edges: vec![], missed: vec![] };
     all.order_of_swaps(history);
     match guarantee {
         Guarantee::ReadYourWrites => {
             all.order_of_keys(history);
-            all.own(history)?;
+            all.read_your_writes(history)?;
         }
         Guarantee::MonotonicReads => {
             all.order_of_keys(history);
-            all.reread(history)?;
+            all.monotonic_reads(history)?;
         }
         Guarantee::MonotonicWrites | Guarantee::Pram => {
             all.order_of_writes(history);
@@ -64,8 +64,8 @@ impl Last {
         Last(vec![(NOTHING, NOTHING); history.keys])
     }
     fn get(&self, session: u32, key: u32) -> Option<u32> {
-        let (of, step) = self.0[key as usize];
-        (of == session).then_some(step)
+        let (last_session, step) = self.0[key as usize];
+        (last_session == session).then_some(step)
     }
     fn set(&mut self, session: u32, key: u32, step: u32) {
         self.0[key as usize] = (session, step);
@@ -82,7 +82,7 @@ impl Required {
     }
 
     fn structure(&mut self, from: u32, to: u32) {
-        self.edges.push(Edge { from, to, by: NOBODY });
+        self.edges.push(Edge { from, to, by: NO_READER });
     }
 
     /// Requires that a read sees this write of its key.
@@ -154,12 +154,12 @@ impl Required {
     }
 
     /// Read-your-writes. The session's last write to the key implies the earlier ones.
-    fn own(&mut self, history: &History) -> Result<(), Undecided> {
+    fn read_your_writes(&mut self, history: &History) -> Result<(), Undecided> {
         let mut last = Last::new(history);
         for (at, step) in history.steps.iter().enumerate() {
             match (step.kind, last.get(step.session, step.key)) {
                 (Kind::Write, _) => last.set(step.session, step.key, at as u32),
-                (Kind::Read(_), Some(own)) => self.sees(history, at as u32, own)?,
+                (Kind::Read(_), Some(last_write)) => self.sees(history, at as u32, last_write)?,
                 _ => {}
             }
         }
@@ -167,7 +167,7 @@ impl Required {
     }
 
     /// Monotonic reads. The last write that was read implies those that were read before.
-    fn reread(&mut self, history: &History) -> Result<(), Undecided> {
+    fn monotonic_reads(&mut self, history: &History) -> Result<(), Undecided> {
         let mut last = Last::new(history);
         for (at, step) in history.steps.iter().enumerate() {
             if step.kind == Kind::Write {
@@ -186,8 +186,8 @@ impl Required {
     /// Monotonic writes: the reader must see each session's writes before the last one that it read from that
     /// session. `pram`: including that write, and all of the reader's own writes.
     fn prefixes(&mut self, history: &History, pram: bool) -> Result<(), Undecided> {
-        let writers = Groups::of(history, |step| history.step(step).kind == Kind::Write);
-        let mut told = vec![NOTHING; history.steps.len()];
+        let writers = Groups::new(history, |step| history.step(step).kind == Kind::Write);
+        let mut last_required = vec![NOTHING; history.steps.len()];
         let mut clock = vec![0_u32; history.sessions()];
         for session in 0..history.sessions() as u32 {
             clock.fill(0);
@@ -196,11 +196,11 @@ impl Required {
                 if pram {
                     clock[session as usize] = read;
                 }
-                self.against(
+                self.require_clock(
                     history,
                     &writers,
-                    &mut told,
-                    Seen { read, clock: &clock, known: &[] },
+                    &mut last_required,
+                    ReadClocks { read, clock: &clock, known: &[] },
                 )?;
                 if found != NOTHING {
                     let bound = &mut clock[history.step(found).session as usize];
@@ -213,47 +213,52 @@ impl Required {
 
     /// Causal consistency: the reader must see all writes that precede the read.
     fn causes(&mut self, history: &History) -> Result<(), Undecided> {
-        let writers = Groups::of(history, |step| history.step(step).kind == Kind::Write);
-        let mut told = vec![NOTHING; history.steps.len()];
+        let writers = Groups::new(history, |step| history.step(step).kind == Kind::Write);
+        let mut last_required = vec![NOTHING; history.steps.len()];
         // If the walk stops at a cycle, the order of causes already reports that cycle.
-        clocks::walk(history, true, |seen| self.against(history, &writers, &mut told, seen))?;
+        clocks::walk(history, true, |clocks_at_read| {
+            self.require_clock(history, &writers, &mut last_required, clocks_at_read)
+        })?;
         Ok(())
     }
 
     /// Requires that a read sees the writes of its key in its clock. The last one of each session implies the earlier
     /// ones.
-    fn against(
+    fn require_clock(
         &mut self,
         history: &History,
         writers: &Groups,
-        told: &mut [u32],
-        seen: Seen,
+        last_required: &mut [u32],
+        clocks_at_read: ReadClocks,
     ) -> Result<(), Undecided> {
-        let found = history.found(seen.read);
-        for place in writers.of_key(history.step(seen.read).key) {
+        let found = history.found(clocks_at_read.read);
+        for place in writers.of_key(history.step(clocks_at_read.read).key) {
             let group = writers.group(place);
             let session = group.session as usize;
-            let bound = seen.clock[session];
-            if bound <= seen.known.get(session).copied().unwrap_or(0) {
+            let bound = clocks_at_read.clock[session];
+            if bound <= clocks_at_read.known.get(session).copied().unwrap_or(0) {
                 continue; // The value read already comes after these writes.
             }
             let Some(last) = writers.before(group, bound).checked_sub(1) else { continue };
             let write = writers.items[group.from as usize + last];
-            let own = found.is_some_and(|f| history.step(f).session == group.session && write <= f);
-            if own || found.is_some_and(|found| told[write as usize] == found) {
+            let is_implied =
+                found.is_some_and(|f| history.step(f).session == group.session && write <= f);
+            if is_implied || found.is_some_and(|found| last_required[write as usize] == found) {
                 continue;
             }
-            told[write as usize] = found.unwrap_or(NOTHING);
-            self.sees(history, seen.read, write)?;
+            last_required[write as usize] = found.unwrap_or(NOTHING);
+            self.sees(history, clocks_at_read.read, write)?;
         }
         Ok(())
     }
 
     /// Writes-follow-reads: the reader must see what each session had read, up to the position in the clock.
     fn dependencies(&mut self, history: &History) -> Result<(), Undecided> {
-        let finders = Finders::of(history, &mut self.edges);
+        let finders = Finders::new(history, &mut self.edges);
         self.nodes = finders.cover.nodes();
-        clocks::walk(history, false, |seen| self.depends(history, &finders, seen))?;
+        clocks::walk(history, false, |clocks_at_read| {
+            self.depends(history, &finders, clocks_at_read)
+        })?;
         Ok(())
     }
 
@@ -261,14 +266,14 @@ impl Required {
         &mut self,
         history: &History,
         finders: &Finders,
-        seen: Seen,
+        clocks_at_read: ReadClocks,
     ) -> Result<(), Undecided> {
-        let (read, found) = (seen.read, history.found(seen.read));
+        let (read, found) = (clocks_at_read.read, history.found(clocks_at_read.read));
         for place in finders.groups.of_key(history.step(read).key) {
             let group = finders.groups.group(place);
             let session = group.session as usize;
-            let bound = seen.clock[session];
-            let known = seen.known.get(session).copied().unwrap_or(0);
+            let bound = clocks_at_read.clock[session];
+            let known = clocks_at_read.known.get(session).copied().unwrap_or(0);
             if bound <= known {
                 continue;
             }
@@ -279,11 +284,13 @@ impl Required {
                 row[..to].first().map_or(Ok(()), |write| self.sees(history, read, *write))?;
                 continue;
             };
-            let own = finders.places.get(&(place as u32, found)).map(|at| *at as usize);
-            let own = own.filter(|own| (from..to).contains(own)).unwrap_or(to);
+            let found_at = finders.places.get(&(place as u32, found)).map(|at| *at as usize);
+            let found_at = found_at.filter(|found_at| (from..to).contains(found_at)).unwrap_or(to);
             let mut nodes = vec![];
-            finders.cover.of(place, from, own, |node| nodes.push(node));
-            finders.cover.of(place, own + 1, to.max(own + 1), |node| nodes.push(node));
+            finders.cover.for_each_node(place, from, found_at, |node| nodes.push(node));
+            finders
+                .cover
+                .for_each_node(place, found_at + 1, to.max(found_at + 1), |node| nodes.push(node));
             nodes.into_iter().try_for_each(|node| self.add(node, found, read))?;
         }
         Ok(())
@@ -301,7 +308,7 @@ struct Finders {
 }
 
 impl Finders {
-    fn of(history: &History, edges: &mut Vec<Edge>) -> Finders {
+    fn new(history: &History, edges: &mut Vec<Edge>) -> Finders {
         let mut first: HashMap<(u32, u32), (), RandomState> = HashMap::default();
         let mut is_first = vec![false; history.steps.len()];
         for (at, step) in history.steps.iter().enumerate() {
@@ -310,7 +317,7 @@ impl Finders {
             }
         }
         drop(first);
-        let groups = Groups::of(history, |step| is_first[step as usize]);
+        let groups = Groups::new(history, |step| is_first[step as usize]);
         let mut cover = Cover::new(history.steps.len() as u32);
         let mut places = HashMap::default();
         for place in 0..groups.len() {

@@ -25,7 +25,7 @@ impl Action {
     }
 
     /// The value that the operation expects.
-    pub fn asks(self) -> Option<i64> {
+    pub fn expects(self) -> Option<i64> {
         match self {
             Action::Read(Value::Is(value)) | Action::Swap(value, _) | Action::Missed(value) => {
                 Some(value)
@@ -83,20 +83,20 @@ impl Flights {
         self.actions.iter().copied().flatten()
     }
 
-    /// Removes the operations from `owed` whose observation matches the value.
-    pub fn suit(&self, owed: Mask, value: Value) -> Mask {
-        let observers = owed & !self.writes & !self.swaps;
-        let suited = slots(observers).filter(|slot| match self.action(*slot) {
+    /// Removes the operations from `required` whose observation matches the value.
+    pub fn clear_satisfied(&self, required: Mask, value: Value) -> Mask {
+        let observers = required & !self.writes & !self.swaps;
+        let satisfied = slots(observers).filter(|slot| match self.action(*slot) {
             Some(Action::Read(found)) => found == value,
             Some(Action::Missed(other)) => Value::Is(other) != value,
             _ => false,
         });
-        suited.fold(owed, |owed, slot| owed & !bit(slot))
+        satisfied.fold(required, |required, slot| required & !bit(slot))
     }
 
-    /// Whether `owed` contains a compare-and-set that must not find this value.
-    pub fn must_change(&self, owed: Mask, value: Value) -> bool {
-        slots(owed).any(|slot| match self.action(slot) {
+    /// Whether `required` contains a compare-and-set that must not find this value.
+    pub fn must_change(&self, required: Mask, value: Value) -> bool {
+        slots(required).any(|slot| match self.action(slot) {
             Some(Action::Missed(other)) => Value::Is(other) == value,
             _ => false,
         })

@@ -132,24 +132,24 @@ impl Kinds {
         self.setting.keys().copied()
     }
 
-    /// Extends `wanted` by the values from which swaps lead to a wanted value: unknown swaps, or those in `swaps`.
+    /// Extends `needed` by the values from which swaps lead to a needed value: unknown swaps, or those in `swaps`.
     /// Returns the values that such swaps must find.
-    pub fn lead_to(&self, wanted: &mut Vec<i64>, swaps: &[Action]) -> Vec<i64> {
-        let (mut fed, mut at) = (vec![], 0);
-        while let Some(value) = wanted.get(at).copied() {
+    pub fn lead_to(&self, needed: &mut Vec<i64>, swaps: &[Action]) -> Vec<i64> {
+        let (mut swap_inputs, mut at) = (vec![], 0);
+        while let Some(value) = needed.get(at).copied() {
             at += 1;
             let unknown = self.setting(value).iter().filter_map(|kind| self.action(*kind));
             for action in unknown.chain(swaps.iter().copied()) {
                 let Action::Swap(from, to) = action else { continue };
-                if to == value && !fed.contains(&from) {
-                    fed.push(from);
-                    if !wanted.contains(&from) {
-                        wanted.push(from);
+                if to == value && !swap_inputs.contains(&from) {
+                    swap_inputs.push(from);
+                    if !needed.contains(&from) {
+                        needed.push(from);
                     }
                 }
             }
         }
-        fed
+        swap_inputs
     }
 
     /// Unknown writes from before the window that are the only one of their kind: the invocation, the kind and the
@@ -186,7 +186,7 @@ impl Kinds {
     }
 
     /// Turns an old write back into a kind of its own. Returns the kind and the invocation.
-    pub fn recall(&mut self, value: i64) -> Option<(u32, u32)> {
+    pub fn restore_old(&mut self, value: i64) -> Option<(u32, u32)> {
         let invoked = self.old.remove(&value)?;
         if let Ok(at) = self.invoked.binary_search(&invoked) {
             self.invoked.remove(at);
@@ -202,7 +202,7 @@ impl Kinds {
 
     /// Removes an old write from those that all states have used: the first one that may have been invoked at this
     /// time or later. The caller must add it to each state again.
-    pub fn unspend(&mut self, invoked: u32) -> Option<u32> {
+    pub fn take_back_spent(&mut self, invoked: u32) -> Option<u32> {
         let at = self.spent.partition_point(|until| *until < invoked);
         (at < self.spent.len()).then(|| self.spent.remove(at))
     }
@@ -216,23 +216,23 @@ impl Kinds {
 
     /// The number of old writes that the state has not used.
     pub fn spare(&self, state: &State) -> usize {
-        self.invoked.len().saturating_sub(self.spent.len() + state.junk.len())
+        self.invoked.len().saturating_sub(self.spent.len() + state.old_writes.len())
     }
 
     /// Whether there are too few old writes for those that the state has used, given the time by which each one must
     /// have been invoked (Hall's condition). Returns the first time up to which there are too few.
-    pub fn lacks(&self, state: &State) -> Option<u32> {
-        let standing = match state.value {
-            Value::Junk(until) => Some(until),
+    pub fn shortage(&self, state: &State) -> Option<u32> {
+        let current = match state.value {
+            Value::OldWrite(until) => Some(until),
             _ => None,
         };
-        let up_to = |some: &[u32], until: u32| some.partition_point(|one| *one <= until);
+        let up_to = |times: &[u32], until: u32| times.partition_point(|one| *one <= until);
         let too_few = |until: &u32| {
-            let standing = usize::from(standing.is_some_and(|standing| standing <= *until));
-            let used = up_to(&self.spent, *until) + up_to(&state.junk, *until) + standing;
+            let current = usize::from(current.is_some_and(|current| current <= *until));
+            let used = up_to(&self.spent, *until) + up_to(&state.old_writes, *until) + current;
             used > up_to(&self.invoked, *until)
         };
-        let all = self.spent.iter().chain(&state.junk).chain(&standing).copied();
+        let all = self.spent.iter().chain(&state.old_writes).chain(&current).copied();
         all.filter(too_few).min()
     }
 }

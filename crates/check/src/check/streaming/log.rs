@@ -10,7 +10,7 @@
 //! for each append that has not been seen yet, 16 for each read in flight. Time: O(1) for a known message, O(log n)
 //! for a new one.
 
-mod words;
+mod text;
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -21,7 +21,7 @@ use crate::history::{Message, Process};
 
 /// Why a log is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Wrong {
+pub(super) enum LogViolation {
     /// The message was read, but its append failed.
     Aborted(Message),
     /// The message was read, but no client sent it.
@@ -38,23 +38,23 @@ pub(super) enum Wrong {
     Early { message: Message, acknowledged: Option<Message> },
 }
 
-impl Wrong {
+impl LogViolation {
     /// Returns the code of the violation.
     pub fn code(self) -> Code {
         match self {
-            Wrong::Aborted(_) => Code::AbortedRead,
-            Wrong::Invented(_) => Code::Phantom,
-            Wrong::Missing { .. } => Code::LostWrite,
-            Wrong::Differ(..) => Code::InconsistentOffsets,
-            Wrong::Twice(..) => Code::Duplicate,
-            Wrong::Reordered(_) | Wrong::Early { .. } => Code::OutOfOrder,
+            LogViolation::Aborted(_) => Code::AbortedRead,
+            LogViolation::Invented(_) => Code::Phantom,
+            LogViolation::Missing { .. } => Code::LostWrite,
+            LogViolation::Differ(..) => Code::InconsistentOffsets,
+            LogViolation::Twice(..) => Code::Duplicate,
+            LogViolation::Reordered(_) | LogViolation::Early { .. } => Code::OutOfOrder,
         }
     }
 }
 
 /// The known state of one log.
 #[derive(Debug, Default)]
-pub(super) struct OneLog {
+pub(super) struct LogState {
     places: Places,
     /// The offsets of each sender's messages, ascending. The messages' sequence numbers ascend as well.
     senders: HashMap<Process, Vec<u64>, FixedState>,
@@ -64,25 +64,25 @@ pub(super) struct OneLog {
     acknowledged: u64,
 }
 
-impl OneLog {
+impl LogState {
     /// Handles the call of an append.
     pub fn send(&mut self, message: Message) {
         self.sent.insert(message, self.acknowledged);
     }
 
     /// Handles an append that failed: it never takes effect.
-    pub fn failed(&mut self, message: Message) -> Option<Wrong> {
+    pub fn failed(&mut self, message: Message) -> Option<LogViolation> {
         match self.sent.remove(&message) {
             Some(_) => None,
-            None => Some(Wrong::Aborted(message)),
+            None => Some(LogViolation::Aborted(message)),
         }
     }
 
     /// Handles an append that was acknowledged at this offset.
-    pub fn acknowledge(&mut self, message: Message, at: u64) -> Option<Wrong> {
-        let wrong = self.claim(at, message);
+    pub fn acknowledge(&mut self, message: Message, at: u64) -> Option<LogViolation> {
+        let violation = self.claim(at, message);
         self.acknowledged = self.acknowledged.max(at.saturating_add(1));
-        wrong
+        violation
     }
 
     /// The offset that a read must reach if it begins now.
@@ -92,45 +92,50 @@ impl OneLog {
 
     /// Handles a read that returned these messages, starting at offset `from`. `acknowledged` is the value when it
     /// began.
-    pub fn read(&mut self, from: u64, messages: &[Message], acknowledged: u64) -> Option<Wrong> {
+    pub fn read(
+        &mut self,
+        from: u64,
+        messages: &[Message],
+        acknowledged: u64,
+    ) -> Option<LogViolation> {
         let claims = (from..).zip(messages);
-        let mut wrong = claims.filter_map(|(at, message)| self.claim(at, *message));
-        if let Some(wrong) = wrong.next() {
-            return Some(wrong);
+        let mut violation = claims.filter_map(|(at, message)| self.claim(at, *message));
+        if let Some(violation) = violation.next() {
+            return Some(violation);
         }
         let end = from.saturating_add(messages.len() as u64);
         let last = acknowledged.checked_sub(1).filter(|last| *last >= end)?;
-        Some(Wrong::Missing { message: self.places.get(last), last, end })
+        Some(LogViolation::Missing { message: self.places.get(last), last, end })
     }
 
     /// Checks the claim that this message is at this offset.
-    fn claim(&mut self, at: u64, message: Message) -> Option<Wrong> {
+    fn claim(&mut self, at: u64, message: Message) -> Option<LogViolation> {
         match self.places.get(at) {
             Some(known) if known == message => None,
-            Some(known) => Some(Wrong::Differ(at, [known, message])),
+            Some(known) => Some(LogViolation::Differ(at, [known, message])),
             None => self.place(at, message),
         }
     }
 
     /// Checks a claim for an offset without a known message.
-    fn place(&mut self, at: u64, message: Message) -> Option<Wrong> {
+    fn place(&mut self, at: u64, message: Message) -> Option<LogViolation> {
         let Message { sender, sequence } = message;
         let offsets = self.senders.entry(sender).or_default();
         let sequence_at = |at: u64| self.places.get(at).map_or(0, |m| m.sequence);
         let same = offsets.partition_point(|at| sequence_at(*at) < sequence);
         if let Some(other) = offsets.get(same).filter(|at| sequence_at(**at) == sequence) {
-            return Some(Wrong::Twice(message, [at.min(*other), at.max(*other)]));
+            return Some(LogViolation::Twice(message, [at.min(*other), at.max(*other)]));
         }
         let Some(acknowledged) = self.sent.remove(&message) else {
-            return Some(Wrong::Invented(message));
+            return Some(LogViolation::Invented(message));
         };
         let place = offsets.partition_point(|other| *other < at);
         if place != same {
-            return Some(Wrong::Reordered(message));
+            return Some(LogViolation::Reordered(message));
         }
         if at < acknowledged {
             let acknowledged = self.places.get(acknowledged - 1);
-            return Some(Wrong::Early { message, acknowledged });
+            return Some(LogViolation::Early { message, acknowledged });
         }
         offsets.insert(place, at);
         self.places.set(at, message);
@@ -139,7 +144,7 @@ impl OneLog {
 }
 
 /// The number of offsets in a chunk.
-const TOGETHER: u64 = 256;
+const CHUNK_LEN: u64 = 256;
 
 /// The known message at each offset.
 #[derive(Debug, Default)]
@@ -150,16 +155,16 @@ const NONE: Message = Message { sender: u32::MAX, sequence: u32::MAX };
 
 impl Places {
     fn get(&self, at: u64) -> Option<Message> {
-        let some = self.0.get(&(at / TOGETHER))?;
-        some.get((at % TOGETHER) as usize).copied().filter(|message| *message != NONE)
+        let chunk = self.0.get(&(at / CHUNK_LEN))?;
+        chunk.get((at % CHUNK_LEN) as usize).copied().filter(|message| *message != NONE)
     }
 
     fn set(&mut self, at: u64, message: Message) {
-        let some = self.0.entry(at / TOGETHER).or_default();
-        let place = (at % TOGETHER) as usize;
-        if some.len() <= place {
-            some.resize(place + 1, NONE);
+        let chunk = self.0.entry(at / CHUNK_LEN).or_default();
+        let place = (at % CHUNK_LEN) as usize;
+        if chunk.len() <= place {
+            chunk.resize(place + 1, NONE);
         }
-        some[place] = message;
+        chunk[place] = message;
     }
 }

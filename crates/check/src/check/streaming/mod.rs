@@ -13,6 +13,15 @@
 //! Memory for a register: the operations in flight, and those that returned since the first of them was called. In
 //! addition, each unknown write takes about 40 bytes until its value is seen, or 150 bytes if a compare-and-set
 //! missed that value. For logs, see [`log`].
+//!
+//! # Design
+//!
+//! Clients report from many threads, so the runner holds events back for 200 ms and sorts them. It passes an event that
+//! arrives later than that out of order. That is safe, because a client reports an operation before it sends it. These
+//! checks only end a drill early: the verdict is still that of the record.
+//!
+//! Registers have a search of their own here. With ten operations in flight, the general
+//! [search](super::objects::search()) takes eight times as long, although it knows all results in advance.
 
 mod flights;
 mod kinds;
@@ -22,13 +31,13 @@ mod space;
 mod state;
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::collections::HashMap;
 
 use foldhash::fast::FixedState;
-use log::OneLog;
-use register::{Asked, Flight, Full, Halt, Register, Told};
+use log::LogState;
+use register::{Flight, Halt, Limit, Register, Request, Response};
 use state::Value;
 
 use super::Code;
@@ -83,7 +92,7 @@ pub struct Limits {
 const SPARE: usize = 16;
 
 /// Number of returns between two cleanups of the unknown operations.
-const TIDY: u32 = 8;
+const CLEANUP_INTERVAL: u32 = 8;
 
 impl Default for Limits {
     fn default() -> Limits {
@@ -115,7 +124,7 @@ pub struct Streaming {
     all_states: usize,
     /// `None` after the check has stopped judging the object.
     registers: HashMap<Key, Option<Register>, FixedState>,
-    logs: HashMap<Key, Option<OneLog>, FixedState>,
+    logs: HashMap<Key, Option<LogState>, FixedState>,
     in_flight: HashMap<u64, InFlight, FixedState>,
     /// The number of states kept for all registers.
     kept: usize,
@@ -137,7 +146,7 @@ impl Streaming {
                 steps: limits.steps,
                 once: limits.set_once,
                 spare: SPARE,
-                tidy: TIDY,
+                cleanup: CLEANUP_INTERVAL,
             },
             first: limits.initial.map_or(Value::Unset, Value::Is),
             all_states: limits.all_states,
@@ -152,9 +161,9 @@ impl Streaming {
     /// Handles the call of an operation. The process does not matter.
     pub fn invoked(&mut self, id: u64, _process: Process, at: Time, call: &Call) {
         let flight = match *call {
-            Call::Read { key } => self.call(id, at, key, Asked::Read),
-            Call::Write { key, value } => self.call(id, at, key, Asked::Write(value)),
-            Call::Cas { key, from, to } => self.call(id, at, key, Asked::Cas(from, to)),
+            Call::Read { key } => self.call(id, at, key, Request::Read),
+            Call::Write { key, value } => self.call(id, at, key, Request::Write(value)),
+            Call::Cas { key, from, to } => self.call(id, at, key, Request::Cas(from, to)),
             Call::Append { key, message } => self.log(key).map(|log| {
                 log.send(message);
                 InFlight::Append(key, message)
@@ -171,28 +180,28 @@ impl Streaming {
 
     /// Handles the return of an operation.
     pub fn returned(&mut self, id: u64, at: Time, outcome: &Outcome) -> Option<Violation> {
-        let (key, code, words) = match self.in_flight.remove(&id)? {
+        let (key, code, description) = match self.in_flight.remove(&id)? {
             InFlight::Register(key, flight) => {
-                let code = self.told(id, at, key, flight, outcome)?;
-                (key, code, words::register(key))
+                let code = self.complete(id, at, key, flight, outcome)?;
+                (key, code, text::register(key))
             }
             InFlight::Append(key, message) => {
                 let log = self.logs.get_mut(&key)?.as_mut()?;
-                let wrong = match outcome {
+                let violation = match outcome {
                     Outcome::Ok(Reply::Offset(at)) => log.acknowledge(message, *at),
                     Outcome::Fail(_) => log.failed(message),
                     _ => None,
                 };
-                self.wrong(key, wrong?)
+                self.log_violation(key, violation?)
             }
             InFlight::ReadLog(key, from, acknowledged) => {
                 let log = self.logs.get_mut(&key)?.as_mut()?;
                 let Outcome::Ok(Reply::Messages(messages)) = outcome else { return None };
-                let wrong = log.read(from, messages, acknowledged);
-                self.wrong(key, wrong?)
+                let violation = log.read(from, messages, acknowledged);
+                self.log_violation(key, violation?)
             }
         };
-        Some(Violation { at, operation: id, key, code, words })
+        Some(Violation { at, operation: id, key, code, words: description })
     }
 
     /// The objects that could not be judged, in order of time.
@@ -200,22 +209,22 @@ impl Streaming {
         &self.undecided
     }
 
-    fn log(&mut self, key: Key) -> Option<&mut OneLog> {
-        self.logs.entry(key).or_insert_with(|| Some(OneLog::default())).as_mut()
+    fn log(&mut self, key: Key) -> Option<&mut LogState> {
+        self.logs.entry(key).or_insert_with(|| Some(LogState::default())).as_mut()
     }
 
     /// Describes a violation of a log, and stops judging it.
-    fn wrong(&mut self, key: Key, wrong: log::Wrong) -> (Key, Code, String) {
+    fn log_violation(&mut self, key: Key, violation: log::LogViolation) -> (Key, Code, String) {
         self.logs.insert(key, None);
-        (key, wrong.code(), words::log(key, wrong))
+        (key, violation.code(), text::log(key, violation))
     }
 
-    fn call(&mut self, id: u64, at: Time, key: Key, asked: Asked) -> Option<InFlight> {
+    fn call(&mut self, id: u64, at: Time, key: Key, request: Request) -> Option<InFlight> {
         let (first, limits) = (self.first, self.limits);
         let register = self.registers.entry(key);
         let register = register.or_insert_with(|| Some(Register::new(first, limits))).as_mut()?;
         let before = register.kept();
-        let called = register.call(asked);
+        let called = register.call(request);
         self.kept = (self.kept + register.kept()).saturating_sub(before);
         match called {
             Ok(flight) => Some(InFlight::Register(key, flight)),
@@ -227,7 +236,7 @@ impl Streaming {
     }
 
     /// Handles the return of an operation on a register. Returns the code of the violation, if there is one.
-    fn told(
+    fn complete(
         &mut self,
         id: u64,
         at: Time,
@@ -236,22 +245,22 @@ impl Streaming {
         outcome: &Outcome,
     ) -> Option<Code> {
         let found = |value| (value != Value::Unset || self.first == Value::Unset).then_some(value);
-        let told = match outcome {
-            Outcome::Fail(_) => Told::Failed,
-            Outcome::Unknown(_) => Told::Unknown,
+        let response = match outcome {
+            Outcome::Fail(_) => Response::Failed,
+            Outcome::Unknown(_) => Response::Unknown,
             Outcome::Ok(Reply::Value(value)) => {
-                Told::Found(found(value.map_or(Value::Unset, Value::Is)))
+                Response::Found(found(value.map_or(Value::Unset, Value::Is)))
             }
-            Outcome::Ok(Reply::Swapped(false)) => Told::Missed,
-            Outcome::Ok(_) => Told::Done,
+            Outcome::Ok(Reply::Swapped(false)) => Response::Missed,
+            Outcome::Ok(_) => Response::Done,
         };
         let register = self.registers.get_mut(&key)?.as_mut()?;
         let before = register.kept();
-        let result = register.told(flight, told);
+        let result = register.complete(flight, response);
         self.kept = (self.kept + register.kept()).saturating_sub(before);
-        let full = self.kept > self.all_states;
-        let full = full.then_some(Halt::GaveUp(Full::AllStates));
-        let halt = result.err().or(full)?;
+        let limit = self.kept > self.all_states;
+        let limit = limit.then_some(Halt::GaveUp(Limit::AllStates));
+        let halt = result.err().or(limit)?;
         self.halt(id, at, key, halt);
         (halt == Halt::Broken).then_some(Code::NotLinearizable)
     }
@@ -261,8 +270,8 @@ impl Streaming {
         if let Some(Some(register)) = self.registers.insert(key, None) {
             self.kept = self.kept.saturating_sub(register.kept());
         }
-        if let Halt::GaveUp(full) = halt {
-            self.undecided.push(Undecided { at, operation: id, key, words: full.words() });
+        if let Halt::GaveUp(limit) = halt {
+            self.undecided.push(Undecided { at, operation: id, key, words: limit.describe() });
         }
     }
 }

@@ -17,12 +17,12 @@ use foldhash::fast::FixedState;
 
 use super::flights::{Action, Flights};
 use super::kinds::Kinds;
-use super::space::{Exhausted, Space, Tally};
+use super::space::{Effort, Exhausted, Space};
 use super::state::{Antichain, Mask, SLOTS, State, Value, bit};
 
 /// A call to a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum Request {
     Read,
     Write(i64),
     Cas(i64, i64),
@@ -30,7 +30,7 @@ pub(super) enum Asked {
 
 /// The result of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum Response {
     /// The operation took effect.
     Done,
     /// The read found this value; `None` if the reply reveals nothing.
@@ -47,12 +47,12 @@ pub(super) enum Halt {
     /// The history is illegal.
     Broken,
     /// The check gave up at this limit.
-    GaveUp(Full),
+    GaveUp(Limit),
 }
 
 /// A limit of the check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Full {
+pub(super) enum Limit {
     /// The operations in flight.
     InFlight,
     /// A value is set again, although the check relies on unique values.
@@ -70,7 +70,7 @@ pub(super) enum Full {
 /// An operation in flight.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Flight {
-    asked: Asked,
+    request: Request,
     /// The segment of its call, and the index among the calls in it.
     segment: u64,
     call: usize,
@@ -99,7 +99,7 @@ struct Called {
     action: Option<Action>,
     /// Whether it must take effect before it returns. False for a compare-and-set in flight, which may still miss.
     /// If it returns with success, the search resumes at its call.
-    owed: bool,
+    required: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -133,7 +133,7 @@ pub(super) struct Register {
     /// Values that were dropped because no operation could observe them any more.
     forgotten: HashSet<i64, FixedState>,
     limits: Limits,
-    tally: Tally,
+    effort: Effort,
     /// The number of states and segments kept.
     kept: usize,
 }
@@ -150,7 +150,7 @@ pub(super) struct Limits {
     /// If more old unknown writes than this are unused, other unknown writes are not tried in their place.
     pub spare: usize,
     /// Number of returns between two cleanups. Each new unknown operation also triggers one.
-    pub tidy: u32,
+    pub cleanup: u32,
 }
 
 impl Register {
@@ -167,7 +167,12 @@ impl Register {
             highest: i64::MIN,
             missed: HashSet::default(),
             forgotten: HashSet::default(),
-            tally: Tally { steps: 0, skipped: u32::MAX, doubtful: false, spare: limits.spare },
+            effort: Effort {
+                steps: 0,
+                skipped: u32::MAX,
+                skipped_may_matter: false,
+                spare: limits.spare,
+            },
             limits,
             kept: 2,
         }
@@ -178,47 +183,47 @@ impl Register {
         self.kept
     }
 
-    pub fn call(&mut self, asked: Asked) -> Result<Flight, Halt> {
+    pub fn call(&mut self, request: Request) -> Result<Flight, Halt> {
         let slot = (!self.taken).trailing_zeros();
         if slot >= SLOTS {
-            return Err(Halt::GaveUp(Full::InFlight));
+            return Err(Halt::GaveUp(Limit::InFlight));
         }
-        let action = match asked {
-            Asked::Read => None,
-            Asked::Write(value) => Some(Action::Write(value)),
-            Asked::Cas(from, to) => (from != to).then_some(Action::Swap(from, to)),
+        let action = match request {
+            Request::Read => None,
+            Request::Write(value) => Some(Action::Write(value)),
+            Request::Cas(from, to) => (from != to).then_some(Action::Swap(from, to)),
         };
         if let Some(value) = action.and_then(Action::sets) {
             if self.forgotten.contains(&value) {
-                return Err(Halt::GaveUp(Full::SetAgain));
+                return Err(Halt::GaveUp(Limit::SetAgain));
             }
             self.highest = self.highest.max(value);
         }
-        if let Some(value) = action.and_then(Action::asks) {
-            self.recall(value);
+        if let Some(value) = action.and_then(Action::expects) {
+            self.restore_old(value);
         }
         self.taken |= bit(slot);
         self.invoked += 1;
         let (last, invoked) = (self.last(), self.invoked);
         let segment = &mut self.window[last];
         segment.waiting += 1;
-        let owed = matches!(asked, Asked::Write(_));
-        segment.calls.push(Called { slot, action, owed });
+        let required = matches!(request, Request::Write(_));
+        segment.calls.push(Called { slot, action, required });
         let call = segment.calls.len() - 1;
-        Ok(Flight { asked, segment: self.first + last as u64, call, slot, invoked })
+        Ok(Flight { request, segment: self.first + last as u64, call, slot, invoked })
     }
 
-    pub fn told(&mut self, flight: Flight, told: Told) -> Result<(), Halt> {
+    pub fn complete(&mut self, flight: Flight, response: Response) -> Result<(), Halt> {
         let segment = (flight.segment - self.first) as usize;
         let before = self.window[segment].calls[flight.call];
-        let (action, ends) = settled(flight.asked, told);
-        let owed = before.owed || (ends && told != Told::Unknown);
-        let known = Called { action, owed, ..before };
+        let (action, ends) = settled(flight.request, response);
+        let required = before.required || (ends && response != Response::Unknown);
+        let known = Called { action, required, ..before };
         let last = self.last();
         if ends {
-            let unknown = match (told, action) {
-                (Told::Unknown, Some(action)) => {
-                    action.sets().into_iter().for_each(|value| self.recall(value));
+            let unknown = match (response, action) {
+                (Response::Unknown, Some(action)) => {
+                    action.sets().into_iter().for_each(|value| self.restore_old(value));
                     let since = self.first + last as u64;
                     Some(self.kinds.add(action, flight.invoked, since))
                 }
@@ -230,7 +235,7 @@ impl Register {
         }
         if known != before {
             self.window[segment].calls[flight.call] = known;
-            action.and_then(Action::asks).into_iter().for_each(|value| self.recall(value));
+            action.and_then(Action::expects).into_iter().for_each(|value| self.restore_old(value));
             if let Some(Action::Missed(value)) = action {
                 self.missed.insert(value);
             }
@@ -242,8 +247,8 @@ impl Register {
         self.window[segment].waiting -= 1;
         self.forget(segment);
         self.returns += 1;
-        if told == Told::Unknown || self.returns.is_multiple_of(self.limits.tidy) {
-            self.tidy();
+        if response == Response::Unknown || self.returns.is_multiple_of(self.limits.cleanup) {
+            self.cleanup();
         }
         Ok(())
     }
@@ -254,7 +259,7 @@ impl Register {
 
     /// Follows the events since a segment with known states at its beginning.
     fn run(&mut self, from: usize) -> Result<(), Halt> {
-        self.tally.steps = self.limits.steps;
+        self.effort.steps = self.limits.steps;
         let Some(mut start) = self.keep(from, None) else { return Ok(()) };
         for at in from..self.last() {
             let next = self.advance(at, &start)?;
@@ -263,7 +268,7 @@ impl Register {
             }
             start = next;
             if self.kept + start.states.len() > self.limits.states {
-                return Err(Halt::GaveUp(Full::States));
+                return Err(Halt::GaveUp(Limit::States));
             }
         }
         self.keep(self.last(), Some(start));
@@ -280,15 +285,17 @@ impl Register {
 
     /// The possible states at the end of a segment.
     fn advance(&mut self, at: usize, start: &Start) -> Result<Start, Halt> {
-        let tally = &mut self.tally;
+        let effort = &mut self.effort;
         let segment = &self.window[at];
         let mut flights = start.flights.clone();
-        let (mut owed, mut free, mut observers) = (0, 0, 0);
-        for Called { slot, action, owed: owing } in &segment.calls {
+        let (mut required, mut free, mut observers) = (0, 0, 0);
+        for Called { slot, action, required: is_required } in &segment.calls {
             let Some(action) = action else { continue };
             flights.enter(*slot, *action);
             match action.sets() {
-                Some(_) if *owing => (owed, free) = (owed | bit(*slot), free | bit(*slot)),
+                Some(_) if *is_required => {
+                    (required, free) = (required | bit(*slot), free | bit(*slot))
+                }
                 Some(_) => free |= bit(*slot),
                 None => observers |= bit(*slot),
             }
@@ -298,24 +305,24 @@ impl Register {
         let mut after = Antichain::default();
         for state in &start.states {
             let mut state = state.clone();
-            state.owed |= owed | flights.suit(observers, state.value);
+            state.required |= required | flights.clear_satisfied(observers, state.value);
             state.free |= free;
             if let Some(kind) = unknown {
                 if state.free & bit(slot) == 0 {
                     state.used.take(kind);
                 }
-                state.owed &= !bit(slot);
+                state.required &= !bit(slot);
                 state.free &= !bit(slot);
                 after.add(state);
-            } else if let Err(Exhausted) = space.follow(state, tally, &mut after) {
-                return Err(Halt::GaveUp(Full::Steps));
+            } else if let Err(Exhausted) = space.follow(state, effort, &mut after) {
+                return Err(Halt::GaveUp(Limit::Steps));
             }
             if after.len() > self.limits.states {
-                return Err(Halt::GaveUp(Full::States));
+                return Err(Halt::GaveUp(Limit::States));
             }
         }
-        if tally.doubtful {
-            return Err(Halt::GaveUp(Full::Unknown));
+        if effort.skipped_may_matter {
+            return Err(Halt::GaveUp(Limit::Unknown));
         }
         flights.leave(slot);
         let states = after.into_states();
@@ -337,16 +344,16 @@ impl Register {
 }
 
 /// The effect of an operation, as far as it is known now, and whether its return ends a segment.
-fn settled(asked: Asked, told: Told) -> (Option<Action>, bool) {
-    let action = match (asked, told) {
-        (_, Told::Failed) => return (None, false),
-        (Asked::Read, Told::Found(Some(value))) => Action::Read(value),
-        (Asked::Read, _) => return (None, false),
-        (Asked::Write(value), _) => Action::Write(value),
-        (Asked::Cas(from, _), Told::Missed) => Action::Missed(from),
-        (Asked::Cas(from, to), Told::Unknown) if from == to => return (None, false),
-        (Asked::Cas(from, to), _) if from == to => Action::Read(Value::Is(from)),
-        (Asked::Cas(from, to), _) => Action::Swap(from, to),
+fn settled(request: Request, response: Response) -> (Option<Action>, bool) {
+    let action = match (request, response) {
+        (_, Response::Failed) => return (None, false),
+        (Request::Read, Response::Found(Some(value))) => Action::Read(value),
+        (Request::Read, _) => return (None, false),
+        (Request::Write(value), _) => Action::Write(value),
+        (Request::Cas(from, _), Response::Missed) => Action::Missed(from),
+        (Request::Cas(from, to), Response::Unknown) if from == to => return (None, false),
+        (Request::Cas(from, to), _) if from == to => Action::Read(Value::Is(from)),
+        (Request::Cas(from, to), _) => Action::Swap(from, to),
     };
     (Some(action), true)
 }

@@ -14,7 +14,7 @@ pub(super) enum Value {
     Unset,
     Is(i64),
     /// The value of an old unknown write that no operation expects. The write was invoked at this time or earlier.
-    Junk(u32),
+    OldWrite(u32),
 }
 
 /// A set of operations in flight, by slot.
@@ -41,8 +41,8 @@ pub(super) fn slots(mut mask: Mask) -> impl Iterator<Item = u32> {
 pub(super) struct State {
     pub value: Value,
     /// Operations in flight that must still take effect before they return.
-    pub owed: Mask,
-    /// Operations in flight that set a value and may still take effect. A write that is free but not owed may
+    pub required: Mask,
+    /// Operations in flight that set a value and may still take effect. A write that is free but not required may
     /// already have taken effect, unobserved, just before another write. That is not decided before it returns.
     pub free: Mask,
     /// Whether the effect of the last operation has not been used yet. Then the next operation must be a swap.
@@ -51,56 +51,63 @@ pub(super) struct State {
     pub used: Used,
     /// Old unknown writes that were used and overwritten, without their identity: the latest possible invocation of
     /// each, ascending.
-    pub junk: Vec<u32>,
+    pub old_writes: Vec<u32>,
 }
 
 impl State {
     pub fn first(value: Value) -> State {
-        State { value, owed: 0, free: 0, fresh: false, used: Used::default(), junk: vec![] }
+        State {
+            value,
+            required: 0,
+            free: 0,
+            fresh: false,
+            used: Used::default(),
+            old_writes: vec![],
+        }
     }
 
     /// Whether this state allows every continuation of the other one, whether the operations in flight succeed or
     /// fail.
-    fn is_as_good_as(&self, other: &State) -> bool {
+    fn dominates(&self, other: &State) -> bool {
         self.value == other.value
-            && self.owed & !other.owed == 0
+            && self.required & !other.required == 0
             && other.free & !self.free == 0
             && (!self.fresh || other.fresh)
             && self.uses_at_most(other)
     }
 
     fn uses_at_most(&self, other: &State) -> bool {
-        let mut junk = self.junk.iter().zip(&other.junk);
-        self.junk.len() <= other.junk.len()
+        let mut old_writes = self.old_writes.iter().zip(&other.old_writes);
+        self.old_writes.len() <= other.old_writes.len()
             && self.used.is_within(&other.used)
-            && junk.all(|(own, other)| own >= other)
+            && old_writes.all(|(until, other)| until >= other)
     }
 
     /// Uses an old unknown write that was invoked at this time or earlier.
-    pub fn waste(&mut self, until: u32) {
-        let at = self.junk.partition_point(|other| *other <= until);
-        self.junk.insert(at, until);
+    pub fn use_old_write(&mut self, until: u32) {
+        let at = self.old_writes.partition_point(|other| *other <= until);
+        self.old_writes.insert(at, until);
     }
 }
 
 /// Keeps the elements that are also in `others`. Both are ascending.
-pub(super) fn intersect(some: &mut Vec<u32>, others: &[u32]) {
+pub(super) fn intersect(values: &mut Vec<u32>, others: &[u32]) {
     let mut others = others.iter().peekable();
-    some.retain(|one| {
+    values.retain(|one| {
         while others.next_if(|other| *other < one).is_some() {}
         others.next_if(|other| *other == one).is_some()
     });
 }
 
 /// Removes each element of `others` once. Both are ascending.
-pub(super) fn subtract(some: &mut Vec<u32>, others: &[u32]) {
+pub(super) fn subtract(values: &mut Vec<u32>, others: &[u32]) {
     let mut others = others.iter().peekable();
-    some.retain(|one| others.next_if(|other| *other == one).is_none());
+    values.retain(|one| others.next_if(|other| *other == one).is_none());
 }
 
 /// Up to this number, states are compared pairwise. Above it, only states that differ in nothing but the used
 /// operations are compared.
-const FEW: usize = 48;
+const PAIRWISE_MAX: usize = 48;
 
 /// States without those that a fast comparison finds redundant.
 #[derive(Debug, Default)]
@@ -123,20 +130,21 @@ impl Antichain {
 
     /// Adds a state unless another one makes it redundant. Returns whether it was added.
     pub fn add(&mut self, state: State) -> bool {
-        let few = self.many.is_empty() && self.few.len() < FEW;
+        let few = self.many.is_empty() && self.few.len() < PAIRWISE_MAX;
         if !few {
             for other in std::mem::take(&mut self.few) {
                 self.many.entry(key(&other)).or_default().push(other);
             }
         }
-        let alike = if few { &mut self.few } else { self.many.entry(key(&state)).or_default() };
-        if alike.iter().any(|other| other.is_as_good_as(&state)) {
+        let comparable =
+            if few { &mut self.few } else { self.many.entry(key(&state)).or_default() };
+        if comparable.iter().any(|other| other.dominates(&state)) {
             return false;
         }
-        let before = alike.len();
-        alike.retain(|other| !state.is_as_good_as(other));
-        self.len = self.len + 1 + alike.len() - before;
-        alike.push(state);
+        let before = comparable.len();
+        comparable.retain(|other| !state.dominates(other));
+        self.len = self.len + 1 + comparable.len() - before;
+        comparable.push(state);
         true
     }
 
@@ -147,5 +155,5 @@ impl Antichain {
 }
 
 fn key(state: &State) -> (Value, bool, Mask, Mask) {
-    (state.value, state.fresh, state.owed, state.free)
+    (state.value, state.fresh, state.required, state.free)
 }

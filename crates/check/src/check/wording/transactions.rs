@@ -3,20 +3,20 @@
 use super::{shown, told};
 use crate::check::isolation::tests::named::{Line, history, ok};
 use crate::check::isolation::{
-    Anomalies, Anomaly, Assumptions, Level, Model, Options, Wanted, Workload, finding,
+    Anomalies, Anomaly, Assumptions, IsolationRequirement, Level, Model, Options, Workload, finding,
 };
 use crate::check::messages::{self, tests as logs};
 use crate::check::{Budget, Finding};
 use crate::history::transactions::Outcome;
 
 fn lists(lines: &[Line<'_>], anomaly: &str) -> Finding {
-    let anomalies = Anomalies::from_iter([Anomaly::of(anomaly).unwrap()]);
+    let anomalies = Anomalies::from_iter([Anomaly::from_name(anomaly).unwrap()]);
     let options = Options { anomalies, ..Options::default() };
-    let wanted = Wanted::Models(Workload::ListAppend, options);
+    let wanted = IsolationRequirement::Models(Workload::ListAppend, options);
     finding(&history(lines, Workload::ListAppend), &wanted)
 }
 
-fn registers(lines: &[Line<'_>], wanted: &Wanted) -> Finding {
+fn registers(lines: &[Line<'_>], wanted: &IsolationRequirement) -> Finding {
     finding(&history(lines, Workload::RwRegister), wanted)
 }
 
@@ -29,9 +29,9 @@ fn isolation() -> Vec<Finding> {
     let fork = [ok(0, "ax1"), ok(1, "rx1 ry"), ok(2, "ay1"), ok(3, "ry1 rx")];
     let torn = [ok(0, "ax1"), ok(1, "ax2"), ok(2, "ax3"), ok(3, "rx13"), ok(4, "rx123")];
     let dirty = [fail("ax1"), (1, Outcome::Info, "ax2"), ok(2, "ax3"), ok(3, "rx123")];
-    let thin = Wanted::Level(Level::Causal, Budget::default());
-    let level = |level| Wanted::Level(level, Budget::default());
-    let limited = Wanted::Level(Level::Serializable, Budget::of_steps(0));
+    let thin = IsolationRequirement::Level(Level::Causal, Budget::default());
+    let level = |level| IsolationRequirement::Level(level, Budget::default());
+    let limited = IsolationRequirement::Level(Level::Serializable, Budget::of_steps(0));
     let skew = [ok(0, "rx_ wy1"), ok(1, "ry_ wx1")];
     let unseen = [ok(0, "wx1"), ok(0, "wx2 wy1"), ok(1, "ry1 rx1")];
     let apart = [ok(0, "wx1 wy1"), ok(1, "wx2 wy2"), ok(2, "rx1 ry2"), ok(3, "rx2 ry1")];
@@ -52,7 +52,7 @@ fn isolation() -> Vec<Finding> {
         lists(&[ok(0, "ax1"), ok(1, "rx1 ax2 rx1"), ok(2, "ax3")], "internal"),
         registers(
             &[ok(0, "wx1"), ok(0, "wx2"), ok(0, "rx1")],
-            &Wanted::Models(Workload::RwRegister, sequential),
+            &IsolationRequirement::Models(Workload::RwRegister, sequential),
         ),
         registers(&[ok(0, "wx1"), ok(1, "rx2")], &thin),
         registers(&[ok(0, "wx1 rx_")], &thin),
@@ -63,10 +63,13 @@ fn isolation() -> Vec<Finding> {
         registers(&apart, &limited),
         registers(
             &[ok(0, "wx1"), ok(1, "wy1"), ok(2, "rx1 ry_"), ok(3, "ry1 rx_")],
-            &Wanted::NoLongFork,
+            &IsolationRequirement::NoLongFork,
         ),
-        registers(&[ok(0, "wx1"), ok(1, "rx1")], &Wanted::NoLongFork),
-        registers(&[ok(0, "wx1"), ok(1, "wx2"), ok(2, "rx1 ry_")], &Wanted::NoLongFork),
+        registers(&[ok(0, "wx1"), ok(1, "rx1")], &IsolationRequirement::NoLongFork),
+        registers(
+            &[ok(0, "wx1"), ok(1, "wx2"), ok(2, "rx1 ry_")],
+            &IsolationRequirement::NoLongFork,
+        ),
         lists(&[ok(0, "ax1"), ok(1, "ax1")], "G1"),
         lists(&[ok(0, "ax1")], "G1"),
         lists(&[], "G1"),

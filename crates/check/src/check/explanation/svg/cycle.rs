@@ -8,21 +8,21 @@ const LEFT: f64 = 56.0;
 const BACK: f64 = 24.0;
 
 /// Renders the cycle as SVG.
-pub fn cycle(told: &Cycle) -> String {
-    draw(told).done(&format!("Cycle of transactions: {}", told.anomaly), &told.sentence)
+pub fn cycle(cycle: &Cycle) -> String {
+    draw(cycle).done(&format!("Cycle of transactions: {}", cycle.anomaly), &cycle.sentence)
 }
 
-pub(in super::super) fn draw(told: &Cycle) -> Canvas {
+pub(in super::super) fn draw(cycle: &Cycle) -> Canvas {
     let mut canvas = Canvas::default();
-    canvas.text(16.0, 28.0, "strong", &short(&told.anomaly));
+    canvas.text(16.0, 28.0, "strong", &short(&cycle.anomaly));
     let (mut y, mut top) = (48.0, 0.0);
-    for (place, edge) in told.edges.iter().enumerate() {
-        let (middle, bottom) = transaction(&mut canvas, told, edge.from, y);
+    for (place, edge) in cycle.edges.iter().enumerate() {
+        let (middle, bottom) = transaction(&mut canvas, cycle, edge.from, y);
         if place == 0 {
             top = middle;
         }
-        y = reason(&mut canvas, edge, bottom, place + 1 < told.edges.len());
-        if place + 1 == told.edges.len() {
+        y = reason(&mut canvas, edge, bottom, place + 1 < cycle.edges.len());
+        if place + 1 == cycle.edges.len() {
             let path =
                 format!("M{:.1} {bottom:.1}v10H{BACK}V{top:.1}H{:.1}", LEFT + 20.0, LEFT - 8.0);
             canvas.path(&path, "line back");
@@ -33,19 +33,19 @@ pub(in super::super) fn draw(told: &Cycle) -> Canvas {
 }
 
 /// Draws a transaction as a box and returns the y coordinates of its middle and its lower edge.
-fn transaction(canvas: &mut Canvas, told: &Cycle, at: usize, y: f64) -> (f64, f64) {
-    let shown = &told.transactions[at];
-    let lines: Vec<String> = shown.steps.iter().flat_map(|step| wrapped(step)).collect();
-    let name = wrapped(&shown.name);
+fn transaction(canvas: &mut Canvas, cycle: &Cycle, at: usize, y: f64) -> (f64, f64) {
+    let transaction_data = &cycle.transactions[at];
+    let lines: Vec<String> = transaction_data.steps.iter().flat_map(|step| wrapped(step)).collect();
+    let name = wrapped(&transaction_data.name);
     let all = name.iter().chain(&lines);
-    let wide = all.map(|line| width(line)).fold(120.0, f64::max) + 20.0;
-    let high = LINE * (name.len() + lines.len()) as f64 + 12.0;
-    canvas.rect((LEFT, y, wide, high), "bar", &shown.name);
+    let box_width = all.map(|line| width(line)).fold(120.0, f64::max) + 20.0;
+    let box_height = LINE * (name.len() + lines.len()) as f64 + 12.0;
+    canvas.rect((LEFT, y, box_width, box_height), "bar", &transaction_data.name);
     for (row, line) in name.iter().chain(&lines).enumerate() {
         let class = if row < name.len() { "strong" } else { "" };
         canvas.text(LEFT + 10.0, y + 18.0 + LINE * row as f64, class, line);
     }
-    (y + high / 2.0, y + high)
+    (y + box_height / 2.0, y + box_height)
 }
 
 /// Draws the label of an edge and returns the y coordinate of the next box. `down`: also draws an arrow to that box.

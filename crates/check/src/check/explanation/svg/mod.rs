@@ -13,7 +13,7 @@ pub use timeline::timeline;
 const CHAR: f64 = 7.4;
 const LINE: f64 = 16.0;
 /// The maximum length of a label, in characters. Longer labels are truncated; the tooltip has the full text.
-const LONGEST: usize = 60;
+const LABEL_LEN_MAX: usize = 60;
 
 /// Colours: name, light, dark. Blue and orange are distinguishable with most forms of colour blindness, and dashes
 /// and line widths carry the same information.
@@ -73,40 +73,40 @@ pub(super) fn escaped(text: &str) -> String {
 
 fn hidden(c: char) -> bool {
     let number = u32::from(c);
-    let turns = matches!(number, 0x200e | 0x200f | 0x2028..=0x202e | 0x2066..=0x2069);
-    c.is_control() || turns || matches!(number, 0xfffe | 0xffff)
+    let changes_direction = matches!(number, 0x200e | 0x200f | 0x2028..=0x202e | 0x2066..=0x2069);
+    c.is_control() || changes_direction || matches!(number, 0xfffe | 0xffff)
 }
 
 /// Estimates the width of a text in pixels. The estimate is an upper bound.
 fn width(text: &str) -> f64 {
-    let of = |c: char| match c {
+    let char_width = |c: char| match c {
         c if hidden(c) => 10.0,
         c if c.is_ascii() => 1.0,
         _ => 2.0,
     };
-    CHAR * text.chars().map(of).sum::<f64>()
+    CHAR * text.chars().map(char_width).sum::<f64>()
 }
 
 fn short(text: &str) -> String {
-    if text.chars().count() <= LONGEST {
+    if text.chars().count() <= LABEL_LEN_MAX {
         return text.to_owned();
     }
-    text.chars().take(LONGEST - 3).chain("...".chars()).collect()
+    text.chars().take(LABEL_LEN_MAX - 3).chain("...".chars()).collect()
 }
 
-/// Wraps text into lines of at most [`LONGEST`] characters and breaks longer words.
+/// Wraps text into lines of at most [`LABEL_LEN_MAX`] characters and breaks longer words.
 fn wrapped(text: &str) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
         let mut line = lines.pop().unwrap_or_default();
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > LONGEST {
+        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > LABEL_LEN_MAX {
             lines.push(std::mem::take(&mut line));
         }
         if !line.is_empty() {
             line.push(' ');
         }
         for c in word.chars() {
-            if line.chars().count() == LONGEST {
+            if line.chars().count() == LABEL_LEN_MAX {
                 lines.push(std::mem::take(&mut line));
             }
             line.push(c);
@@ -143,11 +143,11 @@ impl Canvas {
 
     /// Draws a line of text with its baseline at `y`. If `class` contains `mid`, the text is centred on `x`.
     fn text(&mut self, x: f64, y: f64, class: &str, text: &str) {
-        let wide = width(text);
-        let left = if class.contains("mid") { x - wide / 2.0 } else { x };
+        let total_width = width(text);
+        let left = if class.contains("mid") { x - total_width / 2.0 } else { x };
         #[cfg(test)]
-        self.texts.push(TextBox { left, top: y - 12.0, width: wide });
-        self.grow(left + wide, y + 4.0);
+        self.texts.push(TextBox { left, top: y - 12.0, width: total_width });
+        self.grow(left + total_width, y + 4.0);
         let text = escaped(text);
         let _ =
             writeln!(self.body, "<text x=\"{x:.1}\" y=\"{y:.1}\" class=\"{class}\">{text}</text>");
@@ -168,12 +168,13 @@ impl Canvas {
     }
 
     fn done(self, title: &str, sentence: &str) -> String {
-        let (wide, high) = ((self.right + 16.0).ceil(), (self.bottom + 16.0).ceil());
+        let (total_width, total_height) = ((self.right + 16.0).ceil(), (self.bottom + 16.0).ceil());
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" role=\"img\" \
-             width=\"{wide}\" height=\"{high}\" viewBox=\"0 0 {wide} {high}\">\n\
+             width=\"{total_width}\" height=\"{total_height}\" \
+             viewBox=\"0 0 {total_width} {total_height}\">\n\
              <title>{}</title>\n<desc>{}</desc>\n<style>{}</style>\n\
-             <rect width=\"{wide}\" height=\"{high}\" class=\"paper\"/>\n{}</svg>\n",
+             <rect width=\"{total_width}\" height=\"{total_height}\" class=\"paper\"/>\n{}</svg>\n",
             escaped(title),
             escaped(sentence),
             style(),

@@ -11,8 +11,8 @@ use super::{Canvas, LINE, short, width};
 use crate::check::objects::Op;
 
 /// The minimum and the maximum distance between two events, and the width of idle time, in pixels.
-const LEAST: f64 = 20.0;
-const MOST: f64 = 70.0;
+const GAP_MIN: f64 = 20.0;
+const GAP_MAX: f64 = 70.0;
 const IDLE: f64 = 44.0;
 /// The height of a row, which has a label and a bar, and of the bar.
 const ROW: f64 = 44.0;
@@ -37,14 +37,14 @@ fn returned(op: &Operation) -> Option<u64> {
 }
 
 /// Assigns a row to each operation. A process has several rows if its operations overlap.
-fn rows(told: &Timeline) -> (Vec<usize>, Vec<u64>) {
-    let mut row_of = vec![0; told.operations.len()];
+fn rows(timeline: &Timeline) -> (Vec<usize>, Vec<u64>) {
+    let mut row_of = vec![0; timeline.operations.len()];
     let mut names = Vec::new();
-    for (process, list) in &told.rows {
+    for (process, list) in &timeline.rows {
         let first = names.len();
         let mut free: Vec<Option<u64>> = Vec::new();
         for at in list {
-            let op = &told.operations[*at];
+            let op = &timeline.operations[*at];
             let found = free.iter().position(|until| until.is_some_and(|t| t < op.invoked));
             let place = found.unwrap_or_else(|| {
                 free.push(None);
@@ -58,24 +58,24 @@ fn rows(told: &Timeline) -> (Vec<usize>, Vec<u64>) {
     (row_of, names)
 }
 
-fn busy(told: &Timeline, from: u64, to: u64) -> bool {
-    told.operations.iter().any(|op| op.invoked <= from && returned(op).is_some_and(|t| t >= to))
+fn busy(timeline: &Timeline, from: u64, to: u64) -> bool {
+    timeline.operations.iter().any(|op| op.invoked <= from && returned(op).is_some_and(|t| t >= to))
 }
 
-fn axis(told: &Timeline, row_of: &[usize], left: f64) -> Axis {
-    let ends = told.operations.iter().filter_map(returned);
-    let faults = told.faults.iter().flat_map(|f| std::iter::once(f.from).chain(f.to));
+fn axis(timeline: &Timeline, row_of: &[usize], left: f64) -> Axis {
+    let ends = timeline.operations.iter().filter_map(returned);
+    let faults = timeline.faults.iter().flat_map(|f| std::iter::once(f.from).chain(f.to));
     let mut all: Vec<u64> =
-        told.operations.iter().map(|o| o.invoked).chain(ends).chain(faults).collect();
+        timeline.operations.iter().map(|o| o.invoked).chain(ends).chain(faults).collect();
     all.sort_unstable();
     all.dedup();
     let gaps: Vec<u64> = all.windows(2).map(|w| w[1] - w[0]).collect();
-    let pairs = all.windows(2).filter(|w| busy(told, w[0], w[1]));
+    let pairs = all.windows(2).filter(|w| busy(timeline, w[0], w[1]));
     let mut sorted: Vec<u64> = pairs.map(|w| w[1] - w[0]).collect();
     sorted.sort_unstable();
-    let usual = sorted.get(sorted.len() / 2).copied().unwrap_or(1).max(1);
+    let median = sorted.get(sorted.len() / 2).copied().unwrap_or(1).max(1);
     let mut calls: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-    for (at, op) in told.operations.iter().enumerate() {
+    for (at, op) in timeline.operations.iter().enumerate() {
         calls.entry(op.invoked).or_default().push(at);
     }
     let mut axis = Axis { at: BTreeMap::new(), breaks: Vec::new(), right: left };
@@ -83,9 +83,9 @@ fn axis(told: &Timeline, row_of: &[usize], left: f64) -> Axis {
     let mut x = left;
     for (place, t) in all.iter().enumerate() {
         if let Some(before) = place.checked_sub(1) {
-            let idle = gaps[before] > usual.saturating_mul(4) && !busy(told, all[before], *t);
-            let ratio = gaps[before] as f64 / usual as f64;
-            let step = if idle { IDLE } else { (30.0 * ratio).clamp(LEAST, MOST) };
+            let idle = gaps[before] > median.saturating_mul(4) && !busy(timeline, all[before], *t);
+            let ratio = gaps[before] as f64 / median as f64;
+            let step = if idle { IDLE } else { (30.0 * ratio).clamp(GAP_MIN, GAP_MAX) };
             let start = x;
             x += step;
             let starting = calls.get(t).into_iter().flatten();
@@ -97,7 +97,7 @@ fn axis(told: &Timeline, row_of: &[usize], left: f64) -> Axis {
         }
         axis.at.insert(*t, x);
         for at in calls.get(t).into_iter().flatten() {
-            let label = short(&told.operations[*at].label);
+            let label = short(&timeline.operations[*at].label);
             label_end.insert(row_of[*at], x + width(&label) + 10.0);
         }
     }
@@ -105,24 +105,24 @@ fn axis(told: &Timeline, row_of: &[usize], left: f64) -> Axis {
     axis
 }
 
-fn since(told: &Timeline) -> u64 {
-    let faults = told.faults.iter().map(|f| f.from);
-    told.operations.iter().map(|op| op.invoked).chain(faults).min().unwrap_or(0)
+fn since(timeline: &Timeline) -> u64 {
+    let faults = timeline.faults.iter().map(|f| f.from);
+    timeline.operations.iter().map(|op| op.invoked).chain(faults).min().unwrap_or(0)
 }
 
 /// Renders the timeline as SVG.
-pub fn timeline(told: &Timeline) -> String {
-    draw(told).done("Timeline of a history that is not linearizable", &told.sentence)
+pub fn timeline(timeline: &Timeline) -> String {
+    draw(timeline).done("Timeline of a history that is not linearizable", &timeline.sentence)
 }
 
-pub(in super::super) fn draw(told: &Timeline) -> Canvas {
-    let (row_of, names) = rows(told);
+pub(in super::super) fn draw(timeline: &Timeline) -> Canvas {
+    let (row_of, names) = rows(timeline);
     let labels = names.iter().map(|process| width(&format!("process {process}")));
     let left = 16.0 + labels.fold(0.0, f64::max) + 20.0;
-    let axis = axis(told, &row_of, left);
+    let axis = axis(timeline, &row_of, left);
     let mut canvas = Canvas::default();
-    let top = faults(&mut canvas, told, &axis, 16.0);
-    let top = band(&mut canvas, told, &axis, top, names.len());
+    let top = faults(&mut canvas, timeline, &axis, 16.0);
+    let top = band(&mut canvas, timeline, &axis, top, names.len());
     for (row, process) in names.iter().enumerate() {
         let y = top + ROW * row as f64;
         canvas.path(&format!("M16 {:.1}H{:.1}", y + ROW - 3.0, axis.right), "grid");
@@ -130,18 +130,18 @@ pub(in super::super) fn draw(told: &Timeline) -> Canvas {
             canvas.text(16.0, y + LINE + BAR - 3.0, "soft", &format!("process {process}"));
         }
     }
-    let places = places(told, &axis, &row_of, top);
+    let places = places(timeline, &axis, &row_of, top);
     line(&mut canvas, &places);
     for (at, row) in row_of.iter().enumerate() {
-        operation(&mut canvas, told, &axis, at, top + ROW * *row as f64);
+        operation(&mut canvas, timeline, &axis, at, top + ROW * *row as f64);
     }
     numbers(&mut canvas, &places);
-    ticks(&mut canvas, told, &axis, top + ROW * names.len() as f64);
+    ticks(&mut canvas, timeline, &axis, top + ROW * names.len() as f64);
     canvas
 }
 
-fn faults(canvas: &mut Canvas, told: &Timeline, axis: &Axis, mut y: f64) -> f64 {
-    for fault in &told.faults {
+fn faults(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, mut y: f64) -> f64 {
+    for fault in &timeline.faults {
         let (x, until) = (axis.x(fault.from), fault.to.map_or(axis.right, |t| axis.x(t)));
         let ended = fault.to.map_or("not healed".to_owned(), |t| {
             format!("for {}", span(t.saturating_sub(fault.from)))
@@ -154,21 +154,21 @@ fn faults(canvas: &mut Canvas, told: &Timeline, axis: &Axis, mut y: f64) -> f64 
     y
 }
 
-fn band(canvas: &mut Canvas, told: &Timeline, axis: &Axis, y: f64, rows: usize) -> f64 {
-    let Some(interval) = told.interval else { return y };
+fn band(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, y: f64, rows: usize) -> f64 {
+    let Some(interval) = timeline.interval else { return y };
     let (x, until) = (axis.x(interval.from), axis.x(interval.to));
     let caption =
-        if told.exact { "impossible from here on" } else { "no order found from here on" };
+        if timeline.exact { "impossible from here on" } else { "no order found from here on" };
     let title = format!("{caption}: within {}", span(interval.to - interval.from));
-    let high = ROW * rows as f64 + 4.0;
-    canvas.rect((x, y + LINE + 2.0, (until - x).max(4.0), high), "band", &title);
+    let box_height = ROW * rows as f64 + 4.0;
+    canvas.rect((x, y + LINE + 2.0, (until - x).max(4.0), box_height), "band", &title);
     canvas.text(x, y + 12.0, "bad strong", caption);
     y + LINE + 6.0
 }
 
-fn operation(canvas: &mut Canvas, told: &Timeline, axis: &Axis, at: usize, y: f64) {
-    let op = &told.operations[at];
-    let start = since(told);
+fn operation(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, at: usize, y: f64) {
+    let op = &timeline.operations[at];
+    let start = since(timeline);
     let line = op.line.map_or_else(String::new, |line| format!(", line {line}"));
     let ended =
         returned(op).map_or("outcome unknown".to_owned(), |t| format!("+{}", instant(t - start)));
@@ -178,10 +178,10 @@ fn operation(canvas: &mut Canvas, told: &Timeline, axis: &Axis, at: usize, y: f6
         op.process,
         instant(op.invoked - start)
     );
-    let stuck = told.stuck.contains(&at);
+    let stuck = timeline.stuck.contains(&at);
     let class = match op.returned {
         _ if stuck => "stuck",
-        _ if told.later.contains(&at) => "later",
+        _ if timeline.later.contains(&at) => "later",
         None => "bar open",
         Some(_) => "bar",
     };
@@ -199,8 +199,8 @@ fn operation(canvas: &mut Canvas, told: &Timeline, axis: &Axis, at: usize, y: f6
             canvas.rect((left, place.1, part, BAR), "fade", &title);
             canvas.body += "</g>\n";
         }
-        let (low, high) = (place.1 + BAR, place.1);
-        canvas.path(&format!("M{until:.1} {high:.1}H{x:.1}V{low:.1}H{until:.1}"), "line open");
+        let (low, upper) = (place.1 + BAR, place.1);
+        canvas.path(&format!("M{until:.1} {upper:.1}H{x:.1}V{low:.1}H{until:.1}"), "line open");
     }
     canvas.text(x, y + 13.0, if stuck { "bad strong" } else { "" }, &short(&op.label));
     if stuck {
@@ -210,9 +210,9 @@ fn operation(canvas: &mut Canvas, told: &Timeline, axis: &Axis, at: usize, y: f6
 }
 
 /// Returns the coordinates of the operations in the partial linearization.
-fn places(told: &Timeline, axis: &Axis, row_of: &[usize], top: f64) -> Vec<(f64, f64)> {
+fn places(timeline: &Timeline, axis: &Axis, row_of: &[usize], top: f64) -> Vec<(f64, f64)> {
     let middle = |at: usize| top + ROW * row_of[at] as f64 + LINE + 2.0 + BAR / 2.0;
-    told.order.iter().map(|p| (axis.x(p.at), middle(p.operation))).collect()
+    timeline.order.iter().map(|p| (axis.x(p.at), middle(p.operation))).collect()
 }
 
 fn line(canvas: &mut Canvas, places: &[(f64, f64)]) {
@@ -225,19 +225,19 @@ fn line(canvas: &mut Canvas, places: &[(f64, f64)]) {
 fn numbers(canvas: &mut Canvas, places: &[(f64, f64)]) {
     for (place, (x, y)) in places.iter().enumerate() {
         let number = (place + 1).to_string();
-        let wide = (width(&number) + 4.0).max(16.0);
-        let (left, top) = (x - wide / 2.0, y - 8.0);
+        let box_width = (width(&number) + 4.0).max(16.0);
+        let (left, top) = (x - box_width / 2.0, y - 8.0);
         canvas.body += &format!(
-            "<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{wide:.1}\" height=\"16\" rx=\"8\" \
+            "<rect x=\"{left:.1}\" y=\"{top:.1}\" width=\"{box_width:.1}\" height=\"16\" rx=\"8\" \
              class=\"dot\"/>\n"
         );
         canvas.text(*x, y + 4.0, "mid", &number);
     }
 }
 
-fn ticks(canvas: &mut Canvas, told: &Timeline, axis: &Axis, y: f64) {
+fn ticks(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, y: f64) {
     canvas.path(&format!("M16 {y:.1}H{:.1}", axis.right), "grid");
-    let start = since(told);
+    let start = since(timeline);
     let mut free = 0.0;
     for (t, x) in &axis.at {
         canvas.path(&format!("M{x:.1} {y:.1}v5"), "grid");

@@ -1,6 +1,6 @@
 //! Derives the commit order from the axiom of each level. Returns only the pairs that imply all others.
 
-use super::super::proof::Why;
+use super::super::proof::VerdictReason;
 use super::super::writes::NONE;
 use super::{Before, Checker};
 use crate::check::Budget;
@@ -47,22 +47,22 @@ impl Checker<'_> {
                         before.push((writer, from, key, txn));
                     }
                 };
-                self.common(writer, &places, &mut next);
+                self.for_common_keys(writer, &places, &mut next);
             }
         }
         before
     }
 
-    /// Calls `tell` for each key in `places` that `writer` wrote. Iterates over the smaller of the two sets.
-    fn common(&self, writer: u32, places: &[(u32, u32)], tell: &mut impl FnMut(u32)) {
+    /// Calls `visit` for each key in `places` that `writer` wrote. Iterates over the smaller of the two sets.
+    fn for_common_keys(&self, writer: u32, places: &[(u32, u32)], visit: &mut impl FnMut(u32)) {
         let written = self.written(writer);
         if written.len() < places.len() {
-            written.iter().for_each(|key| tell(*key));
+            written.iter().for_each(|key| visit(*key));
             return;
         }
-        for own in places.chunk_by(|a, b| a.0 == b.0) {
-            if written.binary_search(&own[0].0).is_ok() {
-                tell(own[0].0);
+        for key_places in places.chunk_by(|a, b| a.0 == b.0) {
+            if written.binary_search(&key_places[0].0).is_ok() {
+                visit(key_places[0].0);
             }
         }
     }
@@ -74,9 +74,9 @@ impl Checker<'_> {
         let mut places: Vec<(u32, u32)> = vec![];
         let mut seen = vec![NONE; self.init as usize + 1];
         let mut last: Vec<(u32, u32)> = vec![(NONE, NONE); self.history.keys()];
-        for (session, own) in self.sessions.iter().enumerate() {
+        for (session, session_txns) in self.sessions.iter().enumerate() {
             let session = session as u32;
-            for txn in own.iter().copied() {
+            for txn in session_txns.iter().copied() {
                 let reads = self.reads(txn);
                 places.clear();
                 places.extend(reads.iter().map(|read| (read.key, read.from)));
@@ -98,7 +98,7 @@ impl Checker<'_> {
                         // The initial transaction precedes all others anyway.
                         continue;
                     }
-                    let mut tell = |key: u32| {
+                    let mut visit = |key: u32| {
                         let from = places.partition_point(|p| p.0 < key);
                         for (_, other) in places[from..].iter().take_while(|p| p.0 == key) {
                             if *other != writer {
@@ -106,7 +106,7 @@ impl Checker<'_> {
                             }
                         }
                     };
-                    self.common(writer, &places, &mut tell);
+                    self.for_common_keys(writer, &places, &mut visit);
                 }
                 for key in self.written(txn) {
                     last[*key as usize] = (session, txn);
@@ -118,14 +118,14 @@ impl Checker<'_> {
 
     /// Causal consistency: a transaction reads a key from `v`, and `u` also wrote that key. If `u` precedes the
     /// transaction by sessions and reads, then `u` committed before `v`. The last such `u` of each session is enough.
-    pub(super) fn causal(&self, budget: &Budget) -> Result<Vec<Before>, Why> {
+    pub(super) fn causal(&self, budget: &Budget) -> Result<Vec<Before>, VerdictReason> {
         let most = budget.bytes(BYTES_MAX);
         let (txns, sessions) = (self.init as usize, self.sessions.len());
         // For each transaction: its session and its position there, from 1.
         let mut place = vec![(0_u32, 0_u32); txns];
         let mut writers: Vec<Vec<(u32, u32)>> = vec![vec![]; self.history.keys()];
-        for (session, own) in self.sessions.iter().enumerate() {
-            for (at, txn) in own.iter().enumerate() {
+        for (session, entries) in self.sessions.iter().enumerate() {
+            for (at, txn) in entries.iter().enumerate() {
                 place[*txn as usize] = (session as u32, at as u32 + 1);
                 for key in self.written(*txn) {
                     writers[*key as usize].push((session as u32, at as u32 + 1));
@@ -173,8 +173,8 @@ impl Checker<'_> {
                     clock[other as usize] = clock[other as usize].max(at);
                     let from = &mut clocks[read.from as usize];
                     if let Some(from) = from {
-                        for (own, other) in clock.iter_mut().zip(from.iter()) {
-                            *own = (*own).max(*other);
+                        for (entries, other) in clock.iter_mut().zip(from.iter()) {
+                            *entries = (*entries).max(*other);
                         }
                     }
                     let left = &mut uses[read.from as usize];
@@ -184,15 +184,15 @@ impl Checker<'_> {
                     }
                 }
                 for read in self.reads(txn) {
-                    let own = &writers[read.key as usize];
+                    let entries = &writers[read.key as usize];
                     let mut at = 0;
-                    while at < own.len() {
-                        let session = own[at].0;
+                    while at < entries.len() {
+                        let session = entries[at].0;
                         let bound = clock[session as usize];
-                        let end = at + own[at..].partition_point(|w| w.0 == session);
-                        let known = at + own[at..end].partition_point(|w| w.1 <= bound);
+                        let end = at + entries[at..].partition_point(|w| w.0 == session);
+                        let known = at + entries[at..end].partition_point(|w| w.1 <= bound);
                         if known > at {
-                            let (_, last) = own[known - 1];
+                            let (_, last) = entries[known - 1];
                             let writer = self.sessions[session as usize][last as usize - 1];
                             if writer != read.from && writer != txn {
                                 before.push((writer, read.from, read.key, txn));
@@ -206,7 +206,7 @@ impl Checker<'_> {
                     live += 1;
                 }
                 if live.saturating_mul(4 * sessions) > most {
-                    return Err(Why::ClocksTooLarge(sessions, most >> 20));
+                    return Err(VerdictReason::ClocksTooLarge(sessions, most >> 20));
                 }
                 clock[s] = place[txn as usize].1;
                 done[txn as usize] = true;

@@ -18,7 +18,7 @@ use super::cycles;
 use super::facts::Facts;
 use super::graph::{Edges, Label, Labels};
 use super::models::{Model, Models};
-use super::proof::{self, Evidence, How, Proof, What, Why};
+use super::proof::{self, Dependency, Evidence, Fact, Proof, VerdictReason};
 use super::rw_register::Registers;
 use super::writes::{NONE, Writes};
 use super::{Report, Verdict, Workload};
@@ -42,7 +42,7 @@ pub enum Level {
 
 impl Level {
     /// Finds a level by its name.
-    pub fn of(name: &str) -> Option<Level> {
+    pub fn from_name(name: &str) -> Option<Level> {
         Some(match name {
             "read-committed" => Level::ReadCommitted,
             "read-atomic" => Level::ReadAtomic,
@@ -110,26 +110,26 @@ struct Checker<'a> {
 
 /// Checks a history of registers against a level.
 pub fn check(history: &Transactions, level: Level, budget: &Budget) -> Report {
-    if let Some(why) = super::misfit(history, Workload::RwRegister) {
+    if let Some(why) = super::find_foreign_operation(history, Workload::RwRegister) {
         return Report::unknown(why);
     }
-    let writes = match Writes::of(history) {
+    let writes = match Writes::new(history) {
         Ok(writes) => writes,
-        Err(twice) => return Report::unknown(Why::WrittenTwice(twice)),
+        Err(twice) => return Report::unknown(VerdictReason::WrittenTwice(twice)),
     };
     let mut facts = Facts::default();
-    Registers::of(history, &writes).facts(true, &mut facts);
+    Registers::new(history, &writes).facts(true, &mut facts);
     // Non-repeatable reads violate read atomic and stronger levels, which their own axioms detect. Lost updates are
     // allowed up to causal consistency.
     let plain = [Anomaly::G1a, Anomaly::G1b, Anomaly::FutureRead, Anomaly::ThinAirRead].into_iter();
     let lost = level.is_total().then_some(Anomaly::LostUpdate);
     let bad = facts.anomalies.and(plain.chain(lost).collect());
-    let facts = facts.shown.into_iter().filter(|fact| bad.has(fact.anomaly));
+    let facts = facts.examples.into_iter().filter(|fact| bad.has(fact.anomaly));
     let mut evidence: Vec<Evidence> = facts.collect();
     if bad.is_empty() {
-        let mut checker = Checker::of(history, &writes);
-        if let Some(own) = checker.own_reads() {
-            evidence.push(own);
+        let mut checker = Checker::new(history, &writes);
+        if let Some(missed_write) = checker.find_missed_own_write() {
+            evidence.push(missed_write);
         } else if level.is_total() {
             return exact::check(&checker, level, *budget);
         } else {
@@ -140,7 +140,7 @@ pub fn check(history: &Transactions, level: Level, budget: &Budget) -> Report {
         }
     }
     if evidence.is_empty() {
-        return Report::of(Verdict::Valid);
+        return Report::new(Verdict::Valid);
     }
     let anomalies: Anomalies = evidence.iter().map(|e| e.anomaly).collect();
     Report {
@@ -154,21 +154,21 @@ pub fn check(history: &Transactions, level: Level, budget: &Budget) -> Report {
 }
 
 impl<'a> Checker<'a> {
-    fn of(history: &'a Transactions, writes: &Writes) -> Checker<'a> {
+    fn new(history: &'a Transactions, writes: &Writes) -> Checker<'a> {
         let all = history.all();
         let mut counts: Vec<bool> = all.iter().map(|t| t.outcome == Outcome::Ok).collect();
         let (mut offsets, mut reads) = (vec![0], vec![]);
         let (mut written_offsets, mut written) = (vec![0], vec![]);
         let init = all.len() as u32;
-        let mut own = vec![NONE; history.keys()];
+        let mut last_writer = vec![NONE; history.keys()];
         for (number, txn) in all.iter().enumerate() {
             let number = number as u32;
             if txn.outcome != Outcome::Fail {
                 for (key, action) in history.steps(txn) {
                     let from = match action {
                         Action::Write(_) => {
-                            if own[key as usize] != number {
-                                own[key as usize] = number;
+                            if last_writer[key as usize] != number {
+                                last_writer[key as usize] = number;
                                 written.push(key);
                             }
                             continue;
@@ -180,7 +180,7 @@ impl<'a> Checker<'a> {
                         Action::Nil => init,
                         _ => continue,
                     };
-                    if own[key as usize] == number {
+                    if last_writer[key as usize] == number {
                         continue;
                     }
                     if from != init {
@@ -228,24 +228,24 @@ impl<'a> Checker<'a> {
     }
 
     /// Checks that a transaction reads its own latest write.
-    fn own_reads(&self) -> Option<Evidence> {
-        let mut own: Vec<(u32, i64)> = vec![(NONE, 0); self.history.keys()];
+    fn find_missed_own_write(&self) -> Option<Evidence> {
+        let mut last_write: Vec<(u32, i64)> = vec![(NONE, 0); self.history.keys()];
         for (number, txn) in self.history.all().iter().enumerate() {
             let number = number as u32;
             for (key, action) in self.history.steps(txn) {
-                let wrong = match action {
+                let is_missed = match action {
                     Action::Write(value) => {
-                        own[key as usize] = (number, value);
+                        last_write[key as usize] = (number, value);
                         false
                     }
                     Action::Value(value) => {
-                        own[key as usize].0 == number && own[key as usize].1 != value
+                        last_write[key as usize].0 == number && last_write[key as usize].1 != value
                     }
-                    Action::Nil => own[key as usize].0 == number,
+                    Action::Nil => last_write[key as usize].0 == number,
                     _ => false,
                 };
-                if wrong {
-                    let proof = Proof::Fact { key, what: What::OwnWriteMissed };
+                if is_missed {
+                    let proof = Proof::Fact { key, fact: Fact::OwnWriteMissed };
                     return Some(Evidence {
                         anomaly: Anomaly::Internal,
                         txns: vec![number],
@@ -257,7 +257,7 @@ impl<'a> Checker<'a> {
         None
     }
 
-    fn check(&mut self, level: Level, budget: &Budget) -> Result<Option<Evidence>, Why> {
+    fn check(&mut self, level: Level, budget: &Budget) -> Result<Option<Evidence>, VerdictReason> {
         // A cycle of sessions and reads violates every level. The algorithms below also rely on its absence.
         if let Some(cycle) = self.cycle() {
             return Ok(Some(cycle));
@@ -274,9 +274,9 @@ impl<'a> Checker<'a> {
     fn cycle(&self) -> Option<Evidence> {
         let nodes = self.init as usize + 1;
         let mut edges = Edges::between(nodes);
-        for own in &self.sessions {
-            edges.add(self.init, own[0], Label::Process, NONE);
-            own.windows(2).for_each(|pair| edges.add(pair[0], pair[1], Label::Process, NONE));
+        for session in &self.sessions {
+            edges.add(self.init, session[0], Label::Process, NONE);
+            session.windows(2).for_each(|pair| edges.add(pair[0], pair[1], Label::Process, NONE));
         }
         for txn in 0..self.init {
             for read in self.reads(txn) {
@@ -289,18 +289,18 @@ impl<'a> Checker<'a> {
         let graph = edges.graph(nodes);
         let labels = Labels(0).or(Label::Process.set()).or(Label::Wr.set()).or(Label::Ww.set());
         let hops = cycles::shortest(&graph, labels)?;
-        let how = |a, b, label, key| match label {
-            Label::Process => How::SameSession,
-            Label::Wr => How::WriteRead { key, version: None },
+        let dependency = |a, b, label, key| match label {
+            Label::Process => Dependency::SameSession,
+            Label::Wr => Dependency::WriteRead { key, version: None },
             _ => {
                 let proof =
                     self.before.iter().find(|before| (before.0, before.1, before.2) == (a, b, key));
-                How::KnownTo { key, reader: proof.map(|(.., reader)| *reader) }
+                Dependency::KnownTo { key, reader: proof.map(|(.., reader)| *reader) }
             }
         };
         let data = hops.iter().any(|h| h.label == Label::Ww);
         let anomaly = if data { Anomaly::CommitOrderCycle } else { Anomaly::G1cProcess };
-        let mut evidence = Evidence::of_cycle(anomaly, proof::steps(&hops, how));
+        let mut evidence = Evidence::from_cycle(anomaly, proof::steps(&hops, dependency));
         evidence.txns.retain(|txn| *txn != self.init);
         Some(evidence)
     }

@@ -15,8 +15,8 @@ use std::collections::HashMap;
 
 use super::super::anomaly::Anomaly;
 use super::super::facts::Facts;
-use super::super::graph::{Edges, Label, NOBODY};
-use super::super::proof::What;
+use super::super::graph::{Edges, Label, NO_TXN};
+use super::super::proof::Fact;
 use super::super::writes::NONE;
 use super::{Registers, Touch};
 use crate::history::transactions::Outcome;
@@ -37,7 +37,7 @@ pub struct Assumptions {
 }
 
 /// The maximum number of contradictions that are described.
-const SHOWN: usize = 8;
+const EXAMPLES_MAX: usize = 8;
 
 /// Edges between versions. Helpers replace many edges at once.
 #[derive(Debug)]
@@ -52,41 +52,42 @@ pub struct Helpers(Vec<u32>);
 
 impl Helpers {
     /// Returns the node of a version, if it has one.
-    pub fn of(&self, version: u32) -> Option<u32> {
-        self.0.get(version as usize).copied().filter(|node| *node != NOBODY)
+    pub fn node(&self, version: u32) -> Option<u32> {
+        self.0.get(version as usize).copied().filter(|node| *node != NO_TXN)
     }
 }
 
 impl Versions {
     /// Applies the rules. Reports contradictions to `facts` as anomaly `name`.
-    pub fn of(all: &Registers<'_>, from: &Assumptions, name: Anomaly, facts: &mut Facts) -> Self {
+    pub fn new(all: &Registers<'_>, from: &Assumptions, name: Anomaly, facts: &mut Facts) -> Self {
         let mut known = Versions { edges: vec![], keys: all.key_of.clone() };
         for version in 0..all.key_of.len() as u32 {
-            let beginning = all.beginning(all.key_of[version as usize]);
-            if version != beginning {
-                known.edges.push((beginning, version));
+            let initial = all.initial_version(all.key_of[version as usize]);
+            if version != initial {
+                known.edges.push((initial, version));
             }
         }
         let touches = all.touches.iter();
         let touches: Vec<&Touch> =
             touches.filter(|t| !from.written_only || all.is_written(t)).collect();
         if from.wfr_keys {
-            known.with("write-follows-read", all, name, facts, |new| {
+            known.apply_rule("write-follows-read", all, name, facts, |new| {
                 let both = touches.iter().filter(|t| t.read != NONE && t.write != NONE);
                 let both = both.filter(|t| t.read != t.write);
                 new.edges.extend(both.map(|t| (t.read, t.write)));
             });
         }
         if let Some(order) = &from.transaction_order {
-            known.with("transaction order", all, name, facts, |new| in_order(all, order, new));
+            known
+                .apply_rule("transaction order", all, name, facts, |new| in_order(all, order, new));
         }
         if from.sequential_keys {
-            known.with("process order", all, name, facts, |new| {
+            known.apply_rule("process order", all, name, facts, |new| {
                 sequential(all, touches.clone(), new)
             });
         }
         if from.linearizable_keys && all.history.timed() {
-            known.with("real time", all, name, facts, |new| linearizable(all, &touches, new));
+            known.apply_rule("real time", all, name, facts, |new| linearizable(all, &touches, new));
         }
         known
     }
@@ -100,12 +101,12 @@ impl Versions {
         facts: &mut Facts,
     ) {
         if !pairs.is_empty() {
-            self.with("serial order", all, name, facts, |new| new.edges.extend(pairs));
+            self.apply_rule("serial order", all, name, facts, |new| new.edges.extend(pairs));
         }
     }
 
     /// Applies one rule, except for keys on which it contradicts the known order.
-    fn with(
+    fn apply_rule(
         &mut self,
         rule: &'static str,
         all: &Registers<'_>,
@@ -121,28 +122,30 @@ impl Versions {
         }
         let versions = all.key_of.len();
         let graph = edges.graph(versions);
-        let knots = graph.knots(&graph.components(Label::Inner.set()));
-        if knots.is_empty() {
+        let cyclic_components = graph.cyclic_components(&graph.components(Label::Inner.set()));
+        if cyclic_components.is_empty() {
             return;
         }
-        let mut wrong = std::collections::HashSet::new();
-        for (at, knot) in knots.iter().enumerate() {
-            let some = knot.iter().filter(|v| (**v as usize) < versions);
-            let key = self.keys[knot[0] as usize];
-            wrong.insert(key);
-            if at >= SHOWN {
+        let mut cyclic_keys = std::collections::HashSet::new();
+        for (at, members) in cyclic_components.iter().enumerate() {
+            let cycle_versions = members.iter().filter(|v| (**v as usize) < versions);
+            let key = self.keys[members[0] as usize];
+            cyclic_keys.insert(key);
+            if at >= EXAMPLES_MAX {
                 continue;
             }
-            let met = |t: &&Touch| t.key == key && knot.binary_search(&t.first()).is_ok();
-            let txns: Vec<u32> = all.touches.iter().filter(met).map(|t| t.txn).take(8).collect();
-            let versions = || some.take(8).map(|v| all.value(*v)).collect();
-            facts.add(name, &txns, key, || What::Cyclic(rule, versions()));
+            let is_in_cycle =
+                |t: &&Touch| t.key == key && members.binary_search(&t.first()).is_ok();
+            let txns: Vec<u32> =
+                all.touches.iter().filter(is_in_cycle).map(|t| t.txn).take(8).collect();
+            let versions = || cycle_versions.take(8).map(|v| all.value(*v)).collect();
+            facts.add(name, &txns, key, || Fact::Cyclic(rule, versions()));
         }
         let keys = &self.keys;
         let mut at = 0;
         self.edges.retain(|(from, _)| {
             at += 1;
-            at <= before || !wrong.contains(&keys[*from as usize])
+            at <= before || !cyclic_keys.contains(&keys[*from as usize])
         });
     }
 
@@ -163,10 +166,10 @@ impl Versions {
 
     /// Creates a node for each version or helper that comes before another.
     pub fn helpers(&self, edges: &mut Edges) -> Helpers {
-        let mut nodes = vec![NOBODY; self.keys.len()];
+        let mut nodes = vec![NO_TXN; self.keys.len()];
         for (from, _) in &self.edges {
             let node = &mut nodes[*from as usize];
-            if *node == NOBODY {
+            if *node == NO_TXN {
                 *node = edges.helper();
             }
         }
@@ -189,14 +192,14 @@ fn in_order(all: &Registers<'_>, order: &HashMap<u32, i64>, new: &mut Versions) 
 fn sequential<'a>(all: &'a Registers<'_>, touches: Vec<&'a Touch>, new: &mut Versions) {
     let txns = all.history.all();
     let mut order = touches;
-    let of = |t: &Touch| &txns[t.txn as usize];
-    order.sort_by_key(|t| (of(t).process, t.key, of(t).invoked, t.txn));
+    let txn_of = |t: &Touch| &txns[t.txn as usize];
+    order.sort_by_key(|t| (txn_of(t).process, t.key, txn_of(t).invoked, t.txn));
     let mut before: Option<&Touch> = None;
     for touch in order {
-        let txn = of(touch);
-        before = before.filter(|b| b.key == touch.key && of(b).process == txn.process);
+        let txn = txn_of(touch);
+        before = before.filter(|b| b.key == touch.key && txn_of(b).process == txn.process);
         if let Some(b) = before {
-            let ended = of(b).returned.is_some_and(|end| end < txn.invoked);
+            let ended = txn_of(b).returned.is_some_and(|end| end < txn.invoked);
             let (from, to) = (b.last(), touch.first());
             if (ended || !all.history.timed()) && from != to {
                 new.edges.push((from, to));
@@ -225,27 +228,27 @@ fn linearizable(all: &Registers<'_>, touches: &[&Touch], new: &mut Versions) {
     }
     let mut order: Vec<u32> = (0..versions as u32).collect();
     order.sort_by_key(|v| (all.key_of[*v as usize], first_end[*v as usize]));
-    for own in order.chunk_by(|a, b| all.key_of[*a as usize] == all.key_of[*b as usize]) {
-        let key = all.key_of[own[0] as usize];
-        let ended = own.partition_point(|v| first_end[*v as usize] != u64::MAX);
+    for key_versions in order.chunk_by(|a, b| all.key_of[*a as usize] == all.key_of[*b as usize]) {
+        let key = all.key_of[key_versions[0] as usize];
+        let ended = key_versions.partition_point(|v| first_end[*v as usize] != u64::MAX);
         // Helpers that come after the first version, after the first two, and so on.
-        let mut behind = vec![NONE];
-        for version in &own[..ended] {
+        let mut helpers_after = vec![NONE];
+        for version in &key_versions[..ended] {
             let helper = new.helper(key);
             new.edges.push((*version, helper));
-            if let Some(before) = behind.last().filter(|b| **b != NONE) {
+            if let Some(before) = helpers_after.last().filter(|b| **b != NONE) {
                 new.edges.push((*before, helper));
             }
-            behind.push(helper);
+            helpers_after.push(helper);
         }
-        for (at, version) in own.iter().enumerate() {
+        for (at, version) in key_versions.iter().enumerate() {
             let begin = last_begin[*version as usize];
-            let before = own[..ended].partition_point(|v| first_end[*v as usize] < begin);
-            let helper = behind[before.min(at)];
+            let before = key_versions[..ended].partition_point(|v| first_end[*v as usize] < begin);
+            let helper = helpers_after[before.min(at)];
             if helper != NONE {
                 new.edges.push((helper, *version));
             }
-            for other in own.get(at + 1..before).unwrap_or_default() {
+            for other in key_versions.get(at + 1..before).unwrap_or_default() {
                 new.edges.push((*other, *version));
                 // Each version comes before the other. One such pair is enough for a contradiction.
                 if last_begin[*other as usize] > first_end[*version as usize] {

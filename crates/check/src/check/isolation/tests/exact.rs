@@ -10,8 +10,8 @@ use super::oracle::{Plan, Step, Txn, history, plan, run};
 use crate::check::Budget;
 use crate::check::invented::cases;
 use crate::check::isolation::levels::{Level, check};
-use crate::check::isolation::proof::{How, Proof};
-use crate::check::isolation::{Anomaly, Report, Verdict, Why, Workload};
+use crate::check::isolation::proof::{Dependency, Proof};
+use crate::check::isolation::{Anomaly, Report, Verdict, VerdictReason, Workload};
 use crate::history::transactions::{Action, Name, Outcome, Transaction, Transactions};
 
 const LEVELS: [Level; 2] = [Level::SnapshotIsolation, Level::Serializable];
@@ -54,8 +54,8 @@ fn is_snapshot_isolated(facts: &Facts, versions: &[Vec<usize>]) -> bool {
             }
         }
         for reader in &facts.counts {
-            let own = facts.reads[*reader].iter().filter(|(k, _)| *k as usize == key);
-            for (_, from) in own {
+            let key_reads = facts.reads[*reader].iter().filter(|(k, _)| *k as usize == key);
+            for (_, from) in key_reads {
                 let later = |w: &&usize| *from == INIT || place(**w) > place(*from);
                 for writer in order.iter().filter(later).filter(|w| *w != reader) {
                     anti[*reader][*writer] = true;
@@ -110,29 +110,29 @@ fn explained(facts: &Facts, level: Level) -> bool {
 
 /// Generates transactions of a few sessions that read values of arbitrary other transactions. Each read names the
 /// transaction whose value it returns.
-fn wild() -> impl Strategy<Value = Vec<Txn>> {
+fn arbitrary_txns() -> impl Strategy<Value = Vec<Txn>> {
     let step = (0_u32..3, prop_oneof![Just(None), (0_usize..6).prop_map(Some)]);
     let txn = (0_u32..4, proptest::collection::vec(step, 1..4), 0_u32..12);
     proptest::collection::vec(txn, 2..6).prop_map(|plans| {
         let value = |txn: usize, key: u32| (txn * 3) as i64 + i64::from(key) + 1;
         let writes =
             |txn: usize, key: u32| plans.get(txn).is_some_and(|plan| plan.1.contains(&(key, None)));
-        let txns = plans.iter().enumerate().map(|(i, (process, steps, luck))| {
-            let outcome = if *luck == 0 { Outcome::Info } else { Outcome::Ok };
-            let mut own: Vec<u32> = vec![];
+        let txns = plans.iter().enumerate().map(|(i, (process, steps, outcome_choice))| {
+            let outcome = if *outcome_choice == 0 { Outcome::Info } else { Outcome::Ok };
+            let mut written_keys: Vec<u32> = vec![];
             let mut all = vec![];
             for (key, from) in steps {
                 let step = match from {
-                    None if own.contains(key) => continue,
+                    None if written_keys.contains(key) => continue,
                     None => Step::Write(value(i, *key)),
                     Some(_) if outcome == Outcome::Info => Step::Read(None),
-                    Some(_) if own.contains(key) => Step::Read(Some(vec![value(i, *key)])),
+                    Some(_) if written_keys.contains(key) => Step::Read(Some(vec![value(i, *key)])),
                     Some(from) if *from != i && writes(*from, *key) => {
                         Step::Read(Some(vec![value(*from, *key)]))
                     }
                     Some(_) => Step::Read(Some(vec![])),
                 };
-                own.extend(from.is_none().then_some(*key));
+                written_keys.extend(from.is_none().then_some(*key));
                 all.push((*key, step));
             }
             Txn { head: Transaction::new(*process, i as u64, Some(i as u64), outcome), steps: all }
@@ -141,42 +141,48 @@ fn wild() -> impl Strategy<Value = Vec<Txn>> {
     })
 }
 
-fn judged(txns: &[Txn], level: Level) -> Report {
+fn check_history(txns: &[Txn], level: Level) -> Report {
     check(&history(txns, Workload::RwRegister), level, &Budget::default())
 }
 
 /// Restricts the facts to a subset of the transactions.
-fn only(all: &Facts, few: &[usize]) -> Facts {
+fn only(all: &Facts, subset: &[usize]) -> Facts {
     let mut facts = Facts {
         reads: all.reads.clone(),
         writes: all.writes.clone(),
         direct: all.direct.clone(),
-        counts: few.to_vec(),
+        counts: subset.to_vec(),
     };
-    let known = |from: usize| from == INIT || few.contains(&from);
-    facts.reads.iter_mut().for_each(|own| own.retain(|(_, from)| known(*from)));
+    let known = |from: usize| from == INIT || subset.contains(&from);
+    facts.reads.iter_mut().for_each(|key_reads| key_reads.retain(|(_, from)| known(*from)));
     for (a, row) in facts.direct.iter_mut().enumerate() {
         row.iter_mut().enumerate().for_each(|(b, is)| *is &= known(a) && known(b));
     }
     facts
 }
 
-fn as_by_trying(txns: &[Txn]) -> Result<(), TestCaseError> {
+fn assert_matches_brute_force(txns: &[Txn]) -> Result<(), TestCaseError> {
     for level in LEVELS {
-        let (report, facts) = (judged(txns, level), facts(txns));
+        let (report, facts) = (check_history(txns, level), facts(txns));
         let fits = facts.as_ref().is_some_and(|facts| explained(facts, level));
-        let wanted = if fits { Verdict::Valid } else { Verdict::Invalid };
-        prop_assert_eq!(report.verdict, wanted, "{:?} {:#?} {:#?}", level, txns, report);
-        let (Some(facts), [told]) = (facts, report.evidence.as_slice()) else { continue };
-        if told.anomaly == Anomaly::LostUpdate {
+        let expected = if fits { Verdict::Valid } else { Verdict::Invalid };
+        prop_assert_eq!(report.verdict, expected, "{:?} {:#?} {:#?}", level, txns, report);
+        let (Some(facts), [evidence]) = (facts, report.evidence.as_slice()) else { continue };
+        if evidence.anomaly == Anomaly::LostUpdate {
             continue;
         }
         // The evidence is a violation on its own, and minimal: without any one of its transactions there is none.
-        let few: Vec<usize> = told.txns.iter().map(|txn| *txn as usize).collect();
-        prop_assert!(!explained(&only(&facts, &few), level), "{level:?} {txns:#?} {told:#?}");
-        for txn in &few {
-            let fewer: Vec<usize> = few.iter().copied().filter(|t| t != txn).collect();
-            prop_assert!(explained(&only(&facts, &fewer), level), "{level:?} {txns:#?} {told:#?}");
+        let subset: Vec<usize> = evidence.txns.iter().map(|txn| *txn as usize).collect();
+        prop_assert!(
+            !explained(&only(&facts, &subset), level),
+            "{level:?} {txns:#?} {evidence:#?}"
+        );
+        for txn in &subset {
+            let fewer: Vec<usize> = subset.iter().copied().filter(|t| t != txn).collect();
+            prop_assert!(
+                explained(&only(&facts, &fewer), level),
+                "{level:?} {txns:#?} {evidence:#?}"
+            );
         }
     }
     Ok(())
@@ -190,12 +196,12 @@ proptest! {
         plans in proptest::collection::vec(plan(), 1..6),
     ) {
         let plans: Vec<Plan> = plans;
-        as_by_trying(&run(&plans))?;
+        assert_matches_brute_force(&run(&plans))?;
     }
 
     #[test]
-    fn arbitrary_histories_match_brute_force(txns in wild()) {
-        as_by_trying(&txns)?;
+    fn arbitrary_histories_match_brute_force(txns in arbitrary_txns()) {
+        assert_matches_brute_force(&txns)?;
     }
 }
 
@@ -210,16 +216,16 @@ fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
     let keys: Vec<u32> = (0..102).map(|key| all.intern(Name::Number(key))).collect();
     let (mut state, mut committed) = ([None::<i64>; 102], [0_u64; 102]);
     let mut open: Vec<Option<(u64, Steps)>> = vec![None; 10];
-    let (mut luck, mut now) = (1_u64, 0_u64);
+    let (mut seed, mut now) = (1_u64, 0_u64);
     let mut draw = |below: u64| {
-        luck = luck.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
-        ((luck >> 33) % below) as usize
+        seed = seed.wrapping_mul(6364136223846793005).wrapping_add(1442695040888963407);
+        ((seed >> 33) % below) as usize
     };
     while all.len() < txns {
         now += 1;
         let first = skewed && now <= 4;
         let process = if first { now as usize % 2 } else { draw(10) };
-        let Some((begun, steps)) = open[process].take() else {
+        let Some((started_at, steps)) = open[process].take() else {
             let plan: BTreeMap<usize, bool> = match (first, process) {
                 (true, 0) => [(100, false), (101, true)].into(),
                 (true, _) => [(100, true), (101, false)].into(),
@@ -231,7 +237,7 @@ fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
             continue;
         };
         let counts = |writes: bool| writes || (serial && !first);
-        if steps.iter().any(|(key, _, writes)| counts(*writes) && committed[*key] > begun) {
+        if steps.iter().any(|(key, _, writes)| counts(*writes) && committed[*key] > started_at) {
             continue;
         }
         for (key, value, writes) in steps {
@@ -241,7 +247,7 @@ fn snapshots(txns: usize, serial: bool, skewed: bool) -> Transactions {
                 (state[key], committed[key]) = (value, now);
             }
         }
-        all.add(Transaction::new(process as u32, begun, Some(now), Outcome::Ok));
+        all.add(Transaction::new(process as u32, started_at, Some(now), Outcome::Ok));
     }
     all
 }
@@ -257,8 +263,8 @@ fn ten_thousand_transactions_are_decided() {
     let serial = snapshots(10_000, true, false);
     assert_eq!(LEVELS.map(|level| verdict(&serial, level)), [valid.clone(), valid.clone()]);
     let skewed = snapshots(10_000, true, true);
-    let wrong = (Verdict::Invalid, Some(vec![1, 0]));
-    assert_eq!(LEVELS.map(|level| verdict(&skewed, level)), [valid, wrong]);
+    let invalid = (Verdict::Invalid, Some(vec![1, 0]));
+    assert_eq!(LEVELS.map(|level| verdict(&skewed, level)), [valid, invalid]);
 }
 
 #[test]
@@ -269,9 +275,11 @@ fn transactions_that_write_the_same_key_see_each_other() {
         assert_eq!(report.verdict, Verdict::Invalid);
         let proof = &report.evidence[0].proof;
         let Proof::Cycle { steps, since: None } = proof else { panic!("{proof:?}") };
-        let hows = [How::Replaced { key: 1, is_initial: true }, How::ReadOlder { key: 0 }];
-        let steps: Vec<(u32, How)> = steps.iter().map(|step| (step.txn, step.how)).collect();
-        assert_eq!(steps, [(1, hows[0]), (0, hows[1])]);
+        let dependencies =
+            [Dependency::Replaced { key: 1, is_initial: true }, Dependency::ReadOlder { key: 0 }];
+        let steps: Vec<(u32, Dependency)> =
+            steps.iter().map(|step| (step.txn, step.dependency)).collect();
+        assert_eq!(steps, [(1, dependencies[0]), (0, dependencies[1])]);
     }
 }
 
@@ -280,5 +288,5 @@ fn exhausted_budget_is_inconclusive() {
     let history = snapshots(100, false, false);
     let report = check(&history, Level::SnapshotIsolation, &Budget::of_steps(0));
     assert_eq!(report.verdict, Verdict::Unknown);
-    assert!(matches!(report.why, Some(Why::OrderUnknown { .. })), "{:?}", report.why);
+    assert!(matches!(report.why, Some(VerdictReason::OrderUnknown { .. })), "{:?}", report.why);
 }

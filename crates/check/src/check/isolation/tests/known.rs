@@ -18,7 +18,7 @@ fn folder() -> Option<PathBuf> {
 }
 
 /// Returns the words in the brackets after a keyword; `None` if it is missing or `nil`.
-fn words<'a>(options: &'a str, keyword: &str) -> Option<Vec<&'a str>> {
+fn bracketed<'a>(options: &'a str, keyword: &str) -> Option<Vec<&'a str>> {
     let rest = options.split_once(keyword)?.1.trim_start();
     let inside = rest.strip_prefix(['[', '{', '(']).filter(|_| !rest.starts_with("nil"))?;
     let end = inside.find([']', '}', ')'])?;
@@ -27,15 +27,16 @@ fn words<'a>(options: &'a str, keyword: &str) -> Option<Vec<&'a str>> {
 }
 
 fn options(text: &str) -> Options {
-    let models = words(text, ":consistency-models").unwrap_or_default();
-    let mut models: Models = models.iter().map(|name| Model::of(name).unwrap()).collect();
-    let anomalies = words(text, ":anomalies").unwrap_or_default();
-    let anomalies: Anomalies = anomalies.iter().map(|name| Anomaly::of(name).unwrap()).collect();
+    let models = bracketed(text, ":consistency-models").unwrap_or_default();
+    let mut models: Models = models.iter().map(|name| Model::from_name(name).unwrap()).collect();
+    let anomalies = bracketed(text, ":anomalies").unwrap_or_default();
+    let anomalies: Anomalies =
+        anomalies.iter().map(|name| Anomaly::from_name(name).unwrap()).collect();
     if !text.contains(":consistency-models") && anomalies.is_empty() {
         models.add(Model::StrongSerializable);
     }
-    let order = words(text, ":transaction-order").map(|words| {
-        let pairs = words.chunks(2).map(|p| (p[0].parse().unwrap(), p[1].parse().unwrap()));
+    let order = bracketed(text, ":transaction-order").map(|items| {
+        let pairs = items.chunks(2).map(|p| (p[0].parse().unwrap(), p[1].parse().unwrap()));
         pairs.collect()
     });
     let assumptions = Assumptions {
@@ -52,7 +53,7 @@ fn options(text: &str) -> Options {
 
 fn read(path: &Path) -> Transactions {
     let text = std::fs::read(path).unwrap();
-    Transactions::read(&text, None).unwrap_or_else(|wrong| panic!("{}:{wrong}", path.display()))
+    Transactions::read(&text, None).unwrap_or_else(|error| panic!("{}:{error}", path.display()))
 }
 
 fn workload(name: &str) -> Option<Workload> {
@@ -77,7 +78,7 @@ fn sorted(mut names: Vec<&str>) -> String {
     names.join(" ")
 }
 
-fn told(report: &Report) -> [String; 3] {
+fn report_names(report: &Report) -> [String; 3] {
     [
         sorted(report.anomalies.iter().map(Anomaly::name).collect()),
         sorted(report.not.iter().map(Model::name).collect()),
@@ -89,18 +90,18 @@ fn told(report: &Report) -> [String; 3] {
 fn recorded_histories_get_their_known_verdicts() {
     let Some(folder) = folder() else { return };
     let table = std::fs::read_to_string(folder.join("expected.tsv")).unwrap();
-    let (mut count, mut wrong) = (0, vec![]);
+    let (mut count, mut mismatches) = (0, vec![]);
     for line in table.lines().skip(1) {
         let fields: Vec<&str> = line.split('\t').collect();
         let [path, model, expected, _, rest @ ..] = fields.as_slice() else { continue };
         let note = rest.first().copied().unwrap_or_default();
         if let Some(level) = model.strip_prefix("txn ") {
             let history = read(&folder.join(path));
-            let level = Level::of(level).unwrap();
+            let level = Level::from_name(level).unwrap();
             let report = levels::check(&history, level, &Budget::default());
             count += 1;
             if report.verdict != verdict(expected) {
-                wrong.push(format!("{path} {model}: {report:?}"));
+                mismatches.push(format!("{path} {model}: {report:?}"));
             }
             continue;
         }
@@ -117,24 +118,24 @@ fn recorded_histories_get_their_known_verdicts() {
         };
         let report = check(&read(&folder.join(path)), workload, &options);
         count += 1;
-        let [anomalies, not, _] = told(&report);
+        let [anomalies, not, _] = report_names(&report);
         if report.verdict != verdict(expected) {
-            wrong.push(format!("{path}: {report:#?}"));
+            mismatches.push(format!("{path}: {report:#?}"));
             continue;
         }
-        if let Some(list) = words(note, " anomalies=")
+        if let Some(list) = bracketed(note, " anomalies=")
             && sorted(list.clone()) != anomalies
         {
-            wrong.push(format!("{path}: {note}: {list:?}, not {anomalies}"));
+            mismatches.push(format!("{path}: {note}: {list:?}, not {anomalies}"));
         }
-        if let Some(list) = words(note, " not=")
+        if let Some(list) = bracketed(note, " not=")
             && !note.contains("not=#")
             && sorted(list.clone()) != not
         {
-            wrong.push(format!("{path}: {note}: not {list:?}, but {not}"));
+            mismatches.push(format!("{path}: {note}: not {list:?}, but {not}"));
         }
     }
-    assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} of {count}\n{}", mismatches.len(), mismatches.join("\n"));
     assert!(count > 60, "{count}");
 }
 
@@ -143,7 +144,7 @@ fn anomalies_and_refuted_models_match_elle() {
     let Some(folder) = folder() else { return };
     let folder = folder.join("elle-tests");
     let table = std::fs::read_to_string(folder.join("index.tsv")).unwrap();
-    let (mut count, mut wrong) = (0, vec![]);
+    let (mut count, mut mismatches) = (0, vec![]);
     for line in table.lines() {
         let fields: Vec<&str> = line.split('\t').collect();
         let [file, model, text, expected, anomalies, not, also_not, ..] = fields.as_slice() else {
@@ -152,12 +153,12 @@ fn anomalies_and_refuted_models_match_elle() {
         let Some(workload) = workload(model) else { continue };
         let report = check(&read(&folder.join(file)), workload, &options(text));
         let expected_lists =
-            [anomalies, not, also_not].map(|list| sorted(words(list, "").unwrap_or_default()));
+            [anomalies, not, also_not].map(|list| sorted(bracketed(list, "").unwrap_or_default()));
         count += 1;
-        if report.verdict != verdict(expected) || told(&report) != expected_lists {
-            wrong.push(format!("{file} {text}\n  {expected_lists:?}\n  {report:#?}"));
+        if report.verdict != verdict(expected) || report_names(&report) != expected_lists {
+            mismatches.push(format!("{file} {text}\n  {expected_lists:?}\n  {report:#?}"));
         }
     }
-    assert!(wrong.is_empty(), "{} of {count}\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} of {count}\n{}", mismatches.len(), mismatches.join("\n"));
     assert!(count >= 30, "{count}");
 }

@@ -37,15 +37,15 @@ pub fn facts(txns: &[Txn]) -> Option<Facts> {
     let (mut reads, mut writes) = (vec![vec![]; n], vec![vec![]; n]);
     let mut is_read = vec![false; n];
     for (i, txn) in txns.iter().enumerate() {
-        let mut own: BTreeMap<u32, i64> = BTreeMap::new();
+        let mut written: BTreeMap<u32, i64> = BTreeMap::new();
         for (at, (key, step)) in txn.steps.iter().enumerate() {
             match step {
                 Step::Write(value) => {
-                    own.insert(*key, *value);
+                    written.insert(*key, *value);
                     writes[i].push(*key);
                 }
                 Step::Read(Some(_)) if txn.head.outcome != Outcome::Ok => {}
-                Step::Read(Some(saw)) => match (own.get(key), saw.last()) {
+                Step::Read(Some(observed)) => match (written.get(key), observed.last()) {
                     (Some(mine), Some(value)) if mine == value => {}
                     (Some(_), _) => return None,
                     (None, None) => reads[i].push((*key, INIT)),
@@ -71,8 +71,9 @@ pub fn facts(txns: &[Txn]) -> Option<Facts> {
     let mut direct = vec![vec![false; n]; n];
     for a in &counts {
         for b in &counts {
-            let of = |i: usize| (txns[i].head.invoked, i);
-            let session = txns[*a].head.process == txns[*b].head.process && of(*a) < of(*b);
+            let position = |i: usize| (txns[i].head.invoked, i);
+            let session =
+                txns[*a].head.process == txns[*b].head.process && position(*a) < position(*b);
             direct[*a][*b] = session || reads[*b].iter().any(|(_, from)| from == a);
         }
     }
@@ -80,7 +81,7 @@ pub fn facts(txns: &[Txn]) -> Option<Facts> {
 }
 
 /// Whether a commit order satisfies the axiom of the level.
-fn keeps(facts: &Facts, order: &[usize], level: Level) -> bool {
+fn satisfies_axiom(facts: &Facts, order: &[usize], level: Level) -> bool {
     let place = |i: usize| order.iter().position(|o| *o == i).map_or(0, |at| at + 1);
     let n = facts.direct.len();
     let mut happens = facts.direct.clone();
@@ -118,14 +119,14 @@ fn keeps(facts: &Facts, order: &[usize], level: Level) -> bool {
 }
 
 fn explained(txns: &[Txn], level: Level) -> bool {
-    fn go(facts: &Facts, order: &mut Vec<usize>, level: Level) -> bool {
+    fn extend(facts: &Facts, order: &mut Vec<usize>, level: Level) -> bool {
         if order.len() == facts.counts.len() {
-            return keeps(facts, order, level);
+            return satisfies_axiom(facts, order, level);
         }
         for i in facts.counts.clone() {
             if !order.contains(&i) {
                 order.push(i);
-                if go(facts, order, level) {
+                if extend(facts, order, level) {
                     return true;
                 }
                 order.pop();
@@ -133,7 +134,7 @@ fn explained(txns: &[Txn], level: Level) -> bool {
         }
         false
     }
-    facts(txns).is_some_and(|facts| go(&facts, &mut vec![], level))
+    facts(txns).is_some_and(|facts| extend(&facts, &mut vec![], level))
 }
 
 proptest! {

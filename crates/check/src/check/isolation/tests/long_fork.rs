@@ -1,18 +1,18 @@
 //! Long forks in short histories.
 
 use super::named::{Line, history, ok};
-use crate::check::isolation::{Wanted, Workload, finding};
+use crate::check::isolation::{IsolationRequirement, Workload, finding};
 use crate::check::{Code, Finding, Verdict};
 use crate::history::transactions::Outcome;
 
-fn judged(lines: &[Line<'_>]) -> Finding {
-    finding(&history(lines, Workload::RwRegister), &Wanted::NoLongFork)
+fn check_history(lines: &[Line<'_>]) -> Finding {
+    finding(&history(lines, Workload::RwRegister), &IsolationRequirement::NoLongFork)
 }
 
 #[test]
 fn readers_that_each_miss_a_write_are_a_long_fork() {
     let writes = [ok(0, "wx1"), ok(1, "wy1")];
-    let with = |more: &[Line<'_>]| judged(&[&writes[..], more].concat());
+    let with = |more: &[Line<'_>]| check_history(&[&writes[..], more].concat());
     let fork = with(&[ok(2, "rx1 ry_"), ok(3, "ry1 rx_")]);
     assert_eq!((fork.code, fork.operations), (Code::LongFork, vec![2, 3]));
     let readers = [ok(2, "rx1 ry1"), ok(3, "ry1 rx_"), ok(4, "rx_ ry_"), ok(5, "rx1 ry1")];
@@ -27,11 +27,11 @@ fn readers_that_each_miss_a_write_are_a_long_fork() {
 
 #[test]
 fn insufficient_history_is_inconclusive() {
-    assert_eq!(judged(&[ok(0, "wx1"), ok(1, "rx1")]).verdict, Verdict::Inconclusive);
-    let twice = judged(&[ok(0, "wx1"), ok(1, "wx2"), ok(2, "rx1 ry_")]);
+    assert_eq!(check_history(&[ok(0, "wx1"), ok(1, "rx1")]).verdict, Verdict::Inconclusive);
+    let twice = check_history(&[ok(0, "wx1"), ok(1, "wx2"), ok(2, "rx1 ry_")]);
     assert_eq!(twice.verdict, Verdict::Inconclusive);
     assert_eq!(twice.code, Code::Undecided);
     // Failed transactions do not count.
     let failed = [ok(0, "wx1"), (1, Outcome::Fail, "wx2"), ok(2, "rx1 ry_")];
-    assert_eq!(judged(&failed).verdict, Verdict::Pass);
+    assert_eq!(check_history(&failed).verdict, Verdict::Pass);
 }

@@ -49,8 +49,8 @@ fn by(models: &str, anomalies: &str) -> Options {
     let split = |text: &'static str| text.split(' ').filter(|word| !word.is_empty());
     let (models, anomalies) = (models.to_string().leak(), anomalies.to_string().leak());
     Options {
-        models: split(models).map(|name| Model::of(name).unwrap()).collect(),
-        anomalies: split(anomalies).map(|name| Anomaly::of(name).unwrap()).collect(),
+        models: split(models).map(|name| Model::from_name(name).unwrap()).collect(),
+        anomalies: split(anomalies).map(|name| Anomaly::from_name(name).unwrap()).collect(),
         ..Options::default()
     }
 }
@@ -98,8 +98,8 @@ fn one_anomaly_does_not_hide_another() {
     assert_eq!(lists(&read, "serializable", ""), "Invalid G-single-item G0 not read-uncommitted");
     // Write skew within a long fork.
     let both = [ok(0, "ax1"), ok(1, "rx1 ry az1 ru"), ok(2, "ay1"), ok(3, "ry1 rx au1 rz")];
-    let told = lists(&both, "snapshot-isolation", "");
-    assert_eq!(told, "Invalid G-nonadjacent-item not repeatable-read snapshot-isolation");
+    let names_found = lists(&both, "snapshot-isolation", "");
+    assert_eq!(names_found, "Invalid G-nonadjacent-item not repeatable-read snapshot-isolation");
 }
 
 #[test]
@@ -111,9 +111,9 @@ fn cycles_of_process_and_real_time_order_are_named() {
         lists(&stale, "strict-serializable", ""),
         "Invalid G-single-item-realtime not strong-snapshot-isolation"
     );
-    let own = [ok(0, "ax1"), ok(1, "ax2"), ok(1, "rx1"), ok(3, "rx12")];
+    let same_process = [ok(0, "ax1"), ok(1, "ax2"), ok(1, "rx1"), ok(3, "rx12")];
     assert_eq!(
-        lists(&own, "strong-session-snapshot-isolation", ""),
+        lists(&same_process, "strong-session-snapshot-isolation", ""),
         "Invalid G-single-item-process not strong-session-snapshot-isolation"
     );
     let reversed = [ok(0, "ax2"), ok(1, "ax1"), ok(2, "rx12")];
@@ -187,8 +187,8 @@ fn anomalies_of_single_list_reads_are_named() {
     );
     for inside in ["rx1 ax2 rx1", "rx1 ax2 rx2", "rx1 rx", "rx1 rx13", "rx rx1", "rx1 ax2 rx123"] {
         let lines = [ok(0, "ax1"), ok(1, inside), ok(2, "ax3")];
-        let told = lists(&lines, "", "internal");
-        assert!(told.starts_with("Invalid internal"), "{inside}: {told}");
+        let names_found = lists(&lines, "", "internal");
+        assert!(names_found.starts_with("Invalid internal"), "{inside}: {names_found}");
     }
     assert_eq!(lists(&[ok(0, "ax1"), ok(1, "ax1")], "serializable", ""), "Unknown  not ");
 }
@@ -247,8 +247,8 @@ fn register_anomalies_depend_on_the_known_version_order() {
     let strict = Options { thin_air: true, ..plain("serializable") };
     assert!(registers(&thin, &strict).contains(" thin-air-read"));
     // A transaction may read its own writes.
-    let own = [ok(0, "wx1 rx1 wx2 rx2"), ok(1, "rx2 wx3 rx3")];
-    assert_eq!(registers(&own, &Options::model(Model::StrongSerializable)), "Valid  not ");
+    let same_process = [ok(0, "wx1 rx1 wx2 rx2"), ok(1, "rx2 wx3 rx3")];
+    assert_eq!(registers(&same_process, &Options::model(Model::StrongSerializable)), "Valid  not ");
 }
 
 /// A strictly serializable history in which overlapping transactions see versions out of order.

@@ -11,7 +11,7 @@ use crate::history::transactions::{Action, Name, Outcome, Transaction, Transacti
 #[derive(Debug, Clone)]
 pub struct Plan {
     /// For each step: whether it writes, the key, and how the result of a read is altered.
-    pub steps: Vec<(bool, u32, Meddle)>,
+    pub steps: Vec<(bool, u32, Corruption)>,
     pub process: u32,
     pub invoked: u64,
     pub took: u64,
@@ -23,22 +23,22 @@ pub struct Plan {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Meddle {
+pub enum Corruption {
     No,
     /// The read misses this number of the latest writes.
     Stale(usize),
     /// The read sees the value of the write with this index.
     Other(usize),
     /// The list is reversed.
-    Turned,
+    Reversed,
 }
 
-fn meddle() -> impl Strategy<Value = Meddle> {
+fn corruption() -> impl Strategy<Value = Corruption> {
     prop_oneof![
-        8 => Just(Meddle::No),
-        2 => (1_usize..3).prop_map(Meddle::Stale),
-        1 => (0_usize..6).prop_map(Meddle::Other),
-        1 => Just(Meddle::Turned),
+        8 => Just(Corruption::No),
+        2 => (1_usize..3).prop_map(Corruption::Stale),
+        1 => (0_usize..6).prop_map(Corruption::Other),
+        1 => Just(Corruption::Reversed),
     ]
 }
 
@@ -47,7 +47,7 @@ fn outcome() -> impl Strategy<Value = Outcome> {
 }
 
 pub fn plan() -> impl Strategy<Value = Plan> {
-    let steps = proptest::collection::vec((any::<bool>(), 0_u32..3, meddle()), 1..4);
+    let steps = proptest::collection::vec((any::<bool>(), 0_u32..3, corruption()), 1..4);
     let times = (0_u64..20, 0_u64..12, 0_u64..=10);
     (steps, 0_u32..4, times, outcome(), any::<bool>()).prop_map(
         |(steps, process, (invoked, took, point), outcome, happens)| Plan {
@@ -64,7 +64,7 @@ pub fn plan() -> impl Strategy<Value = Plan> {
 
 /// Adds a transaction that reads all keys at the end, so that the order of all appends is known.
 pub fn with_final_reads(mut plans: Vec<Plan>) -> Vec<Plan> {
-    let steps = (0..3).map(|key| (false, key, Meddle::No)).collect();
+    let steps = (0..3).map(|key| (false, key, Corruption::No)).collect();
     let (process, invoked, took, point) = (9, 1000, 10, 5);
     plans.push(Plan { steps, process, invoked, took, point, outcome: Outcome::Ok, happens: true });
     plans
@@ -96,16 +96,16 @@ pub fn run(plans: &[Plan]) -> Vec<Txn> {
         let plan = &plans[i];
         let before = state.clone();
         let mut steps = vec![];
-        for (write, key, meddle) in &plan.steps {
-            let own = state.entry(*key).or_default();
+        for (write, key, corruption) in &plan.steps {
+            let list = state.entry(*key).or_default();
             if *write {
                 next += 1;
-                own.push(next);
+                list.push(next);
                 written.entry(*key).or_default().push(next);
-                steps.push((*key, Step::Write(next), *meddle));
+                steps.push((*key, Step::Write(next), *corruption));
             } else {
                 let known = plan.outcome == Outcome::Ok;
-                steps.push((*key, Step::Read(known.then(|| own.clone())), *meddle));
+                steps.push((*key, Step::Read(known.then(|| list.clone())), *corruption));
             }
         }
         let stays = plan.outcome == Outcome::Ok || plan.outcome == Outcome::Info && plan.happens;
@@ -117,13 +117,13 @@ pub fn run(plans: &[Plan]) -> Vec<Txn> {
     let txns = plans.iter().zip(done).map(|(plan, steps)| {
         let returned = (plan.outcome != Outcome::Info).then_some(plan.invoked + plan.took);
         let head = Transaction::new(plan.process, plan.invoked, returned, plan.outcome);
-        let steps = steps.unwrap().into_iter().map(|(key, step, meddle)| {
+        let steps = steps.unwrap().into_iter().map(|(key, step, corruption)| {
             let Step::Read(Some(mut values)) = step else { return (key, step) };
-            match meddle {
-                Meddle::No => {}
-                Meddle::Stale(n) => values.truncate(values.len().saturating_sub(n)),
-                Meddle::Turned => values.reverse(),
-                Meddle::Other(n) => {
+            match corruption {
+                Corruption::No => {}
+                Corruption::Stale(n) => values.truncate(values.len().saturating_sub(n)),
+                Corruption::Reversed => values.reverse(),
+                Corruption::Other(n) => {
                     let all = written.get(&key).cloned().unwrap_or_default();
                     if let Some(value) = all.get(n) {
                         values.retain(|v| v != value);
@@ -163,7 +163,7 @@ pub fn history(txns: &[Txn], workload: Workload) -> Transactions {
 
 /// The order that a serial order must respect.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Keeps {
+pub enum Constraint {
     Nothing,
     Processes,
     /// The order in which a process started its transactions, even if the previous one had not ended.
@@ -171,34 +171,34 @@ pub enum Keeps {
     Time,
 }
 
-impl Keeps {
+impl Constraint {
     /// Whether `one` must come before `other`.
     pub fn precedes(self, one: (usize, &Txn), other: (usize, &Txn)) -> bool {
         let (a, b) = (&one.1.head, &other.1.head);
         let ended = a.outcome == Outcome::Ok && a.returned.is_some_and(|end| end < b.invoked);
-        let begun = (a.invoked, one.0) < (b.invoked, other.0);
+        let started_before = (a.invoked, one.0) < (b.invoked, other.0);
         match self {
-            Keeps::Nothing => false,
-            Keeps::Processes => a.process == b.process && ended,
-            Keeps::Sessions => a.process == b.process && begun,
-            Keeps::Time => ended,
+            Constraint::Nothing => false,
+            Constraint::Processes => a.process == b.process && ended,
+            Constraint::Sessions => a.process == b.process && started_before,
+            Constraint::Time => ended,
         }
     }
 }
 
 /// Whether some serial order explains the history. Failed transactions are excluded; those of unknown outcome are
 /// optional.
-pub fn explained(txns: &[Txn], workload: Workload, keeps: Keeps) -> bool {
+pub fn explained(txns: &[Txn], workload: Workload, constraint: Constraint) -> bool {
     let all: Vec<&Txn> = txns.iter().filter(|t| t.head.outcome != Outcome::Fail).collect();
-    go(&all, &mut vec![false; all.len()], &BTreeMap::new(), workload, keeps)
+    extend(&all, &mut vec![false; all.len()], &BTreeMap::new(), workload, constraint)
 }
 
-fn go(
+fn extend(
     all: &[&Txn],
     done: &mut Vec<bool>,
     state: &BTreeMap<u32, Vec<i64>>,
     workload: Workload,
-    keeps: Keeps,
+    constraint: Constraint,
 ) -> bool {
     if all.iter().zip(&*done).all(|(t, done)| *done || t.head.outcome == Outcome::Info) {
         return true;
@@ -208,14 +208,14 @@ fn go(
             continue;
         }
         // All transactions that must come before this one are done.
-        let precedes = |j: usize| keeps.precedes((j, all[j]), (i, all[i]));
+        let precedes = |j: usize| constraint.precedes((j, all[j]), (i, all[i]));
         if (0..all.len()).any(|j| j != i && !done[j] && precedes(j)) {
             continue;
         }
         let mut after = state.clone();
         let fits = runs(all[i], &mut after, workload);
         done[i] = true;
-        if fits && go(all, done, &after, workload, keeps) {
+        if fits && extend(all, done, &after, workload, constraint) {
             return true;
         }
         done[i] = false;
@@ -226,16 +226,16 @@ fn go(
 /// Whether the transaction, run alone on this state, reads what it recorded. Applies its writes to the state.
 pub fn runs(txn: &Txn, state: &mut BTreeMap<u32, Vec<i64>>, workload: Workload) -> bool {
     txn.steps.iter().all(|(key, step)| {
-        let own = state.entry(*key).or_default();
+        let list = state.entry(*key).or_default();
         match step {
             Step::Write(value) => {
-                own.push(*value);
+                list.push(*value);
                 true
             }
             Step::Read(None) => true,
-            Step::Read(Some(saw)) => match workload {
-                Workload::ListAppend => own == saw,
-                Workload::RwRegister => own.last() == saw.last(),
+            Step::Read(Some(observed)) => match workload {
+                Workload::ListAppend => list == observed,
+                Workload::RwRegister => list.last() == observed.last(),
             },
         }
     })

@@ -7,7 +7,7 @@ use crate::history::transactions::{Name, Transaction};
 /// The process, start, end and operations (`wx1`, `rx1`).
 type Line<'a> = (u32, u64, u64, &'a str);
 
-fn told(lines: &[Line<'_>], model: Model) -> String {
+fn anomalies_of(lines: &[Line<'_>], model: Model) -> String {
     let mut all = Transactions::new(true);
     for (process, from, to, text) in lines {
         for word in text.split(' ') {
@@ -34,55 +34,55 @@ const STRICT: Model = Model::StrongSerializable;
 #[test]
 fn version_read_after_another_write_is_later() {
     let lines = [(0, 0, 5, "wx1"), (1, 1, 2, "wx2 wy1"), (2, 6, 7, "rx2"), (3, 0, 20, "rx1 ry1")];
-    assert_eq!(told(&lines, STRICT), "G-single-item-realtime");
-    assert_eq!(told(&lines, Model::Serializable), "");
+    assert_eq!(anomalies_of(&lines, STRICT), "G-single-item-realtime");
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "");
     let fine = [lines[0], lines[1], lines[2], (3, 0, 20, "rx2 ry1")];
-    assert_eq!(told(&fine, STRICT), "");
+    assert_eq!(anomalies_of(&fine, STRICT), "");
 }
 
 #[test]
 fn version_left_by_a_read_and_write_is_the_written_one() {
     let lines =
         [(0, 0, 1, "wx1"), (1, 2, 3, "rx1 wx2"), (2, 4, 5, "wx3 wy1"), (3, 0, 20, "rx2 ry1")];
-    assert_eq!(told(&lines, STRICT), "G-single-item-realtime");
-    assert_eq!(told(&lines, Model::Serializable), "");
+    assert_eq!(anomalies_of(&lines, STRICT), "G-single-item-realtime");
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "");
 }
 
 #[test]
 fn version_found_by_a_read_and_write_is_the_read_one() {
     let lines =
         [(0, 0, 1, "wx5"), (1, 0, 10, "wx6 wy1"), (2, 2, 9, "rx6 wx7"), (3, 0, 20, "rx5 ry1")];
-    assert_eq!(told(&lines, STRICT), "G-single-item-realtime");
-    assert_eq!(told(&lines, Model::Serializable), "");
+    assert_eq!(anomalies_of(&lines, STRICT), "G-single-item-realtime");
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "");
 }
 
 #[test]
 fn process_sees_versions_in_order() {
     let lines =
         [(0, 0, 30, "wx1"), (1, 2, 3, "rx1 wx2"), (1, 4, 40, "wx3 wy1"), (3, 0, 20, "rx2 ry1")];
-    assert_eq!(told(&lines, Model::StrongSessionSerializable), "G-single-item-process");
-    assert_eq!(told(&lines, Model::Serializable), "");
+    assert_eq!(anomalies_of(&lines, Model::StrongSessionSerializable), "G-single-item-process");
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "");
 }
 
 #[test]
 fn writes_follow_reads() {
     let lines = [(0, 0, 9, "wy1"), (1, 0, 9, "ry1 wx1 wy2"), (2, 0, 9, "rx1 ry1")];
-    assert_eq!(told(&lines, Model::Serializable), "G-single-item");
-    assert_eq!(told(&lines, Model::SnapshotIsolation), "G-single-item");
-    assert_eq!(told(&lines, Model::ReadCommitted), "");
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "G-single-item");
+    assert_eq!(anomalies_of(&lines, Model::SnapshotIsolation), "G-single-item");
+    assert_eq!(anomalies_of(&lines, Model::ReadCommitted), "");
 }
 
 #[test]
 fn versions_that_contradict_time_are_an_anomaly() {
     let lines = [(0, 0, 1, "wx1"), (0, 2, 3, "wx2"), (1, 4, 5, "rx1")];
-    assert!(told(&lines, STRICT).starts_with("G-single-item-realtime"));
-    assert_eq!(told(&lines, Model::Serializable), "");
+    assert!(anomalies_of(&lines, STRICT).starts_with("G-single-item-realtime"));
+    assert_eq!(anomalies_of(&lines, Model::Serializable), "");
 }
 
 /// Runs all transactions at the same time, so that only data orders them.
 fn together(texts: &[&str]) -> String {
     let lines: Vec<Line> = texts.iter().enumerate().map(|(i, t)| (i as u32, 0, 9, *t)).collect();
-    told(&lines, Model::Serializable)
+    anomalies_of(&lines, Model::Serializable)
 }
 
 #[test]
@@ -111,10 +111,10 @@ fn unwritten_value_is_reported_if_there_is_no_other_anomaly() {
         all.add(Transaction::new(at, u64::from(at), Some(u64::from(at) + 1), Outcome::Ok));
     }
     let options = Options { thin_air: false, ..Options::model(STRICT) };
-    let wanted = Wanted::Models(Workload::RwRegister, options);
-    let found = finding(&all, &wanted);
+    let requirement = IsolationRequirement::Models(Workload::RwRegister, options);
+    let found = finding(&all, &requirement);
     assert_eq!(found.code, Code::Phantom);
     // Now 2 is the initial value.
     all.begin_with(2);
-    assert_ne!(finding(&all, &wanted).code, Code::Phantom);
+    assert_ne!(finding(&all, &requirement).code, Code::Phantom);
 }

@@ -2,29 +2,32 @@
 
 use proptest::prelude::*;
 
-use super::oracle::{Keeps, Meddle, Step, Txn, explained, history, plan, run, with_final_reads};
+use super::oracle::{
+    Constraint, Corruption, Step, Txn, explained, history, plan, run, with_final_reads,
+};
 use crate::check::invented::cases;
 use crate::check::isolation::{Model, Options, Verdict, Workload, check};
 use crate::history::transactions::Outcome;
 
-const LEVELS: [(Model, Keeps); 3] = [
-    (Model::Serializable, Keeps::Nothing),
-    (Model::StrongSessionSerializable, Keeps::Processes),
-    (Model::StrongSerializable, Keeps::Time),
+const LEVELS: [(Model, Constraint); 3] = [
+    (Model::Serializable, Constraint::Nothing),
+    (Model::StrongSessionSerializable, Constraint::Processes),
+    (Model::StrongSerializable, Constraint::Time),
 ];
 
 /// Counts the transactions that may have appended values to a key which no transaction read.
 fn unread(txns: &[Txn], key: u32) -> usize {
-    let own = |t: &Txn| t.steps.iter().filter(|(k, _)| *k == key).cloned().collect::<Vec<_>>();
+    let key_steps =
+        |t: &Txn| t.steps.iter().filter(|(k, _)| *k == key).cloned().collect::<Vec<_>>();
     let seen: Vec<i64> = txns
         .iter()
-        .flat_map(own)
+        .flat_map(key_steps)
         .filter_map(|(_, step)| if let Step::Read(values) = step { values } else { None })
         .flatten()
         .collect();
     let unread = |t: &&Txn| {
         let appends = |(_, step): (u32, Step)| matches!(step, Step::Write(v) if !seen.contains(&v));
-        t.head.outcome != Outcome::Fail && own(t).into_iter().any(appends)
+        t.head.outcome != Outcome::Fail && key_steps(t).into_iter().any(appends)
     };
     txns.iter().filter(unread).count()
 }
@@ -37,10 +40,10 @@ proptest! {
         let txns = run(&plans);
         for workload in [Workload::ListAppend, Workload::RwRegister] {
             let history = history(&txns, workload);
-            for (model, keeps) in LEVELS {
+            for (model, constraint) in LEVELS {
                 let report = check(&history, workload, &Options::model(model));
                 prop_assert!(
-                    report.verdict != Verdict::Invalid || !explained(&txns, workload, keeps),
+                    report.verdict != Verdict::Invalid || !explained(&txns, workload, constraint),
                     "{workload:?} {model} {txns:#?} {report:#?}"
                 );
             }
@@ -54,9 +57,9 @@ proptest! {
         let txns = run(&with_final_reads(plans));
         // The final reads show all appends that took effect.
         let history = history(&txns, Workload::ListAppend);
-        for (model, keeps) in LEVELS {
+        for (model, constraint) in LEVELS {
             let report = check(&history, Workload::ListAppend, &Options::model(model));
-            let explained = explained(&txns, Workload::ListAppend, keeps);
+            let explained = explained(&txns, Workload::ListAppend, constraint);
             prop_assert_eq!(report.verdict != Verdict::Invalid, explained,
                 "{} {:#?} {:#?}", model, txns, report);
         }
@@ -68,10 +71,10 @@ proptest! {
     ) {
         let txns = run(&plans);
         let history = history(&txns, Workload::ListAppend);
-        for (model, keeps) in LEVELS {
+        for (model, constraint) in LEVELS {
             let report = check(&history, Workload::ListAppend, &Options::model(model));
             if report.verdict != Verdict::Invalid
-                && !explained(&txns, Workload::ListAppend, keeps)
+                && !explained(&txns, Workload::ListAppend, constraint)
             {
                 // A single unread append to a key has a known position: after all others.
                 prop_assert!((0..3).any(|key| unread(&txns, key) > 1), "{model} {txns:#?}");
@@ -82,7 +85,7 @@ proptest! {
     #[test]
     fn correct_system_passes(mut plans in proptest::collection::vec(plan(), 1..40)) {
         for plan in &mut plans {
-            plan.steps.iter_mut().for_each(|step| step.2 = Meddle::No);
+            plan.steps.iter_mut().for_each(|step| step.2 = Corruption::No);
         }
         let txns = run(&plans);
         for workload in [Workload::ListAppend, Workload::RwRegister] {
@@ -100,18 +103,18 @@ fn most_invalid_register_histories_are_detected() {
     use proptest::test_runner::TestRunner;
     let mut runner = TestRunner::deterministic();
     let plans = proptest::collection::vec(plan(), 2..6);
-    for (model, keeps) in LEVELS {
-        let (mut wrong, mut found) = (0, 0);
+    for (model, constraint) in LEVELS {
+        let (mut invalid, mut found) = (0, 0);
         for _ in 0..2000 {
             let txns = run(&plans.new_tree(&mut runner).unwrap().current());
             let workload = Workload::RwRegister;
-            if !explained(&txns, workload, keeps) {
-                wrong += 1;
+            if !explained(&txns, workload, constraint) {
+                invalid += 1;
                 let report = check(&history(&txns, workload), workload, &Options::model(model));
                 found += u32::from(report.verdict == Verdict::Invalid);
             }
         }
-        println!("{model}: {found} of {wrong}");
-        assert!(wrong > 150 && found * 100 >= wrong * 99, "{model}: {found} of {wrong}");
+        println!("{model}: {found} of {invalid}");
+        assert!(invalid > 150 && found * 100 >= invalid * 99, "{model}: {found} of {invalid}");
     }
 }

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::oracle::{Keeps, Meddle, Step, Txn, history, plan, run, runs, with_final_reads};
+use super::oracle::{
+    Constraint, Corruption, Step, Txn, history, plan, run, runs, with_final_reads,
+};
 use crate::check::Budget;
 use crate::check::invented::cases;
 use crate::check::isolation::{Model, Options, Verdict, Workload, check, levels};
@@ -13,10 +15,10 @@ use crate::history::transactions::Outcome;
 
 const LEVEL: levels::Level = levels::Level::SnapshotIsolation;
 
-const LEVELS: [(Model, Keeps); 3] = [
-    (Model::SnapshotIsolation, Keeps::Nothing),
-    (Model::StrongSessionSnapshotIsolation, Keeps::Processes),
-    (Model::StrongSnapshotIsolation, Keeps::Time),
+const LEVELS: [(Model, Constraint); 3] = [
+    (Model::SnapshotIsolation, Constraint::Nothing),
+    (Model::StrongSessionSnapshotIsolation, Constraint::Processes),
+    (Model::StrongSnapshotIsolation, Constraint::Time),
 ];
 
 type State = BTreeMap<u32, Vec<i64>>;
@@ -24,25 +26,25 @@ type State = BTreeMap<u32, Vec<i64>>;
 /// Whether some order of begins and commits explains the history. Each transaction reads its own writes and all that
 /// was committed before it began. It cannot commit if another transaction wrote one of its written keys in the
 /// meantime.
-fn explained(txns: &[Txn], workload: Workload, keeps: Keeps) -> bool {
+fn explained(txns: &[Txn], workload: Workload, constraint: Constraint) -> bool {
     let all: Vec<&Txn> = txns.iter().filter(|t| t.head.outcome != Outcome::Fail).collect();
-    go(
+    extend(
         &all,
         &mut vec![None; all.len()],
         &mut vec![false; all.len()],
         &State::new(),
         workload,
-        keeps,
+        constraint,
     )
 }
 
-fn go(
+fn extend(
     all: &[&Txn],
-    begun: &mut Vec<Option<State>>,
+    snapshots: &mut Vec<Option<State>>,
     done: &mut Vec<bool>,
     state: &State,
     workload: Workload,
-    keeps: Keeps,
+    constraint: Constraint,
 ) -> bool {
     if all.iter().zip(&*done).all(|(t, done)| *done || t.head.outcome == Outcome::Info) {
         return true;
@@ -51,18 +53,18 @@ fn go(
         if done[i] {
             continue;
         }
-        let Some(seen) = begun[i].clone() else {
-            let precedes = |j: usize| keeps.precedes((j, all[j]), (i, all[i]));
+        let Some(seen) = snapshots[i].clone() else {
+            let precedes = |j: usize| constraint.precedes((j, all[j]), (i, all[i]));
             if (0..all.len()).any(|j| j != i && !done[j] && precedes(j)) {
                 continue;
             }
-            begun[i] = Some(state.clone());
+            snapshots[i] = Some(state.clone());
             if runs(all[i], &mut state.clone(), workload)
-                && go(all, begun, done, state, workload, keeps)
+                && extend(all, snapshots, done, state, workload, constraint)
             {
                 return true;
             }
-            begun[i] = None;
+            snapshots[i] = None;
             continue;
         };
         let mut after = state.clone();
@@ -74,7 +76,7 @@ fn go(
             }
         }
         done[i] = true;
-        if fits && go(all, begun, done, &after, workload, keeps) {
+        if fits && extend(all, snapshots, done, &after, workload, constraint) {
             return true;
         }
         done[i] = false;
@@ -91,10 +93,10 @@ proptest! {
     ) {
         let txns = run(&plans);
         for workload in [Workload::ListAppend, Workload::RwRegister] {
-            for (model, keeps) in LEVELS {
+            for (model, constraint) in LEVELS {
                 let report = check(&history(&txns, workload), workload, &Options::model(model));
                 prop_assert!(
-                    report.verdict != Verdict::Invalid || !explained(&txns, workload, keeps),
+                    report.verdict != Verdict::Invalid || !explained(&txns, workload, constraint),
                     "{workload:?} {model} {txns:#?} {report:#?}"
                 );
             }
@@ -110,9 +112,9 @@ proptest! {
         txns.retain(|t| t.head.outcome != Outcome::Info);
         let report =
             levels::check(&history(&txns, Workload::RwRegister), LEVEL, &Budget::default());
-        let explained = explained(&txns, Workload::RwRegister, Keeps::Sessions);
-        let wanted = if explained { Verdict::Valid } else { Verdict::Invalid };
-        prop_assert_eq!(report.verdict, wanted, "{:#?} {:#?}", txns, report);
+        let explained = explained(&txns, Workload::RwRegister, Constraint::Sessions);
+        let expected = if explained { Verdict::Valid } else { Verdict::Invalid };
+        prop_assert_eq!(report.verdict, expected, "{:#?} {:#?}", txns, report);
     }
 
     #[test]
@@ -124,10 +126,10 @@ proptest! {
         if skewed {
             skew(&mut txns);
         }
-        for (model, keeps) in LEVELS {
+        for (model, constraint) in LEVELS {
             let workload = Workload::ListAppend;
             let report = check(&history(&txns, workload), workload, &Options::model(model));
-            prop_assert_eq!(report.verdict != Verdict::Invalid, explained(&txns, workload, keeps),
+            prop_assert_eq!(report.verdict != Verdict::Invalid, explained(&txns, workload, constraint),
                 "{} {:#?} {:#?}", model, txns, report);
         }
     }
@@ -138,12 +140,12 @@ proptest! {
 fn skew(txns: &mut [Txn]) {
     let last = txns.len() - 1;
     for txn in &mut txns[..last] {
-        let mut own: Vec<(u32, i64)> = vec![];
+        let mut written: Vec<(u32, i64)> = vec![];
         for (key, step) in &mut txn.steps {
             match step {
-                Step::Write(value) => own.push((*key, *value)),
+                Step::Write(value) => written.push((*key, *value)),
                 Step::Read(Some(values)) => {
-                    *values = own.iter().filter(|(k, _)| k == key).map(|(_, v)| *v).collect();
+                    *values = written.iter().filter(|(k, _)| k == key).map(|(_, v)| *v).collect();
                 }
                 Step::Read(None) => {}
             }
@@ -161,10 +163,11 @@ fn snapshot_isolation_allows_write_skew() {
     };
     let txns = [txn(0, 0, 1, 1), txn(1, 1, 0, 2)];
     for workload in [Workload::ListAppend, Workload::RwRegister] {
-        let of = |model| check(&history(&txns, workload), workload, &Options::model(model)).verdict;
-        assert_eq!(of(Model::StrongSnapshotIsolation), Verdict::Valid);
-        assert_eq!(of(Model::Serializable), Verdict::Invalid);
-        assert_eq!(of(Model::RepeatableRead), Verdict::Invalid);
+        let verdict_of =
+            |model| check(&history(&txns, workload), workload, &Options::model(model)).verdict;
+        assert_eq!(verdict_of(Model::StrongSnapshotIsolation), Verdict::Valid);
+        assert_eq!(verdict_of(Model::Serializable), Verdict::Invalid);
+        assert_eq!(verdict_of(Model::RepeatableRead), Verdict::Invalid);
     }
-    let _ = Meddle::No;
+    let _ = Corruption::No;
 }

@@ -8,33 +8,34 @@
 
 use std::collections::HashMap;
 
-use super::{Interval, LinedUp, Seen, Value};
+use super::{Interval, Linearization, TimedAction, Value};
 
 /// How many blocks back to look for another value.
-const BACK: usize = 256;
+const LOOKBACK_BLOCKS: usize = 256;
 
 /// Delays operations to make room for those without a place. Returns whether anything changed.
 pub(super) fn make_room(
-    seen: &mut [Seen],
-    lined_up: &LinedUp,
-    homeless: &[(Value, Interval)],
+    actions: &mut [TimedAction],
+    linearization: &Linearization,
+    unplaced_misses: &[(Value, Interval)],
 ) -> bool {
-    let mut places: HashMap<Value, usize> = homeless.iter().map(|(value, _)| (*value, 0)).collect();
-    for (place, block) in lined_up.blocks.iter().enumerate() {
-        for effect in &lined_up.effects[block.from..block.to] {
-            if let Some(known) = places.get_mut(&effect.value) {
+    let mut indexes: HashMap<Value, usize> =
+        unplaced_misses.iter().map(|(value, _)| (*value, 0)).collect();
+    for (place, block) in linearization.blocks.iter().enumerate() {
+        for effect in &linearization.effects[block.from..block.to] {
+            if let Some(known) = indexes.get_mut(&effect.value) {
                 *known = place;
             }
         }
     }
     let mut changed = false;
-    for (value, during) in homeless {
-        let place = places.get(value).copied().unwrap_or_default();
-        if let Some((op, since)) = room(lined_up, place, *value, during)
-            && let Ok(at) = seen.binary_search_by_key(&op, |(op, ..)| *op)
-            && seen[at].2.invoked < since
+    for (value, span) in unplaced_misses {
+        let place = indexes.get(value).copied().unwrap_or_default();
+        if let Some((op, since)) = find_delay(linearization, place, *value, span)
+            && let Ok(at) = actions.binary_search_by_key(&op, |(op, ..)| *op)
+            && actions[at].2.invoked < since
         {
-            seen[at].2.invoked = since;
+            actions[at].2.invoked = since;
             changed = true;
         }
     }
@@ -42,21 +43,26 @@ pub(super) fn make_room(
 }
 
 /// The operation to delay, and until when, for a compare-and-set that missed this value.
-fn room(lined_up: &LinedUp, place: usize, value: Value, during: &Interval) -> Option<(usize, u64)> {
-    let block = &lined_up.blocks[place];
-    let effects = &lined_up.effects[block.from..block.to];
+fn find_delay(
+    linearization: &Linearization,
+    place: usize,
+    value: Value,
+    span: &Interval,
+) -> Option<(usize, u64)> {
+    let block = &linearization.blocks[place];
+    let effects = &linearization.effects[block.from..block.to];
     let setter = effects.iter().position(|effect| effect.value == value)?;
-    let returned = effects[setter..].iter().map(|effect| effect.during.returned).min()?;
-    if during.invoked <= returned {
-        return Some((effects[setter].op, during.invoked));
+    let returned = effects[setter..].iter().map(|effect| effect.span.returned).min()?;
+    if span.invoked <= returned {
+        return Some((effects[setter].op, span.invoked));
     }
     // The setter cannot be delayed that long, so another value must follow.
     let after = block.latest_call.saturating_add(1);
-    if effects.last()?.value != value || after > during.returned {
+    if effects.last()?.value != value || after > span.returned {
         return None;
     }
-    let others = lined_up.blocks[place.saturating_sub(BACK)..place].iter().rev();
+    let others = linearization.blocks[place.saturating_sub(LOOKBACK_BLOCKS)..place].iter().rev();
     let mut others =
         others.filter(|other| other.earliest_return >= after && other.latest_call < after);
-    others.next().map(|other| (lined_up.effects[other.from].op, after))
+    others.next().map(|other| (linearization.effects[other.from].op, after))
 }

@@ -1,18 +1,19 @@
 //! The order that zones find, including the compare-and-sets that missed.
 
-use super::{Action, LinedUp, NEVER, Op, Value, during, walked};
+use super::{Action, Linearization, NEVER, Op, Value, actions_before, find_linearization};
 
 /// A linearization as indexes of the input, if zones find one.
 pub(in crate::check::linearizable) fn order(ops: &[Op]) -> Option<Vec<usize>> {
-    let (seen, lined_up) = walked(during(ops.iter().copied().enumerate(), None).collect()).ok()?;
-    let walk = Walk::of(&lined_up);
+    let (actions, linearization) =
+        find_linearization(actions_before(ops.iter().copied().enumerate(), None).collect()).ok()?;
+    let walk = Walk::new(&linearization);
     // Each entry: the effect that the operation follows, the time, and the operation.
-    let mut all: Vec<(usize, u64, usize)> = Vec::with_capacity(seen.len());
+    let mut all: Vec<(usize, u64, usize)> = Vec::with_capacity(actions.len());
     all.extend(walk.steps.iter().enumerate().skip(1).map(|(at, step)| (at, 0, step.op)));
-    for (op, action, during) in &seen {
-        if let (Action::Missed(value), true) = (action, during.returned != NEVER) {
-            let at = walk.without(*value, during.invoked)?;
-            all.push((at, during.invoked.max(walk.steps[at].at), *op));
+    for (op, action, span) in &actions {
+        if let (Action::Missed(value), true) = (action, span.returned != NEVER) {
+            let at = walk.first_other_value(*value, span.invoked)?;
+            all.push((at, span.invoked.max(walk.steps[at].at), *op));
         }
     }
     all.sort_unstable();
@@ -35,11 +36,11 @@ struct Walk {
 }
 
 impl Walk {
-    fn of(lined_up: &LinedUp) -> Walk {
-        let (mut at, mut steps) = (0, Vec::with_capacity(lined_up.effects.len()));
-        for block in &lined_up.blocks {
-            for effect in &lined_up.effects[block.from..block.to] {
-                at = effect.during.invoked.max(at);
+    fn new(linearization: &Linearization) -> Walk {
+        let (mut at, mut steps) = (0, Vec::with_capacity(linearization.effects.len()));
+        for block in &linearization.blocks {
+            for effect in &linearization.effects[block.from..block.to] {
+                at = effect.span.invoked.max(at);
                 steps.push(Step { at, op: effect.op, value: effect.value, next: 0 });
             }
         }
@@ -56,10 +57,10 @@ impl Walk {
 
     /// The first step at or after time `since` that leaves the register with another value than `value`. The step in
     /// effect at `since` counts, too.
-    fn without(&self, value: Value, since: u64) -> Option<usize> {
-        let standing = self.steps.partition_point(|step| step.at < since).checked_sub(1)?;
-        let step = self.steps.get(standing)?;
-        let at = if step.value == value { step.next } else { standing };
+    fn first_other_value(&self, value: Value, since: u64) -> Option<usize> {
+        let current = self.steps.partition_point(|step| step.at < since).checked_sub(1)?;
+        let step = self.steps.get(current)?;
+        let at = if step.value == value { step.next } else { current };
         (at < self.steps.len()).then_some(at)
     }
 }

@@ -1,7 +1,9 @@
 //! Judges registers that are only read and written. Their zones decide without building an order (Gibbons & Korach,
 //! theorem 4.1).
 
-use super::{Action, End, Interval, NEVER, Op, Seen, Value, during, interval, is_on};
+use super::{
+    Action, End, Interval, NEVER, Op, TimedAction, Value, accesses_any, actions_before, interval,
+};
 
 /// The zone of one value.
 #[derive(Debug, Clone, Copy)]
@@ -16,7 +18,7 @@ struct Zone {
 const UNSET: Zone = Zone { set: NEVER, earliest_return: NEVER, latest_call: 0 };
 
 /// The verdict of the zones alone.
-pub(in crate::check::linearizable) enum Plain {
+pub(in crate::check::linearizable) enum PlainVerdict {
     /// There is a linearization.
     Linearizable,
     /// There is none. The operations on these two values prove it.
@@ -27,7 +29,7 @@ pub(in crate::check::linearizable) enum Plain {
 
 /// The zones of the operations seen so far. The operations may come in any order.
 #[derive(Debug)]
-pub(in crate::check::linearizable) struct Gathered {
+pub(in crate::check::linearizable) struct ValueZones {
     by_value: Vec<Zone>,
     /// Whether there were only reads and writes, and each value was written once.
     is_plain: bool,
@@ -36,17 +38,17 @@ pub(in crate::check::linearizable) struct Gathered {
 /// The zone of the initial value.
 const FIRST: Zone = Zone { set: 0, earliest_return: 0, latest_call: 0 };
 
-impl Default for Gathered {
-    fn default() -> Gathered {
-        Gathered { by_value: vec![FIRST], is_plain: true }
+impl Default for ValueZones {
+    fn default() -> ValueZones {
+        ValueZones { by_value: vec![FIRST], is_plain: true }
     }
 }
 
-impl Gathered {
-    pub(super) fn of(seen: impl Iterator<Item = Seen>) -> Gathered {
-        let mut zones = Gathered::default();
-        for (_, action, during) in seen {
-            zones.see(action, during);
+impl ValueZones {
+    pub(super) fn from_actions(actions: impl Iterator<Item = TimedAction>) -> ValueZones {
+        let mut zones = ValueZones::default();
+        for (_, action, span) in actions {
+            zones.record(action, span);
             if !zones.is_plain {
                 break;
             }
@@ -56,10 +58,10 @@ impl Gathered {
 
     /// Adds an operation.
     pub fn add(&mut self, op: &Op) {
-        self.see(op.call, interval(op.invoked, op.returned));
+        self.record(op.call, interval(op.invoked, op.returned));
     }
 
-    fn see(&mut self, action: Action, Interval { invoked, returned }: Interval) {
+    fn record(&mut self, action: Action, Interval { invoked, returned }: Interval) {
         let (value, sets) = match action {
             // The result of this read is unknown.
             Action::Read(_) if returned == NEVER => return,
@@ -79,39 +81,45 @@ impl Gathered {
     }
 
     /// Replaces the zones of these values by those of the given operations.
-    fn see_only(&mut self, values: [Value; 2], seen: impl Iterator<Item = Seen>) {
+    fn replace_zones(&mut self, values: [Value; 2], actions: impl Iterator<Item = TimedAction>) {
         for value in values {
             if let Some(zone) = self.by_value.get_mut(value as usize) {
                 *zone = if value == 0 { FIRST } else { UNSET };
             }
         }
-        for (_, action, during) in seen.filter(|(_, action, _)| is_on(*action, values)) {
-            self.see(action, during);
+        for (_, action, span) in actions.filter(|(_, action, _)| accesses_any(*action, values)) {
+            self.record(action, span);
         }
     }
 
-    pub fn judged(&self) -> Plain {
+    pub fn verdict(&self) -> PlainVerdict {
         match self.is_plain.then(|| conflict(&self.by_value)) {
-            Some(None) => Plain::Linearizable,
-            Some(Some((a, b))) => Plain::Broken(a, b),
-            None => Plain::Undecided,
+            Some(None) => PlainVerdict::Linearizable,
+            Some(Some((a, b))) => PlainVerdict::Broken(a, b),
+            None => PlainVerdict::Undecided,
         }
     }
 
-    /// Whether the history was legal right before `end`, the return at which the operations on two values, `few`,
+    /// Whether the history was legal right before `end`, the return at which the operations on two values, `subset`,
     /// became illegal.
-    pub fn was_fine<Few, All>(&mut self, values: [Value; 2], few: Few, all: All, end: End) -> bool
+    pub fn was_legal_before<Subset, All>(
+        &mut self,
+        values: [Value; 2],
+        subset: Subset,
+        all: All,
+        end: End,
+    ) -> bool
     where
-        Few: Iterator<Item = (usize, Op)>,
+        Subset: Iterator<Item = (usize, Op)>,
         All: Iterator<Item = (usize, Op)>,
     {
         // Usually the rest of the history is legal, even with the operations after `end`. So the fast test comes
         // first.
-        self.see_only(values, during(few, end));
-        let is_fine = |zones: &Gathered| matches!(zones.judged(), Plain::Linearizable);
-        is_fine(self) || {
-            *self = Gathered::of(during(all, end));
-            is_fine(self)
+        self.replace_zones(values, actions_before(subset, end));
+        let is_legal = |zones: &ValueZones| matches!(zones.verdict(), PlainVerdict::Linearizable);
+        is_legal(self) || {
+            *self = ValueZones::from_actions(actions_before(all, end));
+            is_legal(self)
         }
     }
 }
@@ -133,17 +141,17 @@ fn conflict(zones: &[Zone]) -> Option<(Value, Value)> {
     }
     let mut before = 0;
     all().filter(|(_, zone)| !is_forward(zone)).find_map(|(value, zone)| {
-        before = begun(&forward, zone.latest_call, before);
+        before = count_started_before(&forward, zone.latest_call, before);
         let around = forward.get(before.checked_sub(1)?)?;
         (around.1 > zone.earliest_return).then_some((around.2, value))
     })
 }
 
-/// The number of forward zones that start before `then`. Values are numbered roughly in order of time, so the result
+/// The number of forward zones that start before `time`. Values are numbered roughly in order of time, so the result
 /// is close to the last one, `near` (galloping search: Bentley & Yao, "An almost optimal algorithm for unbounded
 /// searching").
-fn begun(forward: &[(u64, u64, Value)], then: u64, near: usize) -> usize {
-    let is_before = |at: usize| forward.get(at).is_some_and(|(from, ..)| *from < then);
+fn count_started_before(forward: &[(u64, u64, Value)], time: u64, near: usize) -> usize {
+    let is_before = |at: usize| forward.get(at).is_some_and(|(from, ..)| *from < time);
     let (mut low, mut high, mut step) = (near, near, 1);
     while is_before(high) {
         (low, high, step) = (high + 1, high + step, 2 * step);
@@ -152,5 +160,5 @@ fn begun(forward: &[(u64, u64, Value)], then: u64, near: usize) -> usize {
         (low, high, step) = (low.saturating_sub(step), low - 1, 2 * step);
     }
     let between = &forward[low..high.min(forward.len())];
-    low + between.partition_point(|(from, ..)| *from < then)
+    low + between.partition_point(|(from, ..)| *from < time)
 }

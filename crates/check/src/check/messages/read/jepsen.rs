@@ -12,7 +12,10 @@ use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
 
-use super::super::history::{Act, Does, Messages, Name, Operation, Outcome, Turn, What};
+use super::super::error::ReadError;
+use super::super::history::{
+    Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn,
+};
 use crate::history::foreign::Wrong;
 use crate::history::foreign::edn::{Edn, Reader};
 
@@ -32,14 +35,15 @@ pub fn read(text: &str) -> Result<Messages, Wrong> {
     for at in 0.. {
         let line = reader.line();
         let Some(event) = reader.value()? else { break };
-        let wrong = |why: String| Wrong { line, why };
-        self::event(&mut history, &mut open, event, (line, at)).map_err(wrong)?;
+
+        self::event(&mut history, &mut open, event, (line, at))
+            .map_err(|error| error.at_line(line))?;
     }
     reader.end()?;
-    for (process, begun) in open {
-        let wrong = |why| Wrong { line: begun.line, why };
-        let end = operation(process, begun.line, &begun, None, Outcome::Info);
-        add(&mut history, &begun.event, None, end).map_err(wrong)?;
+    for (process, invocation) in open {
+        let end = operation(process, invocation.line, &invocation, None, Outcome::Info);
+        add(&mut history, &invocation.event, None, end)
+            .map_err(|error| error.at_line(invocation.line))?;
     }
     history.sort();
     Ok(history)
@@ -51,69 +55,68 @@ fn event<'a>(
     open: &mut HashMap<u32, Open<'a>, RandomState>,
     event: Edn<'a>,
     (line, at): (usize, u64),
-) -> Result<(), String> {
+) -> Result<(), ReadError> {
     let Some(process) = process(&event)? else { return Ok(()) };
     let outcome = match event.get("type").and_then(Edn::word) {
         Some("invoke") => {
             let before = open.insert(process, Open { line, invoked: at, event });
             return match before.map(|before| before.line) {
                 None => Ok(()),
-                Some(line) => Err(format!(
-                    "process {process} invokes before its operation of line {line} has ended"
-                )),
+                Some(line) => Err(ReadError::InvocationOverlaps { process, line }),
             };
         }
         Some("ok") => Outcome::Ok,
         Some("fail") => Outcome::Fail,
         Some("info") => Outcome::Info,
-        _ => return Err("expected a map with :type :invoke, :ok, :fail or :info".into()),
+        _ => return Err(ReadError::InvalidEventType),
     };
-    let Some(begun) = open.remove(&process) else {
-        return Err(format!("process {process} ends an operation that it never invoked"));
+    let Some(invocation) = open.remove(&process) else {
+        return Err(ReadError::CompletionWithoutInvocation { process });
     };
-    let end = operation(process, line, &begun, Some(at), outcome);
-    add(history, &begun.event, Some(&event), end)
+    let end = operation(process, line, &invocation, Some(at), outcome);
+    add(history, &invocation.event, Some(&event), end)
 }
 
 fn operation(
     process: u32,
     line: usize,
-    begun: &Open,
-    ended: Option<u64>,
+    invocation: &Open,
+    completion: Option<u64>,
     outcome: Outcome,
 ) -> Operation {
-    let (line, invoked) = (line as u32, begun.invoked);
-    let returned = ended.filter(|_| outcome != Outcome::Info);
-    let does = Does::Messages;
+    let (line, invoked) = (line as u32, invocation.invoked);
+    let returned = completion.filter(|_| outcome != Outcome::Info);
+    let does = OperationKind::Messages;
     Operation { process, line, invoked, returned, outcome, does, from: 0, to: 0 }
 }
 
 /// Returns `None` if the process is not a client.
-fn process(event: &Edn) -> Result<Option<u32>, String> {
+fn process(event: &Edn) -> Result<Option<u32>, ReadError> {
     match event.get("process") {
         Some(Edn::Int(n)) => match u32::try_from(*n) {
             Ok(process) => Ok(Some(process)),
-            Err(_) => Err("a :process that is not a number of 0 or more".into()),
+            Err(_) => Err(ReadError::InvalidProcess),
         },
         Some(_) => Ok(None),
-        None => Err("no operation: expected a map with :type and :process".into()),
+        None => Err(ReadError::MissingProcess),
     }
 }
 
 /// Adds an operation from its two events.
 fn add(
     history: &mut Messages,
-    begun: &Edn,
-    ended: Option<&Edn>,
+    invocation: &Edn,
+    completion: Option<&Edn>,
     mut operation: Operation,
-) -> Result<(), String> {
-    let answer = ended.and_then(|event| event.get("value")).filter(|value| **value != Edn::Nil);
-    let value = answer.or_else(|| begun.get("value"));
+) -> Result<(), ReadError> {
+    let answer =
+        completion.and_then(|event| event.get("value")).filter(|value| **value != Edn::Nil);
+    let value = answer.or_else(|| invocation.get("value"));
     let all = || value.and_then(Edn::seq).unwrap_or_default();
-    let f = begun.get("f").and_then(Edn::word).unwrap_or_default();
+    let f = invocation.get("f").and_then(Edn::word).unwrap_or_default();
     match f {
         "send" | "poll" | "txn" => {
-            let log = ended.and_then(|event| event.get("rebalance-log")).and_then(Edn::seq);
+            let log = completion.and_then(|event| event.get("rebalance-log")).and_then(Edn::seq);
             for keys in log.into_iter().flatten().filter_map(|event| event.get("keys")) {
                 turns(history, keys.seq().unwrap_or_default())?;
             }
@@ -121,36 +124,31 @@ fn add(
         }
         "assign" | "subscribe" => {
             turns(history, all())?;
-            let restart = begun.get("seek-to-beginning?") == Some(&Edn::Bool(true));
-            operation.does = Does::Turns(match (restart, f) {
+            let restart = invocation.get("seek-to-beginning?") == Some(&Edn::Bool(true));
+            operation.does = OperationKind::Turns(match (restart, f) {
                 (true, _) => Turn::Restart,
                 (_, "assign") => Turn::Assign,
                 _ => Turn::Subscribe,
             });
         }
-        "crash" => operation.does = Does::Turns(Turn::Restart),
+        "crash" => operation.does = OperationKind::Turns(Turn::Restart),
         "debug-topic-partitions" => {}
-        other => {
-            return Err(format!(
-                "unknown :f :{other}; known: send, poll, txn, assign, subscribe, crash, \
-                 debug-topic-partitions"
-            ));
-        }
+        other => return Err(ReadError::UnknownFunction { f: other.into() }),
     }
     history.end(operation);
     Ok(())
 }
 
-fn turns(history: &mut Messages, keys: &[Edn]) -> Result<(), String> {
+fn turns(history: &mut Messages, keys: &[Edn]) -> Result<(), ReadError> {
     for key in keys {
         let key = self::key(history, key)?;
-        history.push(Act { key, what: What::Turn, value: 0, offset: None });
+        history.push(Act { key, what: ActKind::Turn, value: 0, offset: None });
     }
     Ok(())
 }
 
 /// Reads `[:send log message]`, `[:send log [offset message]]`, `[:poll]` or `[:poll {log [[offset message] ..]}]`.
-fn step(history: &mut Messages, step: &Edn) -> Result<(), String> {
+fn step(history: &mut Messages, step: &Edn) -> Result<(), ReadError> {
     let parts = step.seq().unwrap_or_default();
     let f = parts.first().and_then(Edn::word);
     match (f, parts) {
@@ -160,37 +158,37 @@ fn step(history: &mut Messages, step: &Edn) -> Result<(), String> {
                 Some(_) => pair(history, sent)?,
                 None => (None, value(history, sent)?),
             };
-            history.push(Act { key, what: What::Send, value, offset });
+            history.push(Act { key, what: ActKind::Send, value, offset });
         }
         (Some("poll"), [_, Edn::Map(logs)]) => {
             for (key, pairs) in logs {
                 let key = self::key(history, key)?;
-                for read in pairs.seq().ok_or("expected a vector of what was polled of a log")? {
+                for read in pairs.seq().ok_or(ReadError::InvalidPollAnswer)? {
                     let (offset, value) = pair(history, read)?;
-                    history.push(Act { key, what: What::Read, value, offset });
+                    history.push(Act { key, what: ActKind::Read, value, offset });
                 }
             }
         }
         (Some("poll"), _) => {}
-        _ => return Err("expected [:send log message] or [:poll]".into()),
+        _ => return Err(ReadError::InvalidStep),
     }
     Ok(())
 }
 
-fn pair(history: &mut Messages, pair: &Edn) -> Result<(Option<u64>, i64), String> {
+fn pair(history: &mut Messages, pair: &Edn) -> Result<(Option<u64>, i64), ReadError> {
     let Some([offset, value]) = pair.seq() else {
-        return Err("expected a pair of an offset and a message".into());
+        return Err(ReadError::InvalidPair);
     };
     let offset = match offset {
         Edn::Nil => None,
-        Edn::Int(n) => Some(u64::try_from(*n).map_err(|_| "an offset below 0")?),
-        _ => return Err("an offset that is not a number".into()),
+        Edn::Int(n) => Some(u64::try_from(*n).map_err(|_| ReadError::NegativeOffset)?),
+        _ => return Err(ReadError::InvalidOffset),
     };
     Ok((offset, self::value(history, value)?))
 }
 
 /// In JSON, the keys of maps are strings, even if they are numbers.
-fn key(history: &mut Messages, key: &Edn) -> Result<u32, String> {
+fn key(history: &mut Messages, key: &Edn) -> Result<u32, ReadError> {
     let name = match key {
         Edn::Text(text) => text.parse().map_or(Name::Text(text), Name::Number),
         other => name(other)?,
@@ -198,17 +196,17 @@ fn key(history: &mut Messages, key: &Edn) -> Result<u32, String> {
     Ok(history.intern_key(name))
 }
 
-fn value(history: &mut Messages, value: &Edn) -> Result<i64, String> {
+fn value(history: &mut Messages, value: &Edn) -> Result<i64, ReadError> {
     Ok(history.intern_value(name(value)?))
 }
 
-fn name<'a>(value: &Edn<'a>) -> Result<Name<'a>, String> {
+fn name<'a>(value: &Edn<'a>) -> Result<Name<'a>, ReadError> {
     Ok(match value {
         Edn::Int(number) => Name::Number(*number),
         Edn::Other(text) | Edn::Keyword(text) | Edn::Text(text) => Name::Text(text),
         Edn::Nil => Name::Text("nil"),
         Edn::Bool(true) => Name::Text("true"),
         Edn::Bool(false) => Name::Text("false"),
-        Edn::Seq(_) | Edn::Map(_) => return Err("a log or message that is no plain value".into()),
+        Edn::Seq(_) | Edn::Map(_) => return Err(ReadError::InvalidName),
     })
 }

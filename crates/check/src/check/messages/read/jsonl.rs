@@ -5,7 +5,8 @@ use std::io::BufRead;
 use serde::Deserialize;
 use serde_json::Map;
 
-use super::super::history::{Act, Does, Messages, Name, Operation, Outcome, What};
+use super::super::error::ReadError;
+use super::super::history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome};
 use crate::history::foreign::{Unused, Wrong};
 
 /// The names of the fields.
@@ -66,18 +67,18 @@ pub fn read(mut text: impl BufRead) -> Result<Messages, Wrong> {
     loop {
         line.clear();
         number += 1;
-        let wrong = |why: String| Wrong { line: number, why };
-        if text.read_until(b'\n', &mut line).map_err(|e| wrong(e.to_string()))? == 0 {
+        let locate = |error: ReadError| error.at_line(number);
+        if text.read_until(b'\n', &mut line).map_err(|e| locate(e.into()))? == 0 {
             break;
         }
         if line.iter().all(u8::is_ascii_whitespace) {
             continue;
         }
-        let (one, unused) = parsed(&line).map_err(|e| wrong(e.to_string()))?;
+        let (one, unused) = parsed(&line).map_err(|e| locate(e.into()))?;
         if history.unused.is_none() {
             history.unused = unused.map(|field| Unused { line: number, field });
         }
-        add(&mut history, &one, number).map_err(wrong)?;
+        add(&mut history, &one, number).map_err(locate)?;
     }
     history.sort();
     Ok(history)
@@ -96,50 +97,55 @@ fn parsed(text: &[u8]) -> serde_json::Result<(Line, Option<String>)> {
     })
 }
 
-fn add(history: &mut Messages, line: &Line, number: usize) -> Result<(), String> {
+fn add(history: &mut Messages, line: &Line, number: usize) -> Result<(), ReadError> {
     let outcome = match line.s.as_str() {
         "ok" => Outcome::Ok,
         "fail" => Outcome::Fail,
         "info" => Outcome::Info,
-        other => return Err(format!("`s` is {other:?}: expected ok, fail or info")),
+        other => return Err(ReadError::UnknownStatus { status: other.into() }),
     };
     let returned = line.t1.filter(|_| outcome != Outcome::Info);
     if returned.is_some_and(|end| end < line.t0) {
-        return Err("it ends (`t1`) before it begins (`t0`)".into());
+        return Err(ReadError::ReturnBeforeCall);
     }
     let key = history.intern_key(line.k.as_ref().map_or(Name::Number(0), Value::name));
     match line.f.as_str() {
         "append" => {
-            let value = line.v.as_ref().ok_or("an append without its value `v`")?;
+            let value = line.v.as_ref().ok_or(ReadError::AppendWithoutValue)?;
             let value = history.intern_value(value.name());
-            history.push(Act { key, what: What::Send, value, offset: line.off });
+            history.push(Act { key, what: ActKind::Send, value, offset: line.off });
         }
         "read" => {
-            let from = line.from.ok_or("a read without its first offset `from`")?;
-            history.push(Act { key, what: What::Turn, value: 0, offset: Some(from) });
+            let from = line.from.ok_or(ReadError::ReadWithoutOffset)?;
+            history.push(Act { key, what: ActKind::Turn, value: 0, offset: Some(from) });
             reads(history, key, line, Some(from))?;
         }
         "poll" => reads(history, key, line, None)?,
-        other => return Err(format!("unknown `f` {other:?}; known: append, read, poll")),
+        other => return Err(ReadError::UnknownLineFunction { f: other.into() }),
     }
     let (process, line, invoked) = (line.c, number as u32, line.t0);
-    let does = Does::Messages;
+    let does = OperationKind::Messages;
     history.end(Operation { process, line, invoked, returned, outcome, does, from: 0, to: 0 });
     Ok(())
 }
 
 /// Adds the messages of a read. If `from` is set, they have consecutive offsets from there, otherwise each has its
 /// own.
-fn reads(history: &mut Messages, key: u32, line: &Line, from: Option<u64>) -> Result<(), String> {
+fn reads(
+    history: &mut Messages,
+    key: u32,
+    line: &Line,
+    from: Option<u64>,
+) -> Result<(), ReadError> {
     for (at, read) in line.vs.iter().flatten().enumerate() {
         let (offset, value) = match (read, from) {
             (Read::Alone(value), Some(from)) => (from.saturating_add(at as u64), value),
             (Read::At((offset, value)), None) => (*offset, value),
-            (_, Some(_)) => return Err("a read of pairs: expected values in `vs`".into()),
-            (_, None) => return Err("a poll without offsets: expected pairs in `vs`".into()),
+            (_, Some(_)) => return Err(ReadError::ReadWithPairs),
+            (_, None) => return Err(ReadError::PollWithoutOffsets),
         };
         let value = history.intern_value(value.name());
-        history.push(Act { key, what: What::Read, value, offset: Some(offset) });
+        history.push(Act { key, what: ActKind::Read, value, offset: Some(offset) });
     }
     Ok(())
 }

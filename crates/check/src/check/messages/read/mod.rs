@@ -5,6 +5,7 @@ mod jsonl;
 
 use std::io::BufRead;
 
+use super::error::ReadError;
 use super::history::Messages;
 use crate::history::foreign::{Wrong, is_event};
 
@@ -22,16 +23,16 @@ pub enum Format {
 
 /// Reads a history. If `format` is `None`, it is detected.
 pub fn read(mut text: impl BufRead, format: Option<Format>) -> Result<Messages, Wrong> {
-    let wrong = |why: std::io::Error| Wrong { line: 1, why: why.to_string() };
+    let unreadable = |error| ReadError::Io(error).at_line(1);
     let format = match format {
         Some(format) => format,
-        None => guess(text.fill_buf().map_err(wrong)?),
+        None => guess(text.fill_buf().map_err(unreadable)?),
     };
     match format {
         Format::JsonLines => jsonl::read(text),
         Format::Jepsen => {
             let mut whole = String::new();
-            text.read_to_string(&mut whole).map_err(wrong)?;
+            text.read_to_string(&mut whole).map_err(unreadable)?;
             jepsen::read(&whole)
         }
     }
@@ -42,7 +43,7 @@ fn guess(begin: &[u8]) -> Format {
     let text = begin.trim_ascii_start();
     let line = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let inside = text.strip_prefix(b"{").map(<[u8]>::trim_ascii_start);
-    let has = |name: &[u8]| line.windows(name.len()).any(|own| own == name);
+    let has = |name: &[u8]| line.windows(name.len()).any(|window| window == name);
     match inside {
         _ if is_event(begin) => Format::Jepsen,
         Some([b'"', ..]) if has(b"\"t0\"") || !has(b"\"type\"") => Format::JsonLines,

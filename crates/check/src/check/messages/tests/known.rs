@@ -1,17 +1,17 @@
 //! Tests the known results of Jepsen's own checker (the cases in its `kafka_test`).
 
 use super::super::Anomaly::{self, *};
-use super::{found, judged};
+use super::{check_history, found};
 
 /// The number of cases of each of these anomalies. Other anomalies are ignored.
-fn counts(lines: &str, of: &[Anomaly]) -> Vec<usize> {
-    let all = found(&judged(lines));
+fn counts(lines: &str, anomalies: &[Anomaly]) -> Vec<usize> {
+    let all = found(&check_history(lines));
     let count = |anomaly: &Anomaly| all.iter().filter(|f| f.0 == *anomaly).map(|f| f.2).sum();
-    of.iter().map(count).collect()
+    anomalies.iter().map(count).collect()
 }
 
-fn count(lines: &str, of: Anomaly) -> usize {
-    counts(lines, &[of])[0]
+fn count(lines: &str, anomaly: Anomaly) -> usize {
+    counts(lines, &[anomaly])[0]
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn poll_skip_requires_a_known_message() {
 fn failed_poll_does_not_move_the_position() {
     let sent =
         "0 t s x 10 0 s x 11 1 s x 12 2 s x 13 3 s x 14 4 s x 15 5; 1 p x 0:10; 1 p! x 1:11 2:12";
-    assert_eq!(judged(&format!("{sent}; 1 p? x 1:11 2:12; 2 p x 0:10 1:11")).found.len(), 1);
+    assert_eq!(check_history(&format!("{sent}; 1 p? x 1:11 2:12; 2 p x 0:10 1:11")).found.len(), 1);
     assert_eq!(count(&format!("{sent}; 1 p! x 3:13 4:14; 1 p x 5:15"), PollSkip), 2);
     assert_eq!(count(&format!("{sent}; 1 p? x 3:13 4:14"), PollSkip), 1);
 }

@@ -22,8 +22,8 @@ pub(in crate::check) fn messages(text: &str) -> Messages {
 ///
 /// Suffixes: `!` fails, `?` has an unknown outcome, `r` has its logs reassigned during the operation.
 fn events(line: &str) -> [String; 2] {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let (process, what) = (words[0], words[1]);
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let (process, what) = (fields[0], fields[1]);
     let end = if what.contains('!') {
         "fail"
     } else if what.contains('?') {
@@ -40,50 +40,51 @@ fn events(line: &str) -> [String; 2] {
         _ => "crash",
     };
     let more = if what.contains('z') { " :seek-to-beginning? true" } else { "" };
-    let (begun, ended) = match f {
-        "send" => steps(&[&["s"], &words[2..]].concat()),
-        "poll" => steps(&[&["p"], &words[2..]].concat()),
-        "txn" => steps(&words[2..]),
+    let (invocation, completion) = match f {
+        "send" => steps(&[&["s"], &fields[2..]].concat()),
+        "poll" => steps(&[&["p"], &fields[2..]].concat()),
+        "txn" => steps(&fields[2..]),
         "crash" => ("nil".into(), "nil".into()),
-        _ => (format!("[{}]", words[2..].join(" ")), format!("[{}]", words[2..].join(" "))),
+        _ => (format!("[{}]", fields[2..].join(" ")), format!("[{}]", fields[2..].join(" "))),
     };
-    let keys = words[2..].iter().filter(|w| !w.contains(':') && w.parse::<i64>().is_err());
+    let keys = fields[2..].iter().filter(|w| !w.contains(':') && w.parse::<i64>().is_err());
     let keys: Vec<&str> = keys.copied().collect();
     let log = if what.contains('r') && f == "poll" {
         format!(" :rebalance-log [{{:keys [{}]}}]", keys.join(" "))
     } else {
         String::new()
     };
-    [("invoke", begun, more), (end, ended, log.as_str())].map(|(kind, value, more)| {
+    [("invoke", invocation, more), (end, completion, log.as_str())].map(|(kind, value, more)| {
         format!("{{:type :{kind} :f :{f} :process {process} :value {value}{more}}}\n")
     })
 }
 
-fn steps(words: &[&str]) -> (String, String) {
-    let (mut begun, mut ended, mut at) = (String::new(), String::new(), 0);
-    while at < words.len() {
-        if words[at] == "s" {
-            let [key, value] = [words[at + 1], words[at + 2]];
-            let offset = words.get(at + 3).filter(|w| w.parse::<u64>().is_ok() || **w == "-");
-            begun += &format!("[:send {key} {value}] ");
+fn steps(fields: &[&str]) -> (String, String) {
+    let (mut invocation, mut completion, mut at) = (String::new(), String::new(), 0);
+    while at < fields.len() {
+        if fields[at] == "s" {
+            let [key, value] = [fields[at + 1], fields[at + 2]];
+            let offset = fields.get(at + 3).filter(|w| w.parse::<u64>().is_ok() || **w == "-");
+            invocation += &format!("[:send {key} {value}] ");
             let known = offset.copied().unwrap_or("-").replace('-', "nil");
-            ended += &format!("[:send {key} [{known} {value}]] ");
+            completion += &format!("[:send {key} [{known} {value}]] ");
             at += 3 + usize::from(offset.is_some());
             continue;
         }
-        begun += "[:poll] ";
-        ended += "[:poll {";
+        invocation += "[:poll] ";
+        completion += "[:poll {";
         at += 1;
-        while at < words.len() && words[at] != "s" && words[at] != "p" {
-            let (key, from) = (words[at], at + 1);
-            let to = (from..words.len()).find(|i| !words[*i].contains(':')).unwrap_or(words.len());
-            let pairs = words[from..to].iter().map(|w| format!("[{}]", w.replace(':', " ")));
-            ended += &format!("{key} [{}] ", pairs.collect::<Vec<_>>().join(" "));
+        while at < fields.len() && fields[at] != "s" && fields[at] != "p" {
+            let (key, from) = (fields[at], at + 1);
+            let to =
+                (from..fields.len()).find(|i| !fields[*i].contains(':')).unwrap_or(fields.len());
+            let pairs = fields[from..to].iter().map(|w| format!("[{}]", w.replace(':', " ")));
+            completion += &format!("{key} [{}] ", pairs.collect::<Vec<_>>().join(" "));
             at = to;
         }
-        ended += "}] ";
+        completion += "}] ";
     }
-    (format!("[{begun}]"), format!("[{ended}]"))
+    (format!("[{invocation}]"), format!("[{completion}]"))
 }
 
 /// A history of these operations, one after the other.
@@ -96,6 +97,6 @@ fn found(report: &Report) -> Vec<(Anomaly, bool, usize)> {
     report.found.iter().map(|found| (found.anomaly, found.excused, found.count)).collect()
 }
 
-fn judged(lines: &str) -> Report {
+fn check_history(lines: &str) -> Report {
     check(&messages(&text(lines)))
 }

@@ -1,24 +1,24 @@
 //! Tests each anomaly separately.
 
 use super::super::{Anomaly, Undecided, Verdict};
-use super::{found, judged};
+use super::{check_history, found};
 
 /// The lines of the operations in the only case, which must be of this anomaly.
 fn only(lines: &str, anomaly: Anomaly) -> Vec<u32> {
-    let report = judged(lines);
+    let report = check_history(lines);
     assert_eq!(found(&report), [(anomaly, false, 1)], "{lines}: {report:?}");
     assert_eq!(report.verdict, Verdict::Violated);
     report.found[0].lines.clone()
 }
 
 fn excused(lines: &str, anomaly: Anomaly) {
-    let report = judged(lines);
+    let report = check_history(lines);
     assert_eq!(found(&report), [(anomaly, true, 1)], "{lines}: {report:?}");
     assert_eq!(report.verdict, Verdict::Valid);
 }
 
 fn valid(lines: &str) {
-    let report = judged(lines);
+    let report = check_history(lines);
     assert_eq!((found(&report), report.verdict), (vec![], Verdict::Valid), "{lines}");
 }
 
@@ -70,14 +70,14 @@ fn later_send_has_a_higher_offset() {
     assert_eq!(only("0 s x 1 1; 0 s x 2 0; 2 p x 0:2 1:1", Anomaly::NonmonotonicSend), [2, 4]);
     only("0 t s x 1 1 s x 2 0; 2 p x 0:2 1:1", Anomaly::IntNonmonotonicSend);
     // One earlier message is from the same process, the other one from another process and at a higher offset.
-    let report = judged("1 s x 1 1; 0 s x 2 2; 0 s x 3 0; 2 p x 0:3 1:1 2:2");
+    let report = check_history("1 s x 1 1; 0 s x 2 2; 0 s x 3 0; 2 p x 0:3 1:1 2:2");
     let expected = [(Anomaly::RealtimeReorder, false, 1), (Anomaly::NonmonotonicSend, false, 1)];
     assert_eq!(found(&report), expected);
 }
 
 #[test]
 fn later_send_is_compared_with_earliest_of_other_processes() {
-    let report = judged("1 s x 1 9; 1 s x 2 7; 2 s x 3 8; 1 s x 4 0; 3 p x 0:4 7:2 8:3 9:1");
+    let report = check_history("1 s x 1 9; 1 s x 2 7; 2 s x 3 8; 1 s x 4 0; 3 p x 0:4 7:2 8:3 9:1");
     let expected = [(Anomaly::RealtimeReorder, false, 2), (Anomaly::NonmonotonicSend, false, 2)];
     assert_eq!(found(&report), expected);
 }
@@ -123,7 +123,7 @@ fn process_continues_at_its_position() {
 
 #[test]
 fn unread_logs_and_repeated_messages_are_undecided() {
-    let undecided = |lines: &str| match judged(lines).verdict {
+    let undecided = |lines: &str| match check_history(lines).verdict {
         Verdict::Undecided(why) => why,
         other => panic!("{other:?}"),
     };
@@ -137,7 +137,7 @@ fn unread_logs_and_repeated_messages_are_undecided() {
 #[test]
 fn all_cases_are_counted_and_a_few_are_described() {
     let sent: Vec<String> = (0..20).map(|i| format!("0 s x {i} {i}")).collect();
-    let report = judged(&format!("{}; 1 p x 19:19", sent.join(";")));
+    let report = check_history(&format!("{}; 1 p x 19:19", sent.join(";")));
     assert_eq!(found(&report), [(Anomaly::LostWrite, false, 19)]);
     assert_eq!((report.found[0].cases.len(), report.found[0].lines.len()), (8, 9));
     assert_eq!((report.acknowledged, report.read), (20, 1));

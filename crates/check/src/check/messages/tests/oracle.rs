@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::{Act, Anomaly, Does, Messages, Operation, Outcome, Turn, What};
+use super::super::{Act, ActKind, Anomaly, Messages, Operation, OperationKind, Outcome, Turn};
 
 pub type Counts = BTreeMap<(Anomaly, bool), usize>;
 
@@ -16,16 +16,18 @@ impl All<'_> {
         &self.history.operations()[at]
     }
     fn sends(&self, key: u32, value: i64) -> Vec<usize> {
-        let own = |(_, a): &&(usize, Act)| (a.what, a.key, a.value) == (What::Send, key, value);
-        self.acts.iter().filter(own).map(|(at, _)| *at).collect()
+        let is_match =
+            |(_, a): &&(usize, Act)| (a.what, a.key, a.value) == (ActKind::Send, key, value);
+        self.acts.iter().filter(is_match).map(|(at, _)| *at).collect()
     }
     fn reads(&self, key: u32, value: i64) -> Vec<usize> {
-        let own = |(_, a): &&(usize, Act)| (a.what, a.key, a.value) == (What::Read, key, value);
-        self.acts.iter().filter(own).map(|(at, _)| *at).collect()
+        let is_match =
+            |(_, a): &&(usize, Act)| (a.what, a.key, a.value) == (ActKind::Read, key, value);
+        self.acts.iter().filter(is_match).map(|(at, _)| *at).collect()
     }
     fn happened(&self, at: usize) -> bool {
         let o = self.operation(at);
-        let sent = self.acts.iter().filter(|(by, a)| *by == at && a.what == What::Send);
+        let sent = self.acts.iter().filter(|(by, a)| *by == at && a.what == ActKind::Send);
         match o.outcome {
             Outcome::Ok => true,
             Outcome::Fail => false,
@@ -33,18 +35,19 @@ impl All<'_> {
         }
     }
     /// All known places: log, offset, message.
-    fn stands(&self) -> Vec<(u32, u64, i64)> {
+    fn known_places(&self) -> Vec<(u32, u64, i64)> {
         let counts =
-            |at: usize, what| what == What::Read || what == What::Send && self.happened(at);
-        let own = self.acts.iter().filter(|(at, a)| counts(*at, a.what));
-        let mut all: Vec<_> = own.filter_map(|(_, a)| Some((a.key, a.offset?, a.value))).collect();
+            |at: usize, what| what == ActKind::Read || what == ActKind::Send && self.happened(at);
+        let is_match = self.acts.iter().filter(|(at, a)| counts(*at, a.what));
+        let mut all: Vec<_> =
+            is_match.filter_map(|(_, a)| Some((a.key, a.offset?, a.value))).collect();
         all.sort_unstable();
         all.dedup();
         all
     }
     fn offsets(&self, key: u32, value: i64) -> Vec<u64> {
-        let own = |(k, _, v): &&(u32, u64, i64)| (*k, *v) == (key, value);
-        self.stands().iter().filter(own).map(|(_, offset, _)| *offset).collect()
+        let is_match = |(k, _, v): &&(u32, u64, i64)| (*k, *v) == (key, value);
+        self.known_places().iter().filter(is_match).map(|(_, offset, _)| *offset).collect()
     }
     /// Whether a move between two offsets skips a message (`true`), goes backwards (`false`), or is correct.
     fn step(&self, key: u32, from: Option<u64>, to: Option<u64>) -> Option<bool> {
@@ -53,7 +56,7 @@ impl All<'_> {
         if to <= from {
             return Some(false);
         }
-        self.stands().iter().any(between).then_some(true)
+        self.known_places().iter().any(between).then_some(true)
     }
 }
 
@@ -66,16 +69,16 @@ pub fn counts(history: &Messages) -> Counts {
     for (key, value) in messages(&all) {
         of_message(&all, key, value, &mut add);
     }
-    let stands = all.stands();
+    let known_places = all.known_places();
     let mut places: Vec<(u32, u64)> =
-        stands.iter().map(|(key, offset, _)| (*key, *offset)).collect();
+        known_places.iter().map(|(key, offset, _)| (*key, *offset)).collect();
     places.dedup();
     for (key, offset) in places {
-        if stands.iter().filter(|(k, o, _)| (*k, *o) == (key, offset)).count() > 1 {
+        if known_places.iter().filter(|(k, o, _)| (*k, *o) == (key, offset)).count() > 1 {
             add(Anomaly::InconsistentOffsets, false);
         }
     }
-    for (at, act) in all.acts.iter().filter(|(_, act)| act.what == What::Read) {
+    for (at, act) in all.acts.iter().filter(|(_, act)| act.what == ActKind::Read) {
         // The first send that did not fail, or else the first one.
         let sends = all.sends(act.key, act.value);
         let failed = |at: &&usize| all.operation(**at).outcome == Outcome::Fail;
@@ -90,8 +93,8 @@ pub fn counts(history: &Messages) -> Counts {
 }
 
 fn messages(all: &All) -> Vec<(u32, i64)> {
-    let own = all.acts.iter().filter(|(_, a)| a.what != What::Turn);
-    let mut messages: Vec<(u32, i64)> = own.map(|(_, a)| (a.key, a.value)).collect();
+    let is_match = all.acts.iter().filter(|(_, a)| a.what != ActKind::Turn);
+    let mut messages: Vec<(u32, i64)> = is_match.map(|(_, a)| (a.key, a.value)).collect();
     messages.sort_unstable();
     messages.dedup();
     messages
@@ -127,7 +130,7 @@ fn of_message(all: &All, key: u32, value: i64, add: &mut impl FnMut(Anomaly, boo
 }
 
 fn of_sends(all: &All, add: &mut impl FnMut(Anomaly, bool)) {
-    let sends = all.acts.iter().filter(|(at, a)| a.what == What::Send && all.happened(*at));
+    let sends = all.acts.iter().filter(|(at, a)| a.what == ActKind::Send && all.happened(*at));
     let mut sent: Vec<(usize, Act)> = sends.copied().collect();
     for (_, act) in &mut sent {
         if let (None, [only]) = (act.offset, all.offsets(act.key, act.value).as_slice()) {
@@ -137,9 +140,9 @@ fn of_sends(all: &All, add: &mut impl FnMut(Anomaly, bool)) {
     sent.retain(|(_, act)| act.offset.is_some());
     for (i, (at, act)) in sent.iter().enumerate() {
         let process = all.operation(*at).process;
-        let own =
+        let is_match =
             |(by, a): &&(usize, Act)| a.key == act.key && all.operation(*by).process == process;
-        if let Some((by, before)) = sent[..i].iter().rev().find(own)
+        if let Some((by, before)) = sent[..i].iter().rev().find(is_match)
             && act.offset <= before.offset
         {
             let inside = by == at;
@@ -162,13 +165,13 @@ fn of_sends(all: &All, add: &mut impl FnMut(Anomaly, bool)) {
 fn of_polls(all: &All, add: &mut impl FnMut(Anomaly, bool)) {
     for (at, operation) in all.history.operations().iter().enumerate() {
         let acts = all.history.acts(operation);
-        if operation.does != Does::Messages {
+        if operation.does != OperationKind::Messages {
             continue;
         }
-        for (i, act) in acts.iter().enumerate().filter(|(_, act)| act.what == What::Read) {
-            let own = |a: &&Act| a.what == What::Read && a.key == act.key;
-            let turned = |a: &Act| a.what == What::Turn && a.key == act.key;
-            let before = acts[..i].iter().rev().find(own);
+        for (i, act) in acts.iter().enumerate().filter(|(_, act)| act.what == ActKind::Read) {
+            let is_match = |a: &&Act| a.what == ActKind::Read && a.key == act.key;
+            let turned = |a: &Act| a.what == ActKind::Turn && a.key == act.key;
+            let before = acts[..i].iter().rev().find(is_match);
             if acts.iter().any(turned) {
                 continue;
             }
@@ -179,7 +182,8 @@ fn of_polls(all: &All, add: &mut impl FnMut(Anomaly, bool)) {
                     None => {}
                 }
             }
-            if acts[..i].iter().filter(own).any(|a| a.offset.is_some()) || act.offset.is_none() {
+            if acts[..i].iter().filter(is_match).any(|a| a.offset.is_some()) || act.offset.is_none()
+            {
                 continue;
             }
             let (from, subscribed) = position(all, at, act.key);
@@ -200,18 +204,19 @@ fn position(all: &All, at: usize, key: u32) -> (Option<u64>, bool) {
     let mut from = None;
     for operation in all.history.operations()[..at].iter().rev().filter(|o| o.process == process) {
         let acts = all.history.acts(operation);
-        let named = acts.iter().any(|a| a.key == key && a.what == What::Turn);
+        let named = acts.iter().any(|a| a.key == key && a.what == ActKind::Turn);
         let ok = operation.outcome == Outcome::Ok;
         match operation.does {
-            Does::Turns(turn) => {
+            OperationKind::Turns(turn) => {
                 if turn == Turn::Restart || operation.outcome != Outcome::Fail {
                     subscribed = subscribed.or(Some(turn == Turn::Subscribe));
                 }
                 let forgets = turn == Turn::Restart || operation.outcome == Outcome::Info;
                 known &= !(forgets || ok && !named);
             }
-            Does::Messages => {
-                let mut reads = acts.iter().rev().filter(|a| a.key == key && a.what == What::Read);
+            OperationKind::Messages => {
+                let mut reads =
+                    acts.iter().rev().filter(|a| a.key == key && a.what == ActKind::Read);
                 let last = reads.find_map(|a| a.offset);
                 if known && ok && from.is_none() {
                     from = last;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::super::{Anomaly, Undecided, Verdict, check};
-use super::{judged, messages, oracle, text};
+use super::{check_history, messages, oracle, text};
 use crate::check::invented::cases;
 
 /// Process, type of operation, index of the log, and a number with a meaning that depends on the type.
@@ -14,13 +14,13 @@ type Plan = (u32, u8, usize, u64);
 const LOGS: [&str; 2] = ["x", "y"];
 
 /// The history of clients of correct logs. Polls continue at the client's position; offsets have gaps.
-fn right(plans: &[Plan]) -> String {
+fn correct_history(plans: &[Plan]) -> String {
     let mut logs: [Vec<(u64, usize)>; 2] = [vec![], vec![]];
     let mut at: BTreeMap<(u32, usize), usize> = BTreeMap::new();
     let mut lines = vec![];
     let mut process = [0_u32, 1, 2];
-    for (i, (who, what, log, n)) in plans.iter().enumerate() {
-        let (slot, name) = (*who as usize, LOGS[*log]);
+    for (i, (client, what, log, n)) in plans.iter().enumerate() {
+        let (slot, name) = (*client as usize, LOGS[*log]);
         let p = process[slot];
         let offset = logs[*log].last().map_or(0, |(offset, _)| offset + 1 + n % 2);
         match what {
@@ -37,11 +37,11 @@ fn right(plans: &[Plan]) -> String {
                 process[slot] += 3;
             }
             10 => {
-                at.retain(|(own, key), _| *own != p || key == log);
+                at.retain(|(owner, key), _| *owner != p || key == log);
                 lines.push(format!("{p} a {name}"));
             }
             11 => {
-                at.retain(|(own, _), _| *own != p);
+                at.retain(|(owner, _), _| *owner != p);
                 lines.push(format!("{p} z {name}"));
             }
             _ => {
@@ -100,8 +100,8 @@ proptest! {
     #[test]
     fn correct_logs_have_no_anomalies(plans in plans(20, 60)) {
         let plans: Vec<Plan> = plans.iter().map(|(p, w, l, n)| (*p, *w, *l, n % 4)).collect();
-        let lines = right(&plans);
-        let report = judged(&lines);
+        let lines = correct_history(&plans);
+        let report = check_history(&lines);
         prop_assert!(report.found.is_empty(), "{lines} {:?}", report);
         let expected = match report.read {
             0 => Verdict::Undecided(Undecided::NothingRead),
@@ -118,8 +118,8 @@ proptest! {
         let found: oracle::Counts =
             report.found.iter().map(|f| ((f.anomaly, f.excused), f.count)).collect();
         prop_assert_eq!(oracle::counts(&history), found, "{}", lines);
-        let wrong = report.found.iter().any(|f| !f.excused);
-        prop_assert_eq!(wrong, report.verdict == Verdict::Violated);
+        let is_violated = report.found.iter().any(|f| !f.excused);
+        prop_assert_eq!(is_violated, report.verdict == Verdict::Violated);
     }
 }
 
@@ -127,17 +127,17 @@ proptest! {
 fn random_histories_have_every_anomaly() {
     use proptest::strategy::ValueTree;
     let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let mut met: BTreeMap<(Anomaly, bool), usize> = BTreeMap::new();
+    let mut counts: BTreeMap<(Anomaly, bool), usize> = BTreeMap::new();
     for _ in 0..300 {
         let plans = plans(28, 18).new_tree(&mut runner).unwrap().current();
-        for found in judged(&any(&plans)).found {
-            *met.entry((found.anomaly, found.excused)).or_default() += 1;
+        for found in check_history(&any(&plans)).found {
+            *counts.entry((found.anomaly, found.excused)).or_default() += 1;
         }
     }
     let all = Anomaly::ALL.map(|a| (a, a == Anomaly::Unseen));
     let excused = [(Anomaly::PollSkip, true), (Anomaly::NonmonotonicPoll, true)];
     for kind in all.into_iter().chain(excused) {
-        assert!(met.get(&kind).is_some_and(|n| *n > 5), "{kind:?}: {met:?}");
+        assert!(counts.get(&kind).is_some_and(|n| *n > 5), "{kind:?}: {counts:?}");
     }
 }
 

@@ -1,11 +1,11 @@
 //! Tests the supported formats.
 
-use super::super::history::{Does, Outcome, Turn, What};
+use super::super::history::{ActKind, OperationKind, Outcome, Turn};
 use super::super::read::{Format, read};
 use super::super::{Anomaly, Verdict, check};
 use super::found;
 
-fn told(text: &str, format: Option<Format>) -> String {
+fn error_of(text: &str, format: Option<Format>) -> String {
     read(text.as_bytes(), format).unwrap_err().to_string()
 }
 
@@ -23,11 +23,11 @@ fn reads_jepsen_operations() {
     let history = read(text.as_bytes(), None).unwrap();
     let all: Vec<_> =
         history.operations().iter().map(|o| (o.line, o.outcome, o.does, o.returned)).collect();
-    let messages = Does::Messages;
+    let messages = OperationKind::Messages;
     let expected = [
-        (3, Outcome::Ok, Does::Turns(Turn::Subscribe), Some(2)),
+        (3, Outcome::Ok, OperationKind::Turns(Turn::Subscribe), Some(2)),
         (5, Outcome::Info, messages, None),
-        (6, Outcome::Info, Does::Turns(Turn::Restart), None),
+        (6, Outcome::Info, OperationKind::Turns(Turn::Restart), None),
         (8, Outcome::Ok, messages, Some(7)),
         (9, Outcome::Info, messages, None),
     ];
@@ -69,7 +69,7 @@ fn json_lines_are_sorted_by_time() {
     // A client that requests an offset may go back.
     assert_eq!(found(&check(&history)), [(Anomaly::RealtimeReorder, false, 1)]);
     assert_eq!(
-        history.acts(&history.operations()[2]).iter().filter(|a| a.what == What::Read).count(),
+        history.acts(&history.operations()[2]).iter().filter(|a| a.what == ActKind::Read).count(),
         2
     );
     let polls = r#"{"c":0,"f":"append","v":1,"off":5,"t0":1,"t1":2,"s":"ok"}
@@ -81,22 +81,24 @@ fn json_lines_are_sorted_by_time() {
 
 #[test]
 fn errors_name_the_line() {
-    let begun = "{:type :invoke :f :send :process 7 :value [[:send 1 2]]}\n";
+    let invocation = "{:type :invoke :f :send :process 7 :value [[:send 1 2]]}\n";
     let jepsen = Some(Format::Jepsen);
     assert_eq!(
-        told(&format!("{begun}\n{begun}"), jepsen),
+        error_of(&format!("{invocation}\n{invocation}"), jepsen),
         "3: process 7 invokes before its operation of line 1 has ended"
     );
     let ok = "{:type :ok :f :send :process 7 :value [[:send 1 [x 2]]]}\n";
-    assert_eq!(told(ok, jepsen), "1: process 7 ends an operation that it never invoked");
-    assert_eq!(told(&format!("{begun}{ok}"), jepsen), "2: an offset that is not a number");
-    assert!(told(&begun.replace(":send ", ":pop "), jepsen).contains("unknown :f :pop"));
-    assert!(told(&begun.replace("[:send 1 2]", "[:send 1]"), jepsen).contains("[:send log"));
-    assert!(told("{:f :send}", jepsen).contains(":process"));
-    assert!(told("{:process 1}", jepsen).contains(":type"));
+    assert_eq!(error_of(ok, jepsen), "1: process 7 ends an operation that it never invoked");
+    assert_eq!(error_of(&format!("{invocation}{ok}"), jepsen), "2: an offset that is not a number");
+    assert!(error_of(&invocation.replace(":send ", ":pop "), jepsen).contains("unknown :f :pop"));
+    assert!(
+        error_of(&invocation.replace("[:send 1 2]", "[:send 1]"), jepsen).contains("[:send log")
+    );
+    assert!(error_of("{:f :send}", jepsen).contains(":process"));
+    assert!(error_of("{:process 1}", jepsen).contains(":type"));
     let line = r#"{"c":0,"f":"append","v":1,"off":5,"t0":1,"t1":2,"s":"ok"}"#;
     let lines = |from: &str, to: &str| {
-        told(&format!("{line}\n{}", line.replace(from, to)), Some(Format::JsonLines))
+        error_of(&format!("{line}\n{}", line.replace(from, to)), Some(Format::JsonLines))
     };
     assert_eq!(lines("\"ok\"", "\"lost\""), "2: `s` is \"lost\": expected ok, fail or info");
     assert!(lines("\"t1\":2", "\"t1\":0").starts_with("2: it ends"));

@@ -18,7 +18,7 @@ pub struct Branch {
     /// The number of possible states in all parts.
     pub cases: usize,
     /// The index of its last step, if steps are recorded.
-    pub way: u32,
+    pub last_step: u32,
 }
 
 /// An operation on several parts that took effect before an event, linked to the previous step.
@@ -30,18 +30,18 @@ pub struct Step {
 }
 
 /// Approximate size of a branch, and of each part and case in it, in bytes.
-const BRANCH: usize = 128;
-const PART: usize = 8;
-const CASE: usize = 64;
+const BRANCH_BYTES: usize = 128;
+const PART_BYTES: usize = 8;
+const CASE_BYTES: usize = 64;
 
 /// Number of branch comparisons that take about as long as a step.
-const COMPARED_IN_A_STEP: usize = 8;
+const COMPARISONS_PER_STEP: usize = 8;
 
 /// Records that an operation took effect in this branch, if steps are recorded.
-pub fn tell(ways: &mut Option<Vec<Step>>, branch: &mut Branch, op: u32, event: u32) {
-    if let Some(steps) = ways {
-        steps.push(Step { before: branch.way, op, event });
-        branch.way = steps.len() as u32;
+pub fn record_step(steps_taken: &mut Option<Vec<Step>>, branch: &mut Branch, op: u32, event: u32) {
+    if let Some(steps) = steps_taken {
+        steps.push(Step { before: branch.last_step, op, event });
+        branch.last_step = steps.len() as u32;
     }
 }
 
@@ -52,13 +52,13 @@ pub struct Front(HashMap<Mask, Vec<Branch>, foldhash::fast::FixedState>);
 impl Front {
     /// Adds a branch unless it is redundant. Returns whether it was added.
     pub fn add(&mut self, branch: Branch, meter: &mut Meter) -> bool {
-        let like = self.0.entry(branch.done.clone()).or_default();
-        meter.steps(like.len() / COMPARED_IN_A_STEP);
-        if like.iter().any(|other| other.allows(&branch)) {
+        let comparable = self.0.entry(branch.done.clone()).or_default();
+        meter.steps(comparable.len() / COMPARISONS_PER_STEP);
+        if comparable.iter().any(|other| other.allows(&branch)) {
             return false;
         }
-        like.retain(|other| !branch.allows(other));
-        like.push(branch);
+        comparable.retain(|other| !branch.allows(other));
+        comparable.push(branch);
         true
     }
 
@@ -74,14 +74,14 @@ impl Front {
 impl Branch {
     /// Replaces the possible states of a part.
     pub fn put(&mut self, part: u32, cases: Possible) {
-        let own = &mut self.parts[part as usize];
-        self.cases = self.cases + cases.len() - own.len();
-        *own = Rc::new(cases);
+        let possible = &mut self.parts[part as usize];
+        self.cases = self.cases + cases.len() - possible.len();
+        *possible = Rc::new(cases);
     }
 
     /// Approximate size in bytes.
     pub fn bytes(&self) -> usize {
-        BRANCH + PART * self.parts.len() + CASE * self.cases
+        BRANCH_BYTES + PART_BYTES * self.parts.len() + CASE_BYTES * self.cases
     }
 
     /// Whether this branch allows everything that the other one allows. The same operations in flight have taken
@@ -90,6 +90,7 @@ impl Branch {
         let mut used = other.used.iter();
         let parts = || self.parts.iter().zip(&other.parts);
         self.used.iter().all(|op| used.any(|other| other == op))
-            && parts().all(|(own, other)| Rc::ptr_eq(own, other) || covers(own, other))
+            && parts()
+                .all(|(possible, other)| Rc::ptr_eq(possible, other) || covers(possible, other))
     }
 }

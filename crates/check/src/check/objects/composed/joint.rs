@@ -25,7 +25,7 @@ impl Joint {
         }
     }
 
-    pub(super) fn meets(&self, other: &Joint) -> bool {
+    pub(super) fn overlaps(&self, other: &Joint) -> bool {
         let has = |(part, _): &(u32, Touch)| other.touch(*part).is_some();
         self.others.is_some() || other.others.is_some() || self.touches.iter().any(has)
     }

@@ -28,7 +28,7 @@ use std::cell::Cell;
 use std::collections::{HashMap, VecDeque};
 use std::rc::Rc;
 
-use branch::{Branch, Front, Step, tell};
+use branch::{Branch, Front, Step, record_step};
 pub use joint::Joint;
 use part::{Case, Part};
 pub use part::{Touch, Value};
@@ -40,7 +40,7 @@ use crate::check::mask::Mask;
 pub struct Meter<'a> {
     budget: &'a mut Budget,
     taken: u64,
-    is_over: bool,
+    is_exhausted: bool,
     /// The maximum number of states kept for each part, and of branches.
     width: usize,
     /// Whether any were dropped because of this limit.
@@ -48,10 +48,10 @@ pub struct Meter<'a> {
 }
 
 /// Number of general search steps that take about as long as one step here.
-const AS_LONG_AS: u64 = 4;
+const STEP_COST: u64 = 4;
 
 /// Number of steps between two checks of the budget.
-const BETWEEN_LOOKS: u64 = 1 << 10;
+const BUDGET_CHECK_INTERVAL: u64 = 1 << 10;
 
 impl Meter<'_> {
     /// Counts a step. Returns false if the budget is used up.
@@ -61,10 +61,10 @@ impl Meter<'_> {
 
     fn steps(&mut self, more: usize) -> bool {
         self.taken += more as u64;
-        if self.taken >= BETWEEN_LOOKS {
-            self.look();
+        if self.taken >= BUDGET_CHECK_INTERVAL {
+            self.charge_budget();
         }
-        !self.is_over
+        !self.is_exhausted
     }
 
     /// Keeps the entries that used the fewest unknown operations.
@@ -76,23 +76,23 @@ impl Meter<'_> {
         }
     }
 
-    fn look(&mut self) {
-        let taken = AS_LONG_AS * std::mem::take(&mut self.taken);
-        self.budget.slice(taken, |own| *own = 0);
-        self.is_over |= self.budget.is_spent();
+    fn charge_budget(&mut self) {
+        let taken = STEP_COST * std::mem::take(&mut self.taken);
+        self.budget.slice(taken, |remaining| *remaining = 0);
+        self.is_exhausted |= self.budget.is_spent();
     }
 }
 
 /// An operation on several parts that has not returned, or never will.
 struct Open {
     op: u32,
-    what: Joint,
+    effect: Joint,
     /// The slot that represents it in a branch; `None` if its outcome is unknown.
     slot: Option<u32>,
     /// An earlier operation of unknown outcome with the same effect.
     same: Option<u32>,
     /// The part in which it did not match at the last attempt.
-    stuck: Cell<u32>,
+    mismatch: Cell<u32>,
 }
 
 /// The operation that returns now.
@@ -110,12 +110,12 @@ struct Search<'a> {
     meter: Meter<'a>,
     memory: usize,
     /// The steps of all branches, if an order is requested.
-    ways: Option<Vec<Step>>,
+    steps_taken: Option<Vec<Step>>,
     event: u32,
 }
 
 /// Steps per operation in the first round, the growth factor for each further round, and the number of rounds.
-const STEPS_FOR_EACH: u64 = 128;
+const STEPS_PER_OP: u64 = 128;
 const GROWTH: u64 = 8;
 const ROUNDS: u32 = 8;
 
@@ -124,7 +124,7 @@ const WIDTH: usize = 8;
 const WIDENING: usize = 4;
 
 /// Number of branches tried for each one that is kept.
-const TRIED: usize = 4;
+const TRIED_PER_KEPT: usize = 4;
 
 /// Default memory limit for branches, in bytes (approximate).
 const MEMORY: usize = 512 << 20;
@@ -141,22 +141,26 @@ pub fn judge<O: Object>(
     joint: impl Fn(&Op<O::Call>) -> Joint,
     budget: &mut Budget,
 ) -> Answer {
-    let (mut steps, mut width) = (STEPS_FOR_EACH.saturating_mul(ops.len() as u64), WIDTH);
+    let (mut steps, mut width) = (STEPS_PER_OP.saturating_mul(ops.len() as u64), WIDTH);
     let mut furthest = 0;
     for _ in 0..ROUNDS {
         for kept in [Some(width), Some(usize::MAX), None] {
-            let mut own = budget.up_to(steps);
-            let given = own.steps;
+            let mut round_budget = budget.up_to(steps);
+            let allowed = round_budget.steps;
             let answer = match kept {
-                Some(kept) => walk(ops, parts, &joint, kept, &mut own),
-                None => Some((search(object, ops, &mut own), None)),
+                Some(kept) => walk(ops, parts, &joint, kept, &mut round_budget),
+                None => Some((search(object, ops, &mut round_budget), None)),
             };
-            budget.steps = budget.steps.saturating_sub(given - own.steps);
+            budget.steps = budget.steps.saturating_sub(allowed - round_budget.steps);
             match answer {
                 Some((Answer::GaveUp(at), _)) => furthest = at,
-                Some((answer, Some(way))) => {
+                Some((answer, Some(path))) => {
                     return answer.proven(budget, |budget| {
-                        proof::confirm(object, ops, order::of(ops, parts, &joint, &way, budget))
+                        proof::confirm(
+                            object,
+                            ops,
+                            order::complete(ops, parts, &joint, &path, budget),
+                        )
                     });
                 }
                 Some((answer, None)) => return answer,
@@ -172,7 +176,7 @@ pub fn judge<O: Object>(
 }
 
 /// The operations on several parts that took effect, each with the event before which it did.
-type Way = Vec<(u32, u32)>;
+type Path = Vec<(u32, u32)>;
 
 /// Returns the answer, and the order if the history is legal. Returns `None` if a narrowed search found no
 /// linearization, which proves nothing.
@@ -182,7 +186,7 @@ fn walk<C>(
     joint: impl Fn(&Op<C>) -> Joint,
     width: usize,
     budget: &mut Budget,
-) -> Option<(Answer, Option<Way>)> {
+) -> Option<(Answer, Option<Path>)> {
     let events = events(ops);
     let mut end = vec![u32::MAX; ops.len()];
     for (rank, (op, returns)) in (0..).zip(&events) {
@@ -195,15 +199,15 @@ fn walk<C>(
         used: vec![],
         parts: std::iter::repeat_n(Rc::new(vec![Case::default()]), parts).collect(),
         cases: parts,
-        way: 0,
+        last_step: 0,
     };
     let mut search = Search {
         parts: (0..parts).map(|_| Part::default()).collect(),
         open: vec![],
         branches: vec![first],
         memory: budget.bytes(MEMORY),
-        ways: budget.proves().then(Vec::new),
-        meter: Meter { budget, taken: 0, is_over: false, width, is_narrow: false },
+        steps_taken: budget.proves().then(Vec::new),
+        meter: Meter { budget, taken: 0, is_exhausted: false, width, is_narrow: false },
         event: 0,
     };
     let mut targets: HashMap<usize, Target> = HashMap::new();
@@ -214,58 +218,59 @@ fn walk<C>(
         } else if let Some(target) = targets.remove(&op) {
             search.returns(target);
         }
-        if search.is_over() {
+        if search.is_exhausted() {
             return Some((Answer::GaveUp(op), None));
         }
         if search.branches.is_empty() {
-            search.meter.look();
+            search.meter.charge_budget();
             return (!search.meter.is_narrow).then_some((Answer::No(op), None));
         }
         search.event += 1;
     }
-    search.meter.look();
-    Some((Answer::Yes, Some(search.way())))
+    search.meter.charge_budget();
+    Some((Answer::Yes, Some(search.path())))
 }
 
 impl Search<'_> {
-    fn is_over(&self) -> bool {
-        self.meter.is_over || self.branches.iter().map(Branch::bytes).sum::<usize>() > self.memory
+    fn is_exhausted(&self) -> bool {
+        self.meter.is_exhausted
+            || self.branches.iter().map(Branch::bytes).sum::<usize>() > self.memory
     }
 
     /// Handles the call of an operation. Returns the target for its return, if it has one.
-    fn call(&mut self, op: u32, what: Joint, end: u32) -> Option<Target> {
+    fn call(&mut self, op: u32, effect: Joint, end: u32) -> Option<Target> {
         let returns = end != u32::MAX;
-        if let ([(part, touch)], None) = (what.touches.as_slice(), what.others) {
-            let own = &mut self.parts[*part as usize];
+        if let ([(part, touch)], None) = (effect.touches.as_slice(), effect.others) {
+            let part_state = &mut self.parts[*part as usize];
             if !returns {
                 // The result of this observation is unknown.
                 if !touch.observes() {
-                    own.open_unknown(*touch);
+                    part_state.open_unknown(*touch);
                 }
                 return None;
             }
-            let slot = own.open(*touch, end);
+            let slot = part_state.open(*touch, end);
             if touch.observes() {
                 for branch in &mut self.branches {
                     let cases = Rc::make_mut(&mut branch.parts[*part as usize]);
-                    cases.iter_mut().for_each(|case| own.settle(case));
+                    cases.iter_mut().for_each(|case| part_state.settle(case));
                     cases.sort_unstable();
                 }
             }
             return Some(Target::Local { part: *part, slot });
         }
-        let (observes, stuck) = (what.observes(), Cell::new(0));
+        let (observes, mismatch) = (effect.observes(), Cell::new(0));
         if !returns {
-            let alike = |open: &&Open| open.slot.is_none() && open.what == what;
-            let same = self.open.iter().rev().find(alike).map(|open| open.op);
+            let has_same_effect = |open: &&Open| open.slot.is_none() && open.effect == effect;
+            let same = self.open.iter().rev().find(has_same_effect).map(|open| open.op);
             if !observes {
-                self.open.push(Open { op, what, slot: None, same, stuck });
+                self.open.push(Open { op, effect, slot: None, same, mismatch });
             }
             return None;
         }
         let is_free = |slot: &u32| self.open.iter().all(|open| open.slot != Some(*slot));
         let slot = (0..).find(is_free)?;
-        self.open.push(Open { op, what, slot: Some(slot), same: None, stuck });
+        self.open.push(Open { op, effect, slot: Some(slot), same: None, mismatch });
         let mut branches = std::mem::take(&mut self.branches);
         branches.iter_mut().for_each(|branch| self.settle(branch, self.event + 1));
         self.branches = branches;
@@ -276,20 +281,21 @@ impl Search<'_> {
     fn settle(&mut self, branch: &mut Branch, event: u32) {
         for open in &self.open {
             let Some(slot) = open.slot.filter(|slot| !branch.done.has(*slot)) else { continue };
-            let suits = |(part, touch): (u32, Touch)| {
+            let fits = |(part, touch): (u32, Touch)| {
                 let cases = &branch.parts[part as usize];
                 cases.iter().all(|case| touch.after(case.value).is_some())
             };
-            let stuck = open.stuck.get();
-            let is_stuck = open.what.touch(stuck).is_some_and(|touch| !suits((stuck, touch)));
-            if is_stuck || !open.what.observes() {
+            let mismatch = open.mismatch.get();
+            let still_mismatches =
+                open.effect.touch(mismatch).is_some_and(|touch| !fits((mismatch, touch)));
+            if still_mismatches || !open.effect.observes() {
                 continue;
             }
-            match open.what.each(self.parts.len() as u32).find(|touch| !suits(*touch)) {
-                Some((part, _)) => open.stuck.set(part),
+            match open.effect.each(self.parts.len() as u32).find(|touch| !fits(*touch)) {
+                Some((part, _)) => open.mismatch.set(part),
                 None => {
                     branch.done.set(slot);
-                    tell(&mut self.ways, branch, open.op, event);
+                    record_step(&mut self.steps_taken, branch, open.op, event);
                 }
             }
         }
@@ -297,21 +303,21 @@ impl Search<'_> {
 
     /// Handles a return: the operation has taken effect in all remaining branches.
     fn returns(&mut self, target: Target) {
-        let serving = self.serving(target);
+        let relevant = self.relevant(target);
         let (mut seen, mut after) = (Front::default(), Front::default());
         // The second value is the last operation if it has an unknown outcome and no other operation has used its
         // effect yet, as in a part.
         let mut queue: VecDeque<(Branch, Option<usize>)> =
             std::mem::take(&mut self.branches).into_iter().map(|branch| (branch, None)).collect();
         let (mut tried, mut bytes): (usize, usize) = (0, 0);
-        while let Some((branch, vain)) = queue.pop_front() {
+        while let Some((branch, unused_unknown)) = queue.pop_front() {
             tried += 1;
-            if tried / TRIED > self.meter.width && !after.is_empty() {
+            if tried / TRIED_PER_KEPT > self.meter.width && !after.is_empty() {
                 self.meter.is_narrow = true;
                 break;
             }
             bytes += branch.bytes();
-            self.meter.is_over |= bytes > self.memory;
+            self.meter.is_exhausted |= bytes > self.memory;
             if !self.meter.step() {
                 break;
             }
@@ -325,12 +331,14 @@ impl Search<'_> {
                 _ if !seen.add(branch.clone(), &mut self.meter) => continue,
                 Target::Joint { .. } => {}
                 Target::Local { part, slot } => {
-                    let (own, cases) = (&self.parts[part as usize], &branch.parts[part as usize]);
+                    let (part_state, cases) =
+                        (&self.parts[part as usize], &branch.parts[part as usize]);
                     let is_done = cases.iter().all(|case| case.is_done(slot));
-                    let is_next =
-                        vain.is_none_or(|vain| self.open[vain].what.touch(part).is_some());
+                    let is_next = unused_unknown.is_none_or(|unused_unknown| {
+                        self.open[unused_unknown].effect.touch(part).is_some()
+                    });
                     let cases = match is_next {
-                        true => own.force(cases, slot, &mut self.meter),
+                        true => part_state.force(cases, slot, &mut self.meter),
                         false => vec![],
                     };
                     if !cases.is_empty() {
@@ -343,8 +351,8 @@ impl Search<'_> {
                     }
                 }
             }
-            for at in &serving {
-                if vain.is_none_or(|vain| self.is_next(vain, *at)) {
+            for at in &relevant {
+                if unused_unknown.is_none_or(|unused_unknown| self.is_next(unused_unknown, *at)) {
                     queue.extend(self.join(&branch, *at));
                 }
             }
@@ -361,33 +369,34 @@ impl Search<'_> {
 
     /// The operations that may have to take effect before this return. All others share no part with the returning
     /// operation, directly or through others, so they can take effect later.
-    fn serving(&self, target: Target) -> Vec<usize> {
-        let mut serving: Vec<usize> = vec![];
+    fn relevant(&self, target: Target) -> Vec<usize> {
+        let mut relevant: Vec<usize> = vec![];
         let mut others: Vec<usize> = (0..self.open.len()).collect();
-        let mut add = |serving: &mut Vec<usize>, serves: &dyn Fn(&Open) -> bool| {
+        let mut add = |relevant: &mut Vec<usize>, is_relevant: &dyn Fn(&Open) -> bool| {
             others.retain(|at| {
-                let serves = serves(&self.open[*at]);
-                serving.extend(serves.then_some(*at));
-                !serves
+                let is_relevant = is_relevant(&self.open[*at]);
+                relevant.extend(is_relevant.then_some(*at));
+                !is_relevant
             });
         };
-        add(&mut serving, &|open| match target {
-            Target::Local { part, .. } => open.what.touch(part).is_some(),
+        add(&mut relevant, &|open| match target {
+            Target::Local { part, .. } => open.effect.touch(part).is_some(),
             Target::Joint { slot } => open.slot == Some(slot),
         });
         let mut next = 0;
-        while let Some(at) = serving.get(next).copied() {
-            add(&mut serving, &|open| open.what.meets(&self.open[at].what));
+        while let Some(at) = relevant.get(next).copied() {
+            add(&mut relevant, &|open| open.effect.overlaps(&self.open[at].effect));
             next += 1;
         }
-        serving
+        relevant
     }
 
-    /// Whether operation `at` must follow the unknown operation `vain`. If the two could be swapped, one order is
-    /// enough.
-    fn is_next(&self, vain: usize, at: usize) -> bool {
-        let (vain, open) = (&self.open[vain], &self.open[at]);
-        vain.what.meets(&open.what) || open.slot.is_none() && vain.op < open.op
+    /// Whether operation `at` must follow the unknown operation `unused_unknown`. If the two could be swapped, one
+    /// order is enough.
+    fn is_next(&self, unused_unknown: usize, at: usize) -> bool {
+        let (unused_unknown, open) = (&self.open[unused_unknown], &self.open[at]);
+        unused_unknown.effect.overlaps(&open.effect)
+            || open.slot.is_none() && unused_unknown.op < open.op
     }
 
     /// Applies an operation on several parts. Returns `None` if it cannot take effect or already has. The second
@@ -405,9 +414,9 @@ impl Search<'_> {
             return None;
         }
         let mut after = branch.clone();
-        for (part, touch) in open.what.each(self.parts.len() as u32) {
-            let (own, cases) = (&self.parts[part as usize], &after.parts[part as usize]);
-            if let Some(joined) = own.join(cases, touch, &mut self.meter) {
+        for (part, touch) in open.effect.each(self.parts.len() as u32) {
+            let (part_state, cases) = (&self.parts[part as usize], &after.parts[part as usize]);
+            if let Some(joined) = part_state.join(cases, touch, &mut self.meter) {
                 if joined.is_empty() {
                     return None;
                 }
@@ -421,22 +430,22 @@ impl Search<'_> {
                 after.used.insert(place, open.op);
             }
         }
-        tell(&mut self.ways, &mut after, open.op, self.event);
+        record_step(&mut self.steps_taken, &mut after, open.op, self.event);
         let is_unknown = open.slot.is_none();
         self.settle(&mut after, self.event);
         // An operation that took effect as a result uses the unknown one.
-        let vain = (is_unknown && after.done == branch.done).then_some(at);
-        Some((after, vain))
+        let unused_unknown = (is_unknown && after.done == branch.done).then_some(at);
+        Some((after, unused_unknown))
     }
 
     /// The operations that took effect in the first branch, each with the event before which it did.
-    fn way(&self) -> Way {
-        let steps = self.ways.as_deref().unwrap_or_default();
-        let before = |way: u32| steps.get((way as usize).checked_sub(1)?);
-        let last = self.branches.first().and_then(|branch| before(branch.way));
-        let way = std::iter::successors(last, |step| before(step.before));
-        let mut way: Vec<_> = way.map(|step| (step.op, step.event)).collect();
-        way.reverse();
-        way
+    fn path(&self) -> Path {
+        let steps = self.steps_taken.as_deref().unwrap_or_default();
+        let before = |path: u32| steps.get((path as usize).checked_sub(1)?);
+        let last = self.branches.first().and_then(|branch| before(branch.last_step));
+        let path = std::iter::successors(last, |step| before(step.before));
+        let mut path: Vec<_> = path.map(|step| (step.op, step.event)).collect();
+        path.reverse();
+        path
     }
 }

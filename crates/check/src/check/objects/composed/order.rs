@@ -26,7 +26,7 @@ impl Object for Cell {
 
 /// An order of all operations. `steps` are the operations on several parts, each with the event before which it took
 /// effect. Returns `None` if such an order does not exist or the budget does not suffice to find it.
-pub(super) fn of<C>(
+pub(super) fn complete<C>(
     ops: &[Op<C>],
     parts: usize,
     joint: impl Fn(&Op<C>) -> Joint,
@@ -44,10 +44,10 @@ pub(super) fn of<C>(
         }
     }
     for (at, (op, (invoked, returned))) in ops.iter().zip(spans).enumerate() {
-        let what = joint(op);
-        if let ([(part, call)], None) = (what.touches.as_slice(), what.others) {
-            let own = Op { call: *call, invoked, returned };
-            all.entry(*part).or_default().push((own, at));
+        let effect = joint(op);
+        if let ([(part, call)], None) = (effect.touches.as_slice(), effect.others) {
+            let entry = Op { call: *call, invoked, returned };
+            all.entry(*part).or_default().push((entry, at));
         }
     }
     let mut order: Vec<(u64, usize)> = vec![];
@@ -55,12 +55,12 @@ pub(super) fn of<C>(
         let (op, instant) = (*op as usize, u64::from(*event) * room + 2 * place + 1);
         order.push((instant, op));
         for (part, call) in joint(ops.get(op)?).each(parts as u32) {
-            let own = Op { call, invoked: instant, returned: Some(instant) };
-            all.entry(part).or_default().push((own, op));
+            let entry = Op { call, invoked: instant, returned: Some(instant) };
+            all.entry(part).or_default().push((entry, op));
         }
     }
-    for own in all.into_values() {
-        let (ops, places): (Vec<_>, Vec<_>) = own.into_iter().unzip();
+    for entry in all.into_values() {
+        let (ops, places): (Vec<_>, Vec<_>) = entry.into_iter().unzip();
         let mut now = 0;
         for at in search::order(&Cell, &ops, budget)? {
             let op = ops.get(at)?;

@@ -103,8 +103,9 @@ impl Part {
 
     /// The possible states after the return of an operation on this part alone. It has taken effect in all of them.
     pub fn force(&self, possible: &[Case], slot: u32, meter: &mut Meter) -> Possible {
-        let is_it = |flight: &&Flight| flight.slot == slot;
-        let touch = self.flights.iter().find(is_it).map(|flight| flight.touch).unwrap_or_default();
+        let is_target = |flight: &&Flight| flight.slot == slot;
+        let touch =
+            self.flights.iter().find(is_target).map(|flight| flight.touch).unwrap_or_default();
         let (is_done, mut after) = (|case: &Case| case.is_done(slot), Antichain::default());
         let mut add = |mut case: Case| {
             case.done.clear(slot);
@@ -113,8 +114,8 @@ impl Part {
         possible.iter().filter(|case| is_done(case)).cloned().for_each(&mut add);
         let open = possible.iter().filter(|case| !is_done(case)).cloned().collect();
         if touch.observes() {
-            let suits = |case: &Case| touch.after(case.value).is_some();
-            self.reach(open, None, suits, meter).into_iter().filter(is_done).for_each(add);
+            let fits = |case: &Case| touch.after(case.value).is_some();
+            self.reach(open, None, fits, meter).into_iter().filter(is_done).for_each(add);
         } else {
             for mut case in self.reach(open, Some(slot), |_| false, meter) {
                 if let Some(value) = touch.after(case.value) {
@@ -130,12 +131,12 @@ impl Part {
     /// The possible states after an operation on several parts takes effect. `None`: unchanged, because the
     /// operation only observes and matches all states.
     pub fn join(&self, possible: &[Case], touch: Touch, meter: &mut Meter) -> Option<Possible> {
-        let suits = |case: &Case| touch.after(case.value).is_some();
+        let fits = |case: &Case| touch.after(case.value).is_some();
         let observes = touch.observes();
-        if observes && possible.iter().all(suits) {
+        if observes && possible.iter().all(fits) {
             return None;
         }
-        let reached = self.reach(possible.to_vec(), None, |case| observes && suits(case), meter);
+        let reached = self.reach(possible.to_vec(), None, |case| observes && fits(case), meter);
         let mut after = Antichain::default();
         for mut case in reached {
             if let Some(value) = touch.after(case.value) {
@@ -161,7 +162,7 @@ impl Part {
         // yet. The next operation must use it. Otherwise, the unknown one could also take effect later.
         let mut queue: VecDeque<(Case, bool)> =
             from.into_iter().map(|case| (case, false)).collect();
-        while let Some((case, is_vain)) = queue.pop_front() {
+        while let Some((case, has_unused_unknown)) = queue.pop_front() {
             if !reached.add(&case) || stops(&case) {
                 continue;
             }
@@ -175,7 +176,7 @@ impl Part {
             };
             for (at, Flight { slot, touch, .. }) in self.flights.iter().enumerate() {
                 let is_idle = touch.observes() || case.done.has(*slot) || except == Some(*slot);
-                let is_out_of_order = is_vain && touch.found.is_none();
+                let is_out_of_order = has_unused_unknown && touch.found.is_none();
                 if is_idle || is_out_of_order || same(*touch, &self.flights[..at]) {
                     continue;
                 }
@@ -188,7 +189,7 @@ impl Part {
             }
             for (class, (touch, count)) in (0..).zip(&self.unknown) {
                 let value = touch.after(case.value).filter(|value| *value != case.value);
-                let is_out_of_order = is_vain && touch.found.is_none();
+                let is_out_of_order = has_unused_unknown && touch.found.is_none();
                 let Some(value) =
                     value.filter(|_| !is_out_of_order && !same(*touch, &self.flights))
                 else {
@@ -198,8 +199,8 @@ impl Part {
                 after.used.take(class);
                 if after.used.count(class) <= *count {
                     self.settle(&mut after);
-                    let is_vain = after.done == case.done;
-                    queue.push_back((after, is_vain));
+                    let has_unused_unknown = after.done == case.done;
+                    queue.push_back((after, has_unused_unknown));
                 }
             }
         }
@@ -211,8 +212,8 @@ impl Part {
 pub fn covers(possible: &[Case], others: &[Case]) -> bool {
     others.iter().all(|other| {
         let from = possible.partition_point(|case| key(case) < key(other));
-        let like = possible[from..].iter().take_while(|case| key(case) == key(other));
-        like.clone().any(|case| case.used.is_within(&other.used))
+        let comparable = possible[from..].iter().take_while(|case| key(case) == key(other));
+        comparable.clone().any(|case| case.used.is_within(&other.used))
     })
 }
 
@@ -227,12 +228,12 @@ struct Antichain(HashMap<(Value, Mask), Vec<Used>, foldhash::fast::FixedState>);
 impl Antichain {
     /// Adds a state unless it is redundant. Returns whether it was added.
     fn add(&mut self, case: &Case) -> bool {
-        let like = self.0.entry((case.value, case.done.clone())).or_default();
-        if like.iter().any(|used| used.is_within(&case.used)) {
+        let comparable = self.0.entry((case.value, case.done.clone())).or_default();
+        if comparable.iter().any(|used| used.is_within(&case.used)) {
             return false;
         }
-        like.retain(|used| !case.used.is_within(used));
-        like.push(case.used.clone());
+        comparable.retain(|used| !case.used.is_within(used));
+        comparable.push(case.used.clone());
         true
     }
 

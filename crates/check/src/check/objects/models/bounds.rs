@@ -8,7 +8,7 @@ use crate::check::objects::Op;
 
 /// A read that found an impossible value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Beyond {
+pub struct OutOfBounds {
     /// The index of the read.
     pub at: usize,
     /// The value that it found.
@@ -22,10 +22,10 @@ pub struct Beyond {
 }
 
 /// Running totals by time: of positive amounts, and of negative ones.
-struct Added(Vec<(u64, i64, i64)>);
+struct RunningTotals(Vec<(u64, i64, i64)>);
 
-impl Added {
-    fn of(each: impl Iterator<Item = (u64, i64)>) -> Added {
+impl RunningTotals {
+    fn new(each: impl Iterator<Item = (u64, i64)>) -> RunningTotals {
         let mut all: Vec<_> = each.map(|(t, by)| (t, by.max(0), by.min(0))).collect();
         all.sort_unstable();
         let (mut up, mut down) = (0_i64, 0_i64);
@@ -33,7 +33,7 @@ impl Added {
             (up, down) = (up.saturating_add(*more), down.saturating_add(*less));
             (*more, *less) = (up, down);
         }
-        Added(all)
+        RunningTotals(all)
     }
 
     /// The totals before this time.
@@ -60,15 +60,15 @@ fn largest(ops: &[Op<CounterCall>]) -> Vec<(u64, (i64, usize))> {
 }
 
 /// The first read to return an impossible value.
-pub fn beyond(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<Beyond> {
+pub fn find_out_of_bounds(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<OutOfBounds> {
     let adds = || {
         ops.iter().filter_map(|op| match op.call {
             CounterCall::Add(by) | CounterCall::AddAndGet(by, _) => Some((op, by)),
             CounterCall::Read(_) => None,
         })
     };
-    let called = Added::of(adds().map(|(op, by)| (op.invoked, by)));
-    let settled = Added::of(adds().filter_map(|(op, by)| Some((op.returned?, by))));
+    let called = RunningTotals::new(adds().map(|(op, by)| (op.invoked, by)));
+    let settled = RunningTotals::new(adds().filter_map(|(op, by)| Some((op.returned?, by))));
     let only_rises = adds().all(|(_, by)| by >= 0);
     let before = if only_rises { largest(ops) } else { vec![] };
     let earlier = |invoked: u64, found: i64| {
@@ -80,16 +80,16 @@ pub fn beyond(counter: &Counter, ops: &[Op<CounterCall>]) -> Option<Beyond> {
         CounterCall::Read(found) => Some((op.returned?.max(op.invoked), at, op.invoked, found)),
         _ => None,
     });
-    let wrong = reads.filter_map(|(returned, at, invoked, found)| {
+    let violations = reads.filter_map(|(returned, at, invoked, found)| {
         let (up, down) = settled.before(invoked);
         let (more, less) = called.before(returned.saturating_add(1));
         let (least, most) = (counter.initial + up + less, counter.initial + down + more);
         let is_within = (least..=most).contains(&found);
         let earlier = earlier(invoked, found).filter(|_| is_within);
-        let beyond = Beyond { at, found, least, most, earlier };
-        (!is_within || earlier.is_some()).then_some(((returned, at), beyond))
+        let out_of_bounds = OutOfBounds { at, found, least, most, earlier };
+        (!is_within || earlier.is_some()).then_some(((returned, at), out_of_bounds))
     });
-    wrong.min_by_key(|(when, _)| *when).map(|(_, beyond)| beyond)
+    violations.min_by_key(|(when, _)| *when).map(|(_, out_of_bounds)| out_of_bounds)
 }
 
 #[cfg(test)]
@@ -115,13 +115,13 @@ mod tests {
             ops
         };
         let counter = Counter { initial: 1 };
-        let judge = |found, call, end| beyond(&counter, &ops(found, call, end));
+        let judge = |found, call, end| find_out_of_bounds(&counter, &ops(found, call, end));
         // Additions that returned add 6; concurrent and unknown ones add up to 3 or subtract up to 2.
         for found in [4, 6, 7, 9] {
             assert_eq!(judge(found, 5, 8), None);
         }
-        let told = |found| Some(Beyond { at: 4, found, least: 4, most: 9, earlier: None });
-        assert_eq!((judge(3, 5, 8), judge(10, 5, 8)), (told(3), told(10)));
+        let expected = |found| Some(OutOfBounds { at: 4, found, least: 4, most: 9, earlier: None });
+        assert_eq!((judge(3, 5, 8), judge(10, 5, 8)), (expected(3), expected(10)));
         assert_eq!(judge(1, 4, 8), None, "what returns at the call overlaps with it");
         assert_eq!(judge(16, 10, 20), None, "and so does what is called at the return");
     }
@@ -134,7 +134,14 @@ mod tests {
             [adds, [op(Read(2), 1, Some(2)), op(Read(1), call, Some(9))]].concat()
         };
         let counter = Counter::default();
-        assert_eq!(beyond(&counter, &ops(1, 3)).and_then(|beyond| beyond.earlier), Some(2));
-        assert_eq!((beyond(&counter, &ops(1, 2)), beyond(&counter, &ops(-1, 3))), (None, None));
+        assert_eq!(
+            find_out_of_bounds(&counter, &ops(1, 3))
+                .and_then(|out_of_bounds| out_of_bounds.earlier),
+            Some(2)
+        );
+        assert_eq!(
+            (find_out_of_bounds(&counter, &ops(1, 2)), find_out_of_bounds(&counter, &ops(-1, 3))),
+            (None, None)
+        );
     }
 }

@@ -43,10 +43,10 @@ fn group(call: &ContainerCall) -> Option<i64> {
     }
 }
 
-fn suits(found: Found, there: Option<i64>) -> bool {
+fn matches_answer(found: Found, actual: Option<i64>) -> bool {
     match found {
-        Found::Value(value) => there == Some(value),
-        Found::Nothing => there.is_none(),
+        Found::Value(value) => actual == Some(value),
+        Found::Nothing => actual.is_none(),
         Found::Unknown => true,
     }
 }
@@ -62,9 +62,9 @@ impl Object for Stack {
         let top = state.pop();
         match call {
             Put(value) => Some(state.push(*value)),
-            Take(found) => suits(*found, top.map(|top| top.0))
+            Take(found) => matches_answer(*found, top.map(|top| top.0))
                 .then(|| top.map_or_else(List::default, |(_, below)| below.clone())),
-            Peek(found) => suits(*found, top.map(|top| top.0)).then(|| state.clone()),
+            Peek(found) => matches_answer(*found, top.map(|top| top.0)).then(|| state.clone()),
         }
     }
     fn observes(&self, call: &ContainerCall) -> bool {
@@ -92,8 +92,8 @@ impl Object for Queue {
     fn advance(&self, state: &mut VecDeque<i64>, call: &ContainerCall) -> bool {
         match call {
             Put(value) => state.push_back(*value),
-            Take(found) => return suits(*found, state.pop_front()),
-            Peek(found) => return suits(*found, state.front().copied()),
+            Take(found) => return matches_answer(*found, state.pop_front()),
+            Peek(found) => return matches_answer(*found, state.front().copied()),
         }
         true
     }
@@ -117,7 +117,7 @@ impl Object for Priority {
         vec![]
     }
     fn apply(&self, state: &Vec<i64>, call: &ContainerCall) -> Option<Vec<i64>> {
-        let turn = match self.smallest_first {
+        let next = match self.smallest_first {
             true => state.first(),
             false => state.last(),
         };
@@ -127,12 +127,12 @@ impl Object for Priority {
                 after.insert(state.partition_point(|other| other < value), *value);
                 Some(after)
             }
-            Take(found) => suits(*found, turn.copied()).then(|| {
+            Take(found) => matches_answer(*found, next.copied()).then(|| {
                 let from = usize::from(self.smallest_first && !state.is_empty());
                 let to = state.len() - usize::from(!self.smallest_first && !state.is_empty());
                 state[from..to].to_vec()
             }),
-            Peek(found) => suits(*found, turn.copied()).then(|| state.clone()),
+            Peek(found) => matches_answer(*found, next.copied()).then(|| state.clone()),
         }
     }
     fn observes(&self, call: &ContainerCall) -> bool {

@@ -38,10 +38,10 @@ impl List {
 
     /// Whether the list ends with these values.
     pub fn ends_with(&self, values: &[i64]) -> bool {
-        let mut own = self;
+        let mut rest = self;
         values.iter().rev().all(|value| {
-            own.pop().is_some_and(|(top, below)| {
-                own = below;
+            rest.pop().is_some_and(|(top, below)| {
+                rest = below;
                 top == *value
             })
         })
@@ -74,9 +74,9 @@ impl Hash for List {
 /// Drops the cells in a loop, since recursion would overflow the stack for a long list.
 impl Drop for List {
     fn drop(&mut self) {
-        let mut own = self.0.take();
-        while let Some(mut cell) = own.and_then(Rc::into_inner) {
-            own = cell.below.0.take();
+        let mut next = self.0.take();
+        while let Some(mut cell) = next.and_then(Rc::into_inner) {
+            next = cell.below.0.take();
         }
     }
 }

@@ -3,26 +3,28 @@
 mod bounds;
 mod calls;
 mod containers;
-mod lacking;
+mod deprecated;
+mod describe;
 mod list;
 mod log;
 mod numbers;
 mod registers;
-mod said;
 mod set;
+mod set_violation;
 mod sums;
 mod text;
 
-pub use bounds::{Beyond, beyond};
+pub use bounds::{OutOfBounds, find_out_of_bounds};
 pub use calls::{ContainerCall, Found, LogCall};
 pub use containers::{Container, Priority, Queue, Stack, judge_priority, judge_queue, judge_stack};
-pub use lacking::{Lacking, lacking};
+pub use deprecated::*;
+pub use describe::Describe;
 pub use log::{Log, judge_log};
 pub use numbers::{Counter, CounterCall, Mutex, MutexCall, Semaphore, SemaphoreCall};
 pub use registers::{Access, Registers, Rmw, RmwCall, judge_registers, judge_rmw};
-pub use said::Said;
 pub use set::{Set, SetCall, judge_set};
+pub use set_violation::{SetViolation, find_set_violation};
 #[cfg(test)]
 pub(super) use sums::judge_sums;
-pub use sums::{judge_counter, suits_counter};
+pub use sums::{decide_counter, judge_counter};
 pub use text::{Text, TextCall};

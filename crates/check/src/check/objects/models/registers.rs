@@ -164,13 +164,13 @@ pub fn judge_registers(
         for access in &op.call {
             let (Access::Write(key, value) | Access::Read(key, value)) = access;
             let (Some(part), Some(number)) = (parts.get(key), values.get(value)) else { continue };
-            let own = touches.entry(*part).or_default();
-            match (access, own.set.or(own.found)) {
-                (Access::Write(..), _) => own.set = Some(*number),
+            let touch = touches.entry(*part).or_default();
+            match (access, touch.set.or(touch.found)) {
+                (Access::Write(..), _) => touch.set = Some(*number),
                 (Access::Read(_, None), _) if registers.initial.is_some() => {}
-                (Access::Read(..), None) => own.found = Some(*number),
+                (Access::Read(..), None) => touch.found = Some(*number),
                 (Access::Read(..), Some(now)) if now == *number => {}
-                (Access::Read(..), Some(_)) => own.found = Some(NEVER),
+                (Access::Read(..), Some(_)) => touch.found = Some(NEVER),
             }
         }
         Joint { touches: touches.into_iter().collect(), others: None }

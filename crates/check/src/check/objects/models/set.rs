@@ -1,7 +1,7 @@
 //! A set of elements. Each element can be judged separately, unless the set is also read as a whole. The state is a
 //! sorted vector, O(size) per step.
 
-mod grown;
+mod grow_only;
 
 use std::collections::HashMap;
 
@@ -36,11 +36,12 @@ impl Object for Set {
         vec![]
     }
     fn apply(&self, state: &Vec<i64>, call: &SetCall) -> Option<Vec<i64>> {
-        let suits = |answer: &Option<bool>, truth| answer.is_none_or(|answer| answer == truth);
+        let matches_answer =
+            |answer: &Option<bool>, truth| answer.is_none_or(|answer| answer == truth);
         match call {
             SetCall::Add(element, new) => match state.binary_search(element) {
-                Ok(_) => suits(new, false).then(|| state.clone()),
-                Err(at) => suits(new, true).then(|| {
+                Ok(_) => matches_answer(new, false).then(|| state.clone()),
+                Err(at) => matches_answer(new, true).then(|| {
                     let mut after = Vec::with_capacity(state.len() + 1);
                     after.extend_from_slice(&state[..at]);
                     after.push(*element);
@@ -49,8 +50,10 @@ impl Object for Set {
                 }),
             },
             SetCall::Remove(element, new) => match state.binary_search(element) {
-                Ok(at) => suits(new, true).then(|| [&state[..at], &state[at + 1..]].concat()),
-                Err(_) => suits(new, false).then(|| state.clone()),
+                Ok(at) => {
+                    matches_answer(new, true).then(|| [&state[..at], &state[at + 1..]].concat())
+                }
+                Err(_) => matches_answer(new, false).then(|| state.clone()),
             },
             SetCall::Contains(element, is_in) => {
                 (state.binary_search(element).is_ok() == *is_in).then(|| state.clone())
@@ -91,9 +94,11 @@ pub fn judge_set(ops: &[Op<SetCall>], budget: &mut Budget) -> Answer {
     let is_read = ops.iter().any(|op| matches!(op.call, SetCall::All(_)));
     if !is_read {
         let set = Set { is_read };
-        return by_parts(ops, element, budget, |own, budget| search(&set, own, budget));
+        return by_parts(ops, element, budget, |element_ops, budget| {
+            search(&set, element_ops, budget)
+        });
     }
-    if let Some(answer) = grown::judge(ops) {
+    if let Some(answer) = grow_only::judge(ops) {
         return answer.proven(budget, |budget| prove(&Set { is_read }, ops, budget));
     }
     let mut parts: HashMap<i64, u32, foldhash::fast::FixedState> = HashMap::default();

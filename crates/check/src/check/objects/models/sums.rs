@@ -15,37 +15,39 @@ use std::rc::Rc;
 
 use foldhash::fast::RandomState;
 
-use super::{Counter, CounterCall, beyond};
+use super::{Counter, CounterCall, find_out_of_bounds};
 use crate::check::objects::prepared::{Event, InFlight, NONE, Prepared};
 use crate::check::objects::{Answer, Budget, Op, proof, search};
 
 /// Steps per operation for the general search, which runs first and usually suffices.
-const BRIEF: u64 = 50;
+const GENERAL_STEPS_PER_OP: u64 = 50;
 
 /// Maximum number of combinations tried for one sum.
-const WAYS: u32 = 1_000;
+const COMBINATIONS_MAX: u32 = 1_000;
 
 /// Maximum number of paths followed from the same position and sum that differ in the additions they used.
-const AGAIN: usize = 16;
+const REVISITS_MAX: usize = 16;
 
 /// Approximate size of a path in bytes.
-const NODE: usize = 200;
+const NODE_BYTES: usize = 200;
 
 /// Default memory limit for paths, in bytes (approximate).
 const MEMORY: usize = 448 << 20;
 
 /// Judges a counter.
 pub fn judge_counter(counter: &Counter, ops: &[Op<CounterCall>], budget: &mut Budget) -> Answer {
-    let brief = BRIEF.saturating_mul(ops.len() as u64).max(100 * BRIEF);
-    let mut own = if is_open(ops) { budget.up_to(brief) } else { *budget };
-    let given = own.steps;
-    let answer = search(counter, ops, &mut own);
-    budget.steps -= given - own.steps;
+    let general_steps =
+        GENERAL_STEPS_PER_OP.saturating_mul(ops.len() as u64).max(100 * GENERAL_STEPS_PER_OP);
+    let mut general_budget =
+        if has_mixed_unknown_amounts(ops) { budget.up_to(general_steps) } else { *budget };
+    let allowed = general_budget.steps;
+    let answer = search(counter, ops, &mut general_budget);
+    budget.steps -= allowed - general_budget.steps;
     if !matches!(answer, Answer::GaveUp(_)) {
         return answer;
     }
-    if let Some(beyond) = beyond(counter, ops) {
-        return Answer::No(beyond.at);
+    if let Some(out_of_bounds) = find_out_of_bounds(counter, ops) {
+        return Answer::No(out_of_bounds.at);
     }
     if budget.is_spent() {
         return answer;
@@ -54,7 +56,7 @@ pub fn judge_counter(counter: &Counter, ops: &[Op<CounterCall>], budget: &mut Bu
 }
 
 /// Like [`judge_counter`], but [`Answer::No`] does not necessarily name the first violation.
-pub fn suits_counter(counter: &Counter, ops: &[Op<CounterCall>], budget: &mut Budget) -> Answer {
+pub fn decide_counter(counter: &Counter, ops: &[Op<CounterCall>], budget: &mut Budget) -> Answer {
     match decide(counter, ops, budget) {
         Some(Ok(())) => Answer::Yes,
         Some(Err(at)) => Answer::No(at),
@@ -69,16 +71,16 @@ fn decide(
     ops: &[Op<CounterCall>],
     budget: &mut Budget,
 ) -> Option<Result<(), usize>> {
-    let of = Prepared::of(counter, ops).ok()?;
-    let mut sums = Sums::of(ops, &of)?;
+    let prepared = Prepared::new(counter, ops).ok()?;
+    let mut sums = Sums::new(ops, &prepared)?;
     if sums.is_broken(counter, budget)? {
         return Some(Err(sums.deepest.1));
     }
-    sums.suits(counter, budget)?.then_some(Ok(()))
+    sums.find_order(counter, budget)?.then_some(Ok(()))
 }
 
 /// Whether there are unknown additions of different amounts.
-fn is_open(ops: &[Op<CounterCall>]) -> bool {
+fn has_mixed_unknown_amounts(ops: &[Op<CounterCall>]) -> bool {
     let mut unknown =
         ops.iter().filter(|op| op.returned.is_none()).filter_map(|op| match op.call {
             CounterCall::Add(by) if by != 0 => Some(by),
@@ -102,14 +104,15 @@ pub(in crate::check::objects) fn judge_sums(
     returns.sort_unstable();
     let mut is_broken = |place: usize| {
         let end = returns[place];
-        let begun = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
+        let invoked_ops = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
         let until = |(at, op): (usize, &Op<_>)| Op {
             returned: op.returned.filter(|t| (*t, at) <= end),
             ..*op
         };
-        let begun: Vec<Op<_>> = begun.map(until).collect();
-        let Ok(of) = Prepared::of(counter, &begun) else { return false };
-        let broken = Sums::of(&begun, &of).and_then(|mut sums| sums.is_broken(counter, budget));
+        let invoked_ops: Vec<Op<_>> = invoked_ops.map(until).collect();
+        let Ok(prepared) = Prepared::new(counter, &invoked_ops) else { return false };
+        let broken =
+            Sums::new(&invoked_ops, &prepared).and_then(|mut sums| sums.is_broken(counter, budget));
         broken == Some(true)
     };
     // An illegal prefix stays illegal, so the first one can be found by bisection. It is usually close to the last
@@ -152,17 +155,17 @@ struct Node {
 }
 
 /// By event, sum and settled operations: the unknown additions that earlier paths had used there.
-type Seen = HashMap<(u32, i64, u64), Vec<Rc<Vec<usize>>>, RandomState>;
+type Visited = HashMap<(u32, i64, u64), Vec<Rc<Vec<usize>>>, RandomState>;
 
 struct Sums<'a> {
     ops: &'a [Op<CounterCall>],
-    of: &'a Prepared,
+    prepared: &'a Prepared,
     /// The classes of unknown additions, the largest amount first.
     classes: Vec<(i64, usize)>,
     /// Whether a sum was out of reach only because earlier steps had used the additions it needs.
-    lacked: bool,
+    ran_out: bool,
     /// Assumes an unlimited supply of unknown additions. If the search then fails, the history is illegal.
-    endless: bool,
+    unlimited: bool,
     /// The latest return that was reached: its event and its operation.
     deepest: (u32, usize),
 }
@@ -178,78 +181,79 @@ struct Return<'a> {
 }
 
 impl<'a> Sums<'a> {
-    fn of(ops: &'a [Op<CounterCall>], of: &'a Prepared) -> Option<Sums<'a>> {
+    fn new(ops: &'a [Op<CounterCall>], prepared: &'a Prepared) -> Option<Sums<'a>> {
         let amount = |op: &Op<CounterCall>| match op.call {
             CounterCall::Add(by) => u64::try_from(by).ok(),
             CounterCall::Read(value) => value.checked_abs().map(|_| 0),
             CounterCall::AddAndGet(..) => None,
         };
         let all = ops.iter().try_fold(0_u64, |all, op| all.checked_add(amount(op)?))?;
-        let slots = of.flights.iter().map(|flight| flight.slot).max().unwrap_or(0);
+        let slots = prepared.flights.iter().map(|flight| flight.slot).max().unwrap_or(0);
         if all > i64::MAX as u64 / 4 || slots >= u64::BITS {
             return None;
         }
-        let by = |class: usize| match ops[of.classes[class].op as usize].call {
+        let by = |class: usize| match ops[prepared.classes[class].op as usize].call {
             CounterCall::Add(by) => by,
             _ => 0,
         };
-        let mut classes: Vec<(i64, usize)> = (0..of.classes.len()).map(|c| (by(c), c)).collect();
+        let mut classes: Vec<(i64, usize)> =
+            (0..prepared.classes.len()).map(|c| (by(c), c)).collect();
         classes.sort_unstable_by_key(|(by, _)| Reverse(*by));
-        Some(Sums { ops, of, classes, lacked: false, endless: false, deepest: (0, 0) })
+        Some(Sums { ops, prepared, classes, ran_out: false, unlimited: false, deepest: (0, 0) })
     }
 
     /// Whether the history is illegal even with an unlimited supply of unknown additions.
     fn is_broken(&mut self, counter: &Counter, budget: &mut Budget) -> Option<bool> {
-        self.endless = true;
-        let suits = self.search(counter, budget)?;
-        self.endless = false;
-        Some(!suits)
+        self.unlimited = true;
+        let has_order = self.search(counter, budget)?;
+        self.unlimited = false;
+        Some(!has_order)
     }
 
     /// Whether a linearization is found. If unknown additions ran out in the first search, a second one follows more
     /// paths.
-    fn suits(&mut self, counter: &Counter, budget: &mut Budget) -> Option<bool> {
+    fn find_order(&mut self, counter: &Counter, budget: &mut Budget) -> Option<bool> {
         let found = self.search(counter, budget)?;
-        if found || !self.lacked { Some(found) } else { self.search(counter, budget) }
+        if found || !self.ran_out { Some(found) } else { self.search(counter, budget) }
     }
 
     /// Whether a linearization is found. If two paths reach the same position and sum with different unknown
     /// additions, only the first one is followed, unless additions are known to run out.
     fn search(&mut self, counter: &Counter, budget: &mut Budget) -> Option<bool> {
-        let most = budget.bytes(MEMORY) / NODE;
+        let most = budget.bytes(MEMORY) / NODE_BYTES;
         let used = Rc::new(vec![0; self.classes.len()]);
         let (event, settled, taken, cost, rest) = (0, 0, vec![], 0, false);
         let sum = counter.initial;
         let mut waiting = vec![Node { event, sum, settled, used, before: 0, taken, cost, rest }];
-        let mut seen = Seen::default();
-        let mut ways: Vec<(usize, Vec<u32>)> = vec![(0, vec![])];
+        let mut seen = Visited::default();
+        let mut paths: Vec<(usize, Vec<u32>)> = vec![(0, vec![])];
         while let Some(mut node) = waiting.pop() {
             match self.walk(&mut node) {
-                Walk::Stands if node.rest => {}
-                Walk::Lost => continue,
-                Walk::Ended if self.endless => return Some(true),
+                Walk::AtReturn if node.rest => {}
+                Walk::Overshot => continue,
+                Walk::Ended if self.unlimited => return Some(true),
                 Walk::Ended => {
-                    let order = told(&ways, node);
+                    let order = order_of_path(&paths, node);
                     return proof::holds(counter, self.ops, &order).then_some(true);
                 }
-                Walk::Stands => {
+                Walk::AtReturn => {
                     let seen = seen.entry((node.event, node.sum, node.settled)).or_default();
-                    let no_more = |used: &Rc<Vec<usize>>| {
+                    let used_no_more = |used: &Rc<Vec<usize>>| {
                         used.iter().zip(&*node.used).all(|(before, now)| before <= now)
                     };
-                    let again = if self.lacked && !self.endless { AGAIN } else { 1 };
-                    if seen.len() >= again || seen.iter().any(no_more) {
+                    let revisits = if self.ran_out && !self.unlimited { REVISITS_MAX } else { 1 };
+                    if seen.len() >= revisits || seen.iter().any(used_no_more) {
                         continue;
                     }
                     seen.push(Rc::clone(&node.used));
                 }
             }
-            if waiting.len() + ways.len() > most || budget.is_spent() {
+            if waiting.len() + paths.len() > most || budget.is_spent() {
                 return None;
             }
             if !node.rest {
-                ways.push((node.before, std::mem::take(&mut node.taken)));
-                node.before = ways.len() - 1;
+                paths.push((node.before, std::mem::take(&mut node.taken)));
+                node.before = paths.len() - 1;
             }
             let mut next = budget.slice(u64::MAX, |steps| self.after(&node, steps))?;
             // The most promising node must be last, since nodes are taken from the end.
@@ -265,22 +269,24 @@ impl<'a> Sums<'a> {
 
     /// Advances until a decision is needed.
     fn walk(&self, node: &mut Node) -> Walk {
-        while let Some(event) = self.of.events.get(node.event as usize) {
+        while let Some(event) = self.prepared.events.get(node.event as usize) {
             match event {
                 Event::Call(flight) => {
-                    let own = 1 << flight.slot;
-                    node.settled &= !own;
+                    let slot_bit = 1 << flight.slot;
+                    node.settled &= !slot_bit;
                     match self.ops[flight.op as usize].call {
-                        CounterCall::Read(value) if value < node.sum => return Walk::Lost,
+                        CounterCall::Read(value) if value < node.sum => return Walk::Overshot,
                         CounterCall::Read(value) if value > node.sum => {}
                         CounterCall::Add(by) if by != 0 => {}
                         _ => {
-                            node.settled |= own;
+                            node.settled |= slot_bit;
                             node.taken.push(flight.op);
                         }
                     }
                 }
-                Event::Return { slot, .. } if node.settled >> slot & 1 == 0 => return Walk::Stands,
+                Event::Return { slot, .. } if node.settled >> slot & 1 == 0 => {
+                    return Walk::AtReturn;
+                }
                 Event::Return { slot, .. } => node.settled &= !(1 << slot),
             }
             node.event += 1;
@@ -291,12 +297,13 @@ impl<'a> Sums<'a> {
     /// The continuations past the return of this node: those without unknown additions, or the others if `rest` is
     /// set. `None`: there are too many.
     fn after(&mut self, node: &Node, steps: &mut u64) -> Option<Vec<Node>> {
-        let Some(Event::Return { slot, op, from, to }) = self.of.events.get(node.event as usize)
+        let Some(Event::Return { slot, op, from, to }) =
+            self.prepared.events.get(node.event as usize)
         else {
             return Some(vec![]);
         };
         self.deepest = self.deepest.max((node.event, *op as usize));
-        let flights = &self.of.flights[*from as usize..*to as usize];
+        let flights = &self.prepared.flights[*from as usize..*to as usize];
         let is_open = |flight: &&InFlight| node.settled >> flight.slot & 1 == 0;
         let reads = flights.iter().filter(is_open).filter_map(|flight| {
             match self.ops[flight.op as usize].call {
@@ -307,7 +314,7 @@ impl<'a> Sums<'a> {
         let mut reads: Vec<_> = reads.collect();
         reads.sort_unstable_by_key(|(value, flight)| (*value, flight.op));
         let called = |(by, class): &(i64, usize)| {
-            let since = &self.of.classes[*class].since;
+            let since = &self.prepared.classes[*class].since;
             (*by, since.partition_point(|since| *since <= node.event), *class)
         };
         let unknown = match node.rest {
@@ -317,7 +324,7 @@ impl<'a> Sums<'a> {
         let at = Return { slot: *slot, flights, reads, unknown };
         let (used, taken) = (Rc::clone(&node.used), vec![]);
         let mut next = vec![];
-        self.rise(&at, Node { used, taken, cost: 0, ..*node }, steps, &mut next)?;
+        self.advance_sum(&at, Node { used, taken, cost: 0, ..*node }, steps, &mut next)?;
         next.retain(|after| node.rest == (after.cost > 0));
         next.iter_mut().for_each(|after| after.rest = false);
         Some(next)
@@ -325,7 +332,7 @@ impl<'a> Sums<'a> {
 
     /// Applies the returning addition at once if that skips no pending read. Also advances to the next value to be
     /// read, and continues there.
-    fn rise(
+    fn advance_sum(
         &mut self,
         at: &Return,
         node: Node,
@@ -334,20 +341,20 @@ impl<'a> Sums<'a> {
     ) -> Option<()> {
         let open = |slot: u32| node.settled >> slot & 1 == 0;
         let due = at.reads.iter().find(|(_, flight)| open(flight.slot)).map(|(value, _)| *value);
-        let own = at.flights.first()?;
-        if let CounterCall::Add(by) = self.ops[own.op as usize].call
+        let returning = at.flights.first()?;
+        if let CounterCall::Add(by) = self.ops[returning.op as usize].call
             && due.is_none_or(|due| due >= node.sum + by)
         {
             let mut taken = node.taken.clone();
-            taken.push(own.op);
-            let (sum, settled) = (node.sum + by, node.settled | 1 << own.slot);
+            taken.push(returning.op);
+            let (sum, settled) = (node.sum + by, node.settled | 1 << returning.slot);
             let used = Rc::clone(&node.used);
             next.push(self.read(at, Node { sum, settled, used, taken, ..node }));
         }
         let Some(due) = due else { return Some(()) };
-        let mut ways = vec![];
-        self.known(at, &node, (0, due - node.sum, 0), steps, &mut ways)?;
-        for (chosen, rest) in ways {
+        let mut subsets = vec![];
+        self.known(at, &node, (0, due - node.sum, 0), steps, &mut subsets)?;
+        for (chosen, rest) in subsets {
             let Some((used, unknown)) = self.unknown(&at.unknown, &node.used, rest) else {
                 continue;
             };
@@ -361,7 +368,7 @@ impl<'a> Sums<'a> {
             let after = Node { sum: due, settled, used, taken, cost, ..node };
             let after = self.read(at, after);
             match after.settled >> at.slot & 1 {
-                0 => self.rise(at, after, steps, next)?,
+                0 => self.advance_sum(at, after, steps, next)?,
                 _ => next.push(after),
             }
         }
@@ -390,13 +397,13 @@ impl<'a> Sums<'a> {
         steps: &mut u64,
         found: &mut Vec<(u64, i64)>,
     ) -> Option<()> {
-        let (place, lacking, chosen) = so_far;
+        let (place, missing, chosen) = so_far;
         let Some(flight) = at.flights.get(place) else {
             // Every set counts as a step, useful or not: with many operations in flight, there are too many sets to
             // try them all.
             *steps = steps.checked_sub(1)?;
-            if lacking == 0 || node.rest {
-                found.push((chosen, lacking));
+            if missing == 0 || node.rest {
+                found.push((chosen, missing));
             }
             return Some(());
         };
@@ -405,13 +412,13 @@ impl<'a> Sums<'a> {
         };
         if let CounterCall::Add(by) = self.ops[flight.op as usize].call
             && node.settled >> flight.slot & 1 == 0
-            && by <= lacking
+            && by <= missing
             && (flight.same == NONE || has(flight.same))
         {
-            let with = (place + 1, lacking - by, chosen | 1 << place);
+            let with = (place + 1, missing - by, chosen | 1 << place);
             self.known(at, node, with, steps, found)?;
         }
-        self.known(at, node, (place + 1, lacking, chosen), steps, found)
+        self.known(at, node, (place + 1, missing, chosen), steps, found)
     }
 
     /// Finds unused unknown additions with this total, among those called so far.
@@ -424,27 +431,28 @@ impl<'a> Sums<'a> {
         if sum == 0 {
             return Some((Rc::clone(used), vec![]));
         }
-        if self.endless {
+        if self.unlimited {
             let all = called.iter().map(|(by, count, _)| (*by, *count)).collect::<Vec<_>>();
-            let (mut taken, mut ways) = (vec![0; called.len()], WAYS);
-            let comes = comes_to(sum, &all, &mut taken, &mut ways) || ways == 0;
-            return comes.then(|| (Rc::clone(used), vec![]));
+            let (mut taken, mut attempts) = (vec![0; called.len()], COMBINATIONS_MAX);
+            let is_reachable =
+                find_combination(sum, &all, &mut taken, &mut attempts) || attempts == 0;
+            return is_reachable.then(|| (Rc::clone(used), vec![]));
         }
         let left = called.iter().map(|(by, count, class)| (*by, count - used[*class]));
         let (left, mut taken) = (left.collect::<Vec<_>>(), vec![0; called.len()]);
-        if !comes_to(sum, &left, &mut taken, &mut { WAYS }) {
+        if !find_combination(sum, &left, &mut taken, &mut { COMBINATIONS_MAX }) {
             let all = called.iter().map(|(by, count, _)| (*by, *count));
-            let mut ways = WAYS;
-            self.lacked = self.lacked
-                || comes_to(sum, &all.collect::<Vec<_>>(), &mut taken, &mut ways)
-                || ways == 0;
+            let mut attempts = COMBINATIONS_MAX;
+            self.ran_out = self.ran_out
+                || find_combination(sum, &all.collect::<Vec<_>>(), &mut taken, &mut attempts)
+                || attempts == 0;
             return None;
         }
         let (mut used, mut ops) = (Vec::clone(used), vec![]);
         for ((_, class), count) in self.classes.iter().zip(taken) {
             let from = used[*class];
             used[*class] += count;
-            ops.extend(&self.of.classes[*class].ops[from..from + count]);
+            ops.extend(&self.prepared.classes[*class].ops[from..from + count]);
         }
         Some((Rc::new(used), ops))
     }
@@ -454,17 +462,17 @@ impl<'a> Sums<'a> {
 enum Walk {
     Ended,
     /// The sum exceeds the value of a pending read.
-    Lost,
+    Overshot,
     /// The returning operation has not taken effect.
-    Stands,
+    AtReturn,
 }
 
 /// All operations that took effect along a path.
-fn told(ways: &[(usize, Vec<u32>)], last: Node) -> Vec<usize> {
+fn order_of_path(paths: &[(usize, Vec<u32>)], last: Node) -> Vec<usize> {
     let mut parts = vec![&last.taken];
     let mut before = last.before;
     while before > 0 {
-        let (earlier, taken) = &ways[before];
+        let (earlier, taken) = &paths[before];
         parts.push(taken);
         before = *earlier;
     }
@@ -472,16 +480,21 @@ fn told(ways: &[(usize, Vec<u32>)], last: Node) -> Vec<usize> {
 }
 
 /// Finds how many additions of each amount result in this sum. The amounts are in descending order.
-fn comes_to(sum: i64, there: &[(i64, usize)], taken: &mut [usize], ways: &mut u32) -> bool {
-    let (Some(((by, count), others)), Some((own, rest))) =
-        (there.split_first(), taken.split_first_mut())
+fn find_combination(
+    sum: i64,
+    available: &[(i64, usize)],
+    taken: &mut [usize],
+    attempts: &mut u32,
+) -> bool {
+    let (Some(((by, count), others)), Some((first_taken, rest))) =
+        (available.split_first(), taken.split_first_mut())
     else {
         return sum == 0;
     };
     let most = usize::try_from(sum / by).unwrap_or(usize::MAX).min(*count);
     (0..=most).rev().any(|n| {
-        *own = n;
-        *ways = ways.saturating_sub(1);
-        *ways > 0 && comes_to(sum - by * n as i64, others, rest, ways)
+        *first_taken = n;
+        *attempts = attempts.saturating_sub(1);
+        *attempts > 0 && find_combination(sum - by * n as i64, others, rest, attempts)
     })
 }

@@ -12,7 +12,7 @@ pub(super) struct Cover {
 
 impl Cover {
     /// Builds the tree from the change of the count at each position.
-    pub fn of(changes: &[i32]) -> Cover {
+    pub fn new(changes: &[i32]) -> Cover {
         let size = changes.len().next_power_of_two();
         let (mut least, mut now) = (vec![i32::MAX / 2; 2 * size], 0);
         for (at, change) in changes.iter().enumerate() {
@@ -41,8 +41,8 @@ impl Cover {
             left /= 2;
             right /= 2;
         }
-        self.sum_up(first);
-        self.sum_up(last);
+        self.update_ancestors(first);
+        self.update_ancestors(last);
     }
 
     fn add(&mut self, node: usize, by: i32) {
@@ -52,7 +52,7 @@ impl Cover {
         }
     }
 
-    fn sum_up(&mut self, mut node: usize) {
+    fn update_ancestors(&mut self, mut node: usize) {
         while node > 1 {
             node /= 2;
             let below = self.least[2 * node].min(self.least[2 * node + 1]);
@@ -144,7 +144,7 @@ mod tests {
             state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (state >> 33) as u32 % n
         };
-        let mut cover = Cover::of(&vec![0; places as usize]);
+        let mut cover = Cover::new(&vec![0; places as usize]);
         let mut latest = Latest::new(places as usize);
         let (mut counts, mut numbers) = (vec![0; places as usize], vec![0; places as usize]);
         let mut open = vec![];

@@ -40,7 +40,7 @@ pub(super) struct Elements {
 
 /// The times of an element within a [`View`].
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Shown {
+pub(super) struct ElementTimes {
     pub put: Span,
     pub take: Span,
     /// The range of its peeks in [`View::peeks`].
@@ -51,14 +51,14 @@ pub(super) struct Shown {
 /// elements that are never taken are taken at it.
 pub(super) struct View {
     pub events: u32,
-    pub elements: Vec<Shown>,
+    pub elements: Vec<ElementTimes>,
     pub peeks: Vec<Span>,
     pub empties: Vec<Span>,
 }
 
 impl Elements {
     /// Returns `None` if a value is put more than once, or if a take that returned has an unknown value.
-    pub fn of(ops: &[Op<ContainerCall>], smallest_first: bool) -> Option<Elements> {
+    pub fn new(ops: &[Op<ContainerCall>], smallest_first: bool) -> Option<Elements> {
         let mut spans = vec![(NEVER, NEVER); ops.len()];
         let mut returns = Vec::with_capacity(ops.len());
         let order = events(ops);
@@ -124,11 +124,11 @@ impl Elements {
             }
         }
         elements.unknown.sort_unstable();
-        elements.put_in_order(smallest_first);
+        elements.sort_by_priority(smallest_first);
         Some(elements)
     }
 
-    fn put_in_order(&mut self, smallest_first: bool) {
+    fn sort_by_priority(&mut self, smallest_first: bool) {
         let mut order: Vec<u32> = (0..self.all.len() as u32).collect();
         order.sort_unstable_by_key(|at| self.all[*at as usize].value);
         if !smallest_first {
@@ -157,7 +157,7 @@ impl Elements {
         let mut peeks = self.peeks.iter().peekable();
         for (place, element) in self.all.iter().enumerate() {
             let from = view.peeks.len() as u32;
-            while let Some((_, span)) = peeks.next_if(|(of, _)| *of as usize == place) {
+            while let Some((_, span)) = peeks.next_if(|(owner, _)| *owner as usize == place) {
                 view.peeks.extend((span.1 < events).then_some(*span));
             }
             let to = view.peeks.len() as u32;
@@ -166,8 +166,8 @@ impl Elements {
                 Some(_) if element.second_take < events => return None,
                 Some(known) if known.1 < events => known,
                 _ => {
-                    let may_be = if lenient { first_unknown } else { NEVER };
-                    (element.first_call.min(may_be).min(events), events + 1)
+                    let unknown_call = if lenient { first_unknown } else { NEVER };
+                    (element.first_call.min(unknown_call).min(events), events + 1)
                 }
             };
             let is_found = take.1 < events || from < to;
@@ -180,12 +180,12 @@ impl Elements {
             if put.1 > events && !is_found {
                 continue;
             }
-            let looks = view.peeks.get(from as usize..to as usize).unwrap_or_default();
-            let is_early = |look: &Span| look.1 < put.0 || take.1 < look.0;
-            if take.1 < put.0 || looks.iter().any(is_early) {
+            let element_peeks = view.peeks.get(from as usize..to as usize).unwrap_or_default();
+            let is_early = |peek: &Span| peek.1 < put.0 || take.1 < peek.0;
+            if take.1 < put.0 || element_peeks.iter().any(is_early) {
                 return None;
             }
-            view.elements.push(Shown { put, take, peeks: (from, to) });
+            view.elements.push(ElementTimes { put, take, peeks: (from, to) });
         }
         view.empties.extend(self.empties.iter().filter(|span| span.1 < events));
         Some(view)
@@ -194,7 +194,7 @@ impl Elements {
 
 impl View {
     /// The peeks that found this element.
-    pub fn looks(&self, element: &Shown) -> &[Span] {
+    pub fn peeks_of(&self, element: &ElementTimes) -> &[Span] {
         self.peeks.get(element.peeks.0 as usize..element.peeks.1 as usize).unwrap_or_default()
     }
 }

@@ -14,13 +14,13 @@ use std::collections::{BinaryHeap, HashMap};
 
 use foldhash::fast::RandomState;
 
-use super::{Partly, Verdict, first_broken};
+use super::{PrefixVerdict, Verdict, first_broken};
 use crate::check::objects::models::LogCall;
 use crate::check::objects::{NEVER, Op, spans};
 
 /// A violation. Operations are given by their index in the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wrong {
+pub enum LogViolation {
     /// A read returned this value, but no append of it had been called.
     Invented { read: usize, value: i64 },
     /// The operation reported this position, but there were fewer appends.
@@ -38,47 +38,47 @@ pub enum Wrong {
 }
 
 /// The reason why no order was found.
-enum Why {
-    Wrong(Wrong),
+enum Failure {
+    LogViolation(LogViolation),
     /// A value is appended more than once.
     Repeated,
 }
 
-impl From<Wrong> for Why {
-    fn from(wrong: Wrong) -> Why {
-        Why::Wrong(wrong)
+impl From<LogViolation> for Failure {
+    fn from(violation: LogViolation) -> Failure {
+        Failure::LogViolation(violation)
     }
 }
 
 /// Judges a log.
 pub fn judge(ops: &[Op<LogCall>]) -> Verdict {
     let history = History { ops, spans: spans(ops) };
-    match history.partly(NEVER) {
-        Partly::Suits => return Verdict::Linearizable,
-        Partly::Undecided => return Verdict::Undecided,
-        Partly::Broken => {}
+    match history.judge_prefix(NEVER) {
+        PrefixVerdict::Legal => return Verdict::Linearizable,
+        PrefixVerdict::Undecided => return Verdict::Undecided,
+        PrefixVerdict::Broken => {}
     }
     let ends = history.spans.iter().enumerate().map(|(at, span)| (span.1, at));
     let mut returns: Vec<(u32, usize)> = ends.filter(|(end, _)| *end != NEVER).collect();
     returns.sort_unstable();
-    let until = |number: usize| history.partly(returns[number].0 + 1);
+    let until = |number: usize| history.judge_prefix(returns[number].0 + 1);
     let (first, exact) = first_broken(returns.len(), until);
     Verdict::Broken { at: returns.get(first).map_or(0, |r| r.1), exact }
 }
 
 /// The violation up to the return of this operation.
-pub fn wrong(ops: &[Op<LogCall>], at: usize) -> Option<Wrong> {
+pub fn find_violation(ops: &[Op<LogCall>], at: usize) -> Option<LogViolation> {
     let history = History { ops, spans: spans(ops) };
     let until = history.spans.get(at)?.1.saturating_add(1);
-    match history.fits(until, true) {
-        Err(Why::Wrong(wrong)) => Some(wrong),
+    match history.length_bounds(until, true) {
+        Err(Failure::LogViolation(violation)) => Some(violation),
         _ => None,
     }
 }
 
 /// A linearization. Returns `None` if none exists or values are appended more than once.
 pub fn order(ops: &[Op<LogCall>]) -> Option<Vec<usize>> {
-    let mut bound = History { ops, spans: spans(ops) }.fits(NEVER, true).ok()?;
+    let mut bound = History { ops, spans: spans(ops) }.length_bounds(NEVER, true).ok()?;
     // Operations that found nothing take effect as early as possible.
     let mut by_return: Vec<(u32, u32)> = bound.iter().map(|b| (b.span.1, b.least)).collect();
     by_return.sort_unstable();
@@ -115,65 +115,65 @@ struct History<'a> {
 type Appended = HashMap<i64, (usize, Option<usize>), RandomState>;
 
 /// The known contents of the log.
-struct Known {
+struct Contents {
     appended: Appended,
     /// By position: the value, and the first operation that revealed it. There are as many positions as appends.
     values: Vec<Option<(i64, usize)>>,
 }
 
-impl Known {
-    fn tell(&mut self, by: usize, place: usize, value: i64) -> Result<(), Wrong> {
-        let there = self.values.get_mut(place).ok_or(Wrong::Beyond { by, place })?;
-        match *there {
+impl Contents {
+    fn claim(&mut self, by: usize, place: usize, value: i64) -> Result<(), LogViolation> {
+        let slot = self.values.get_mut(place).ok_or(LogViolation::Beyond { by, place })?;
+        match *slot {
             Some((known, _)) if known == value => return Ok(()),
-            Some((_, one)) => return Err(Wrong::Differ { one, other: by, place }),
+            Some((_, one)) => return Err(LogViolation::Differ { one, other: by, place }),
             None => {}
         }
-        let invented = Wrong::Invented { read: by, value };
+        let invented = LogViolation::Invented { read: by, value };
         let append = self.appended.get_mut(&value).ok_or(invented)?;
         if let Some(other) = append.1 {
             let one = self.values[other].map_or(by, |(_, one)| one);
-            return Err(Wrong::Twice { one, other: by, value });
+            return Err(LogViolation::Twice { one, other: by, value });
         }
-        (append.1, *there) = (Some(place), Some((value, by)));
+        (append.1, *slot) = (Some(place), Some((value, by)));
         Ok(())
     }
 }
 
 impl History<'_> {
     /// The operations that were called within the first `events` events. Later returns are replaced by [`NEVER`].
-    fn begun(&self, events: u32) -> impl Iterator<Item = (usize, &LogCall, (u32, u32))> {
+    fn invoked_within(&self, events: u32) -> impl Iterator<Item = (usize, &LogCall, (u32, u32))> {
         let all = self.ops.iter().zip(&self.spans).enumerate();
         all.filter(move |(_, (_, span))| span.0 < events).map(move |(at, (op, span))| {
             (at, &op.call, (span.0, if span.1 < events { span.1 } else { NEVER }))
         })
     }
 
-    fn partly(&self, events: u32) -> Partly {
-        match self.fits(events, true) {
-            Ok(_) => Partly::Suits,
-            Err(Why::Repeated) => Partly::Undecided,
+    fn judge_prefix(&self, events: u32) -> PrefixVerdict {
+        match self.length_bounds(events, true) {
+            Ok(_) => PrefixVerdict::Legal,
+            Err(Failure::Repeated) => PrefixVerdict::Undecided,
             // The prefix is illegal only if it also has no linearization with pending appends at any position.
-            Err(Why::Wrong(_)) => match self.fits(events, false) {
-                Err(Why::Wrong(_)) => Partly::Broken,
-                _ => Partly::Undecided,
+            Err(Failure::LogViolation(_)) => match self.length_bounds(events, false) {
+                Err(Failure::LogViolation(_)) => PrefixVerdict::Broken,
+                _ => PrefixVerdict::Undecided,
             },
         }
     }
 
     /// The range of lengths for each operation; those that need not have happened are left out. If `settled`,
     /// pending appends have the position that they reported later.
-    fn fits(&self, events: u32, settled: bool) -> Result<Vec<Bound>, Why> {
+    fn length_bounds(&self, events: u32, settled: bool) -> Result<Vec<Bound>, Failure> {
         let mut known = self.appends(events)?;
         let (mut bound, longest) = (vec![], known.values.len());
-        for (op, call, span) in self.begun(events).filter(|(.., span)| span.1 != NEVER) {
+        for (op, call, span) in self.invoked_within(events).filter(|(.., span)| span.1 != NEVER) {
             match call {
                 LogCall::Append(value, place) => {
-                    place.map_or(Ok(()), |place| known.tell(op, place, *value))?;
+                    place.map_or(Ok(()), |place| known.claim(op, place, *value))?;
                 }
                 LogCall::From(from, values) => {
-                    for (behind, value) in values.iter().enumerate() {
-                        known.tell(op, from.saturating_add(behind), *value)?;
+                    for (following, value) in values.iter().enumerate() {
+                        known.claim(op, from.saturating_add(following), *value)?;
                     }
                     let most = 2 * (from.saturating_add(values.len())).min(longest) as u32;
                     let least = if values.is_empty() { 0 } else { most };
@@ -183,17 +183,19 @@ impl History<'_> {
         }
         let length = known.values.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
         let mut free = vec![];
-        for (op, call, span) in self.begun(events) {
+        for (op, call, span) in self.invoked_within(events) {
             let LogCall::Append(value, answer) = call else { continue };
             let place = known.appended.get(value).and_then(|(_, place)| *place);
             let answer = answer.filter(|_| span.1 == NEVER);
             let is_open = |at: usize| at < length && known.values[at].is_none();
             let is_open = answer.is_some_and(is_open);
             match (place, answer) {
-                (None, Some(answer)) if settled && is_open => known.tell(op, answer, *value)?,
+                (None, Some(answer)) if settled && is_open => known.claim(op, answer, *value)?,
                 (None, Some(_)) if settled => {}
                 (None, _) => free.push((span, op)),
-                (Some(place), Some(answer)) if place != answer => known.tell(op, answer, *value)?,
+                (Some(place), Some(answer)) if place != answer => {
+                    known.claim(op, answer, *value)?
+                }
                 _ => {}
             }
         }
@@ -206,21 +208,21 @@ impl History<'_> {
             let at = 2 * place as u32 + 1;
             bound.push(Bound { op, span, least: at, most: at });
         }
-        let limits = Limits::of(&bound, longest)?;
+        let limits = Limits::new(&bound, longest)?;
         limits.place(free, &known.values[..length], &mut bound)?;
         Ok(bound)
     }
 
-    fn appends(&self, events: u32) -> Result<Known, Why> {
+    fn appends(&self, events: u32) -> Result<Contents, Failure> {
         let mut appended = Appended::default();
-        for (at, call, _) in self.begun(events) {
+        for (at, call, _) in self.invoked_within(events) {
             if let LogCall::Append(value, _) = call
                 && appended.insert(*value, (at, None)).is_some()
             {
-                return Err(Why::Repeated);
+                return Err(Failure::Repeated);
             }
         }
-        Ok(Known { values: vec![None; appended.len()], appended })
+        Ok(Contents { values: vec![None; appended.len()], appended })
     }
 }
 
@@ -234,7 +236,7 @@ struct Limits {
 }
 
 impl Limits {
-    fn of(bound: &[Bound], longest: usize) -> Result<Limits, Wrong> {
+    fn new(bound: &[Bound], longest: usize) -> Result<Limits, LogViolation> {
         let lengths = 2 * longest + 3;
         let (mut longer, mut shorter) = (vec![(NEVER, 0); lengths], vec![(0, usize::MAX); lengths]);
         for one in bound {
@@ -256,7 +258,7 @@ impl Limits {
         match bound.iter().filter(shrunk).min_by_key(|one| one.span.1) {
             Some(one) => {
                 let earlier = longer[one.most as usize + 1].1;
-                Err(Wrong::Shrunk { earlier, later: one.op })
+                Err(LogViolation::Shrunk { earlier, later: one.op })
             }
             None => Ok(Limits { longer, shorter }),
         }
@@ -268,9 +270,9 @@ impl Limits {
         mut free: Vec<((u32, u32), usize)>,
         values: &[Option<(i64, usize)>],
         bound: &mut Vec<Bound>,
-    ) -> Result<(), Wrong> {
+    ) -> Result<(), LogViolation> {
         free.sort_unstable();
-        let (mut free, mut there) = (free.into_iter().peekable(), BinaryHeap::new());
+        let (mut free, mut candidates) = (free.into_iter().peekable(), BinaryHeap::new());
         let mut place = 0;
         loop {
             if values.get(place).is_some_and(Option::is_some) {
@@ -280,17 +282,18 @@ impl Limits {
             let at = 2 * place as u32 + 1;
             let end = self.longer[at as usize + 1].0;
             while let Some((span, op)) = free.next_if(|(span, _)| span.0 < end) {
-                there.push(Reverse((span.1, op, span.0)));
+                candidates.push(Reverse((span.1, op, span.0)));
             }
             let is_behind = place >= values.len();
-            let next = there.pop().filter(|Reverse((end, ..))| !is_behind || *end != NEVER);
+            let next = candidates.pop().filter(|Reverse((end, ..))| !is_behind || *end != NEVER);
             let Some(Reverse((end, op, call))) = next else {
-                let behind = values.iter().skip(place).flatten().next();
-                return behind.map_or(Ok(()), |(_, by)| Err(Wrong::Missing { by: *by, place }));
+                let following = values.iter().skip(place).flatten().next();
+                return following
+                    .map_or(Ok(()), |(_, by)| Err(LogViolation::Missing { by: *by, place }));
             };
             match self.shorter[at as usize - 1] {
                 (last, read) if read != usize::MAX && end < last => {
-                    return Err(Wrong::Lost { append: op, read });
+                    return Err(LogViolation::Lost { append: op, read });
                 }
                 _ => bound.push(Bound { op, span: (call, end), least: at, most: at }),
             }

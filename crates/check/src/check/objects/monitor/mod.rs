@@ -1,6 +1,6 @@
 //! Monitors judge stacks and priority queues in O(n log n) if each value is put once, similar to Lee & Mathur,
-//! "Efficient decrease-and-conquer linearizability monitoring": they remove values that certainly do not affect the
-//! verdict, until none is left.
+//! "Efficient decrease-and-conquer linearizability monitoring" (arXiv 2410.04581): they remove values that certainly
+//! do not affect the verdict, until none is left.
 //!
 //! This implementation also supports unknown outcomes:
 //! - A put of unknown outcome need not have happened if its value was never found: an order stays legal without it.
@@ -45,40 +45,40 @@ pub enum Verdict {
 
 /// Judges a stack.
 pub fn stack(ops: &[Op<ContainerCall>]) -> Verdict {
-    decide(ops, false, stack::suits, stack::keys)
+    decide(ops, false, stack::is_legal, stack::keys)
 }
 
 /// Judges a priority queue.
 pub fn priority(ops: &[Op<ContainerCall>], smallest_first: bool) -> Verdict {
-    decide(ops, smallest_first, priority::suits, priority::keys)
+    decide(ops, smallest_first, priority::is_legal, priority::keys)
 }
 
 /// Judges a first-in-first-out queue.
 pub fn queue(ops: &[Op<ContainerCall>]) -> Verdict {
-    match queue::partly(ops) {
-        Partly::Suits => return Verdict::Linearizable,
-        Partly::Undecided => return Verdict::Undecided,
-        Partly::Broken => {}
+    match queue::judge_prefix(ops) {
+        PrefixVerdict::Legal => return Verdict::Linearizable,
+        PrefixVerdict::Undecided => return Verdict::Undecided,
+        PrefixVerdict::Broken => {}
     }
     let ends = ops.iter().enumerate().filter_map(|(at, op)| Some((op.returned?, at)));
     let mut returns: Vec<(u64, usize)> = ends.collect();
     returns.sort_unstable();
     let (first, exact) = first_broken(returns.len(), |number| {
         let end = returns[number];
-        let begun = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
+        let invoked_ops = ops.iter().enumerate().filter(|(_, op)| op.invoked <= end.0);
         let until = |(at, op): (usize, &Op<ContainerCall>)| Op {
             returned: op.returned.filter(|returned| (*returned, at) <= end),
             ..*op
         };
-        queue::partly(&begun.map(until).collect::<Vec<_>>())
+        queue::judge_prefix(&invoked_ops.map(until).collect::<Vec<_>>())
     });
     Verdict::Broken { at: returns.get(first).map_or(0, |r| r.1), exact }
 }
 
 /// The verdict on a prefix of the history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Partly {
-    Suits,
+enum PrefixVerdict {
+    Legal,
     Broken,
     Undecided,
 }
@@ -89,41 +89,41 @@ const ATTEMPTS: u32 = 30;
 fn decide(
     ops: &[Op<ContainerCall>],
     smallest_first: bool,
-    suits: fn(&View) -> bool,
+    is_legal: fn(&View) -> bool,
     keys: Keys,
 ) -> Verdict {
-    let Some(elements) = Elements::of(ops, smallest_first) else { return Verdict::Undecided };
+    let Some(elements) = Elements::new(ops, smallest_first) else { return Verdict::Undecided };
     let judge = |events: u32| {
-        let Some(mut view) = elements.view(events, false) else { return Partly::Broken };
+        let Some(mut view) = elements.view(events, false) else { return PrefixVerdict::Broken };
         let unknown = elements.unknown(events);
         if unknown.is_empty() {
-            return if suits(&view) { Partly::Suits } else { Partly::Broken };
+            return if is_legal(&view) { PrefixVerdict::Legal } else { PrefixVerdict::Broken };
         }
         if !unknown::assign(&mut view, unknown, keys, 0) {
-            return Partly::Broken;
+            return PrefixVerdict::Broken;
         }
-        if suits(&view) {
-            return Partly::Suits;
+        if is_legal(&view) {
+            return PrefixVerdict::Legal;
         }
-        if !elements.view(events, true).is_some_and(|lenient| suits(&lenient)) {
-            return Partly::Broken;
+        if !elements.view(events, true).is_some_and(|lenient| is_legal(&lenient)) {
+            return PrefixVerdict::Broken;
         }
         // The assignment was a guess, so another one may still succeed.
-        let suits_another = |attempt| {
+        let is_legal_with = |attempt| {
             let view = elements.view(events, false);
             view.is_some_and(|mut view| {
-                unknown::assign(&mut view, unknown, keys, attempt) && suits(&view)
+                unknown::assign(&mut view, unknown, keys, attempt) && is_legal(&view)
             })
         };
-        match (1..ATTEMPTS).any(suits_another) {
-            true => Partly::Suits,
-            false => Partly::Undecided,
+        match (1..ATTEMPTS).any(is_legal_with) {
+            true => PrefixVerdict::Legal,
+            false => PrefixVerdict::Undecided,
         }
     };
     match judge(elements.events) {
-        Partly::Suits => return Verdict::Linearizable,
-        Partly::Undecided => return Verdict::Undecided,
-        Partly::Broken => {}
+        PrefixVerdict::Legal => return Verdict::Linearizable,
+        PrefixVerdict::Undecided => return Verdict::Undecided,
+        PrefixVerdict::Broken => {}
     }
     let until = |number: usize| judge(elements.returns[number].0 + 1);
     let (first, exact) = first_broken(elements.returns.len(), until);
@@ -132,20 +132,20 @@ fn decide(
 
 /// The first return at which the history is illegal, and whether it is known to be legal at the previous one. Uses
 /// bisection, since an illegal prefix stays illegal.
-fn first_broken(returns: usize, judge: impl Fn(usize) -> Partly) -> (usize, bool) {
+fn first_broken(returns: usize, judge: impl Fn(usize) -> PrefixVerdict) -> (usize, bool) {
     let (mut low, mut high) = (0, returns.saturating_sub(1));
     while low < high {
         let middle = low + (high - low) / 2;
         match judge(middle) {
-            Partly::Broken => high = middle,
-            Partly::Suits | Partly::Undecided => low = middle + 1,
+            PrefixVerdict::Broken => high = middle,
+            PrefixVerdict::Legal | PrefixVerdict::Undecided => low = middle + 1,
         }
     }
-    (low, low.checked_sub(1).is_none_or(|before| judge(before) == Partly::Suits))
+    (low, low.checked_sub(1).is_none_or(|before| judge(before) == PrefixVerdict::Legal))
 }
 
 /// Step limit for a search that only has to find the first violation.
-const FOR_THE_FIRST: u64 = 500_000;
+const FIRST_VIOLATION_STEPS: u64 = 500_000;
 
 /// Combines the verdict of a monitor with a search, if the verdict does not suffice.
 pub fn with_search(
@@ -156,10 +156,12 @@ pub fn with_search(
     match verdict {
         Verdict::Linearizable => Answer::Yes,
         Verdict::Broken { at, exact: true } => Answer::No(at),
-        Verdict::Broken { at, exact: false } => match search(&mut budget.up_to(FOR_THE_FIRST)) {
-            Answer::No(first) => Answer::No(first),
-            _ => Answer::No(at),
-        },
+        Verdict::Broken { at, exact: false } => {
+            match search(&mut budget.up_to(FIRST_VIOLATION_STEPS)) {
+                Answer::No(first) => Answer::No(first),
+                _ => Answer::No(at),
+            }
+        }
         Verdict::Undecided => search(budget),
     }
 }

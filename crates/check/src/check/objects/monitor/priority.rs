@@ -4,7 +4,7 @@
 //!
 //! Time: O(n α(n)) after sorting. Memory: O(n).
 
-use super::elements::{Shown, View};
+use super::elements::{ElementTimes, View};
 
 /// Gaps between events. Some are blocked, and can be skipped quickly (disjoint sets, after Tarjan).
 struct Gaps {
@@ -45,19 +45,19 @@ impl Gaps {
 }
 
 /// Whether there is a linearization.
-pub(super) fn suits(view: &View) -> bool {
+pub(super) fn is_legal(view: &View) -> bool {
     // The gap at the end is never blocked, since no value is taken later.
     let mut gaps = Gaps::new(view.events + 1);
     for element in &view.elements {
         let (put, take) = (element.put, element.take);
         let (mut latest, mut earliest) = (put.1 - 1, gaps.from(put.0.max(take.0)));
-        for look in view.looks(element) {
-            let first = gaps.from(put.0.max(look.0));
-            if first >= look.1 {
+        for peek in view.peeks_of(element) {
+            let first = gaps.from(put.0.max(peek.0));
+            if first >= peek.1 {
                 return false;
             }
             earliest = earliest.max(first);
-            latest = latest.min(gaps.up_to(look.1 - 1));
+            latest = latest.min(gaps.up_to(peek.1 - 1));
         }
         if earliest >= take.1 {
             return false;
@@ -68,7 +68,7 @@ pub(super) fn suits(view: &View) -> bool {
 }
 
 /// A value blocks all values of lower priority.
-pub(super) fn keys(view: &View, place: usize, _: &Shown) -> (u32, u32) {
+pub(super) fn keys(view: &View, place: usize, _: &ElementTimes) -> (u32, u32) {
     let from_last = (view.elements.len() - place) as u32;
     (from_last, from_last)
 }

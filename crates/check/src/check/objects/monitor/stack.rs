@@ -10,26 +10,26 @@
 //! O(n).
 
 use super::cover::{Cover, Latest};
-use super::elements::{Shown, View};
+use super::elements::{ElementTimes, View};
 
 /// No element.
 const NONE: u32 = u32::MAX;
 
 /// The core of a value: the gaps from the first position up to, but not including, the second one.
-fn core(view: &View, element: &Shown) -> (u32, u32) {
-    let looks = view.looks(element).iter();
-    looks.fold((element.put.1, element.take.0), |(from, to), look| {
-        (from.min(look.1), to.max(look.0))
+fn core(view: &View, element: &ElementTimes) -> (u32, u32) {
+    let peeks = view.peeks_of(element).iter();
+    peeks.fold((element.put.1, element.take.0), |(from, to), peek| {
+        (from.min(peek.1), to.max(peek.0))
     })
 }
 
 /// A value blocks those that were pushed before it.
-pub(super) fn keys(_: &View, _: usize, element: &Shown) -> (u32, u32) {
+pub(super) fn keys(_: &View, _: usize, element: &ElementTimes) -> (u32, u32) {
     (element.put.1 + 1, element.put.0 + 1)
 }
 
 /// Whether there is a linearization.
-pub(super) fn suits(view: &View) -> bool {
+pub(super) fn is_legal(view: &View) -> bool {
     let gaps = view.events as usize + 1;
     let cores: Vec<(u32, u32)> = view.elements.iter().map(|e| core(view, e)).collect();
     let (mut by_core, mut by_put) = (vec![NONE; gaps], vec![NONE; gaps]);
@@ -42,7 +42,7 @@ pub(super) fn suits(view: &View) -> bool {
             changes[*to as usize] -= 1;
         }
     }
-    let mut cover = Cover::of(&changes[..gaps]);
+    let mut cover = Cover::new(&changes[..gaps]);
     if view.empties.iter().any(|empty| cover.first_free(empty.0, empty.1).is_none()) {
         return false;
     }
@@ -64,12 +64,13 @@ pub(super) fn suits(view: &View) -> bool {
             // The pop of the bottom value must return after the last pop in the span was called.
             let Some(place) = latest.first_above(next, to, to) else { return false };
             let at = by_core[place as usize] as usize;
-            let (own, element) = (cores[at], &view.elements[at]);
-            cover.change(own.0, own.1, -1);
-            if view.looks(element).iter().all(|look| cover.first_free(look.0, look.1).is_some()) {
+            let (core_span, element) = (cores[at], &view.elements[at]);
+            cover.change(core_span.0, core_span.1, -1);
+            if view.peeks_of(element).iter().all(|peek| cover.first_free(peek.0, peek.1).is_some())
+            {
                 break place;
             }
-            cover.change(own.0, own.1, 1);
+            cover.change(core_span.0, core_span.1, 1);
             next = place + 1;
         };
         latest.set(bottom, 0);

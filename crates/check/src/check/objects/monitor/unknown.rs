@@ -3,6 +3,9 @@
 //! is illegal. Otherwise, each such value gets one of them, and the monitor decides whether the result has an order.
 //!
 //! Time: O(n log n). Memory: O(n).
+//!
+//! The assignment is a guess, and is repeated in another order if it fails. That is sound: any order that works is a
+//! linearization.
 
 use std::collections::BTreeSet;
 
@@ -10,16 +13,16 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::elements::{Shown, View};
+use super::elements::{ElementTimes, View};
 
 /// Defines which values block others. For a value, given by its index and its times, it returns a key and a bound:
 /// the value blocks those with a key below this bound if they are found after it was put.
-pub(super) type Keys = fn(&View, usize, &Shown) -> (u32, u32);
+pub(super) type Keys = fn(&View, usize, &ElementTimes) -> (u32, u32);
 
 /// The minimum over each prefix of keys (Fenwick, "A new data structure for cumulative frequency tables").
-struct Least(Vec<u32>);
+struct PrefixMin(Vec<u32>);
 
-impl Least {
+impl PrefixMin {
     fn put(&mut self, key: u32, number: u32) {
         let mut at = key as usize + 1;
         while let Some(least) = self.0.get_mut(at) {
@@ -41,7 +44,7 @@ impl Least {
 /// Assigns the takes that were called at these times: first to values that must be gone, then to others. Returns
 /// false if there are too few. Attempt 0 assigns the earliest deadline first, all others use a random order.
 pub(super) fn assign(view: &mut View, calls: &[u32], keys: Keys, attempt: u32) -> bool {
-    let is_untaken = |element: &Shown| element.take.0 >= view.events;
+    let is_untaken = |element: &ElementTimes| element.take.0 >= view.events;
     // All finds, also of an empty container: the call, the key and the return.
     let mut found: Vec<(u32, u32, u32)> = view.empties.iter().map(|e| (e.0, 0, e.1)).collect();
     let mut untaken: Vec<(u32, u32, usize)> = vec![];
@@ -49,15 +52,15 @@ pub(super) fn assign(view: &mut View, calls: &[u32], keys: Keys, attempt: u32) -
     for (at, element) in view.elements.iter().enumerate() {
         let (key, bound) = keys(view, at, element);
         size = size.max(key);
-        let looks = view.looks(element).iter().chain([&element.take]);
-        found.extend(looks.filter(|look| look.1 < view.events).map(|look| (look.0, key, look.1)));
+        let peeks = view.peeks_of(element).iter().chain([&element.take]);
+        found.extend(peeks.filter(|peek| peek.1 < view.events).map(|peek| (peek.0, key, peek.1)));
         if is_untaken(element) && element.put.1 < view.events {
             untaken.push((element.put.1, bound, at));
         }
     }
     found.sort_unstable();
     untaken.sort_unstable();
-    let mut least = Least(vec![u32::MAX; size as usize + 2]);
+    let mut least = PrefixMin(vec![u32::MAX; size as usize + 2]);
     let mut gone: Vec<(u32, usize)> = vec![];
     for (put, bound, at) in untaken.into_iter().rev() {
         while let Some((_, key, by)) = found.pop_if(|found| found.0 > put) {
@@ -68,9 +71,9 @@ pub(super) fn assign(view: &mut View, calls: &[u32], keys: Keys, attempt: u32) -
     gone.sort_unstable();
     if attempt > 0 {
         let needed = gone.partition_point(|(by, _)| *by < view.events);
-        let mut chance = ChaCha8Rng::seed_from_u64(u64::from(attempt));
+        let mut rng = ChaCha8Rng::seed_from_u64(u64::from(attempt));
         let (first, others) = gone.split_at_mut(needed);
-        [first, others].into_iter().for_each(|all| all.shuffle(&mut chance));
+        [first, others].into_iter().for_each(|all| all.shuffle(&mut rng));
     }
     let mut left: BTreeSet<u32> = calls.iter().copied().collect();
     for (by, at) in gone {
@@ -97,9 +100,9 @@ mod tests {
     use super::super::{ContainerCall, Found, Op, Verdict, priority, stack};
 
     /// A history of ten clients of a correct container. One reply in twenty is lost.
-    fn long_run(seed: u64, turn: fn(&[i64]) -> Option<usize>) -> Vec<Op<ContainerCall>> {
-        let mut chance = ChaCha8Rng::seed_from_u64(seed);
-        let mut below = |bound: usize| chance.random_range(0..bound);
+    fn long_run(seed: u64, next_index: fn(&[i64]) -> Option<usize>) -> Vec<Op<ContainerCall>> {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut below = |bound: usize| rng.random_range(0..bound);
         let (mut ops, mut held) = (vec![], vec![]);
         let mut open: Vec<(usize, bool)> = vec![];
         for now in 0.. {
@@ -123,7 +126,7 @@ mod tests {
                 match &mut ops[*at].call {
                     ContainerCall::Put(value) => held.push(*value),
                     ContainerCall::Take(found) => {
-                        let taken = turn(&held).map(|at| held.remove(at));
+                        let taken = next_index(&held).map(|at| held.remove(at));
                         *found = taken.map_or(Found::Nothing, Found::Value);
                     }
                     ContainerCall::Peek(_) => {}
@@ -131,7 +134,7 @@ mod tests {
                 continue;
             }
             let at = *at;
-            open.retain(|(own, _)| *own != at);
+            open.retain(|(index, _)| *index != at);
             match (lost, &mut ops[at].call) {
                 (false, _) => ops[at].returned = Some(now),
                 (true, ContainerCall::Take(found)) => *found = Found::Unknown,

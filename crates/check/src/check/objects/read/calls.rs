@@ -7,15 +7,15 @@
 use std::collections::HashMap;
 use std::io::BufRead;
 
-use super::{Found, History, Names, Priority, Recorded, Wrong, lines};
+use super::{Found, History, Names, Priority, ReadError, Recorded, Wrong, lines};
 use crate::check::objects::Op;
 use crate::check::objects::models::ContainerCall::{self, Peek, Put, Take};
 use crate::check::objects::recorded::Source;
 
 /// Whether a line starts with a call, without its opening bracket.
-pub(super) fn begins(rest: &str) -> bool {
-    rest.split_once(']').is_some_and(|(who, rest)| {
-        who.trim().parse::<u64>().is_ok() && rest.trim_start().starts_with("call")
+pub(super) fn starts_call(rest: &str) -> bool {
+    rest.split_once(']').is_some_and(|(process_text, rest)| {
+        process_text.trim().parse::<u64>().is_ok() && rest.trim_start().starts_with("call")
     })
 }
 
@@ -24,31 +24,33 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
     let (mut ops, mut sources) = (vec![], vec![]);
     let mut open: HashMap<u64, usize> = HashMap::new();
     let (mut names, mut object) = (Names::default(), None::<History>);
-    lines(text, |line, said| {
-        if let Some(comment) = said.strip_prefix('#') {
+    lines(text, |line, content| {
+        if let Some(comment) = content.strip_prefix('#') {
             if let Some(name) = comment.trim().strip_prefix("@object") {
-                object = Some(named(name.trim())?);
+                object = Some(object_named(name.trim())?);
             }
             return Ok(());
         }
-        let parts = said.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        let parts = parts.and_then(|(who, rest)| Some((who.trim().parse().ok()?, rest.trim())));
-        let expected = "expected `[NUMBER] call NAME` or `[NUMBER] return`";
-        let (process, rest): (u64, &str) = parts.ok_or(expected)?;
+        let parts = content.strip_prefix('[').and_then(|rest| rest.split_once(']'));
+        let parts = parts.and_then(|(process_text, rest)| {
+            Some((process_text.trim().parse().ok()?, rest.trim()))
+        });
+
+        let (process, rest): (u64, &str) = parts.ok_or(ReadError::NotCallOrReturn)?;
         if let Some(call) = rest.strip_prefix("call ") {
             if open.insert(process, ops.len()).is_some() {
-                return Err(format!("{process} calls before its last call has returned"));
+                return Err(ReadError::CallOverlaps { process });
             }
             let (name, argument) = split(call);
             let argument = argument.map(|text| names.word(text));
-            let (call, of) = call_of(name, argument)?;
-            object = object.take().or(of);
+            let (call, implied_object) = parse_call(name, argument)?;
+            object = object.take().or(implied_object);
             ops.push(Op { call, invoked: line as u64, returned: None });
             sources.push(Source { process, line });
         } else if let Some(found) = rest.strip_prefix("return") {
-            let begun = open.remove(&process).and_then(|begun| ops.get_mut(begun));
+            let started = open.remove(&process).and_then(|started| ops.get_mut(started));
             let op: &mut Op<ContainerCall> =
-                begun.ok_or_else(|| format!("{process} returns from what it never called"))?;
+                started.ok_or(ReadError::ReturnWithoutCall { process })?;
             op.returned = Some(line as u64);
             let found = match found.trim() {
                 "" if matches!(op.call, Take(Found::Value(_)) | Peek(Found::Value(_))) => None,
@@ -56,16 +58,16 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
                 value => Some(Found::Value(names.word(value))),
             };
             match (&mut op.call, found) {
-                (Take(own) | Peek(own), Some(found)) => {
-                    if matches!((&own, found), (Found::Value(a), Found::Value(b)) if *a != b) {
-                        return Err("it returns something else than its call says".into());
+                (Take(result) | Peek(result), Some(found)) => {
+                    if matches!((&result, found), (Found::Value(a), Found::Value(b)) if *a != b) {
+                        return Err(ReadError::ReturnContradictsCall);
                     }
-                    *own = found;
+                    *result = found;
                 }
                 (Put(_), _) | (_, None) => {}
             }
         } else {
-            return Err(expected.into());
+            return Err(ReadError::NotCallOrReturn);
         }
         Ok(())
     })?;
@@ -73,19 +75,16 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
         Some(History::Priority(queue, _)) => History::Priority(queue, ops),
         _ => History::Stack(ops),
     };
-    Ok(Recorded { names: names.names.into(), ..Recorded::of(history, sources) })
+    Ok(Recorded { names: names.names.into(), ..Recorded::new(history, sources) })
 }
 
-fn named(object: &str) -> Result<History, String> {
+fn object_named(object: &str) -> Result<History, ReadError> {
     match object {
         "atomic-stack" => Ok(History::Stack(vec![])),
         "atomic-priority-queue" | "atomic-priorityqueue" => {
             Ok(History::Priority(Priority::default(), vec![]))
         }
-        other => Err(format!(
-            "`{other}` is none of the objects that are known here: atomic-stack, \
-             atomic-priority-queue"
-        )),
+        other => Err(ReadError::UnknownObject { name: other.into() }),
     }
 }
 
@@ -100,14 +99,14 @@ fn split(call: &str) -> (&str, Option<&str>) {
 }
 
 /// The call, and the object if the name belongs to only one.
-pub(super) fn call_of(
+pub(super) fn parse_call(
     name: &str,
     argument: Option<i64>,
-) -> Result<(ContainerCall, Option<History>), String> {
+) -> Result<(ContainerCall, Option<History>), ReadError> {
     let found = argument.map_or(Found::Unknown, Found::Value);
     let stack = || Some(History::Stack(vec![]));
     let queue = || Some(History::Priority(Priority::default(), vec![]));
-    let put = || argument.map(Put).ok_or_else(|| format!("`{name}` without what it puts"));
+    let put = || argument.map(Put).ok_or_else(|| ReadError::PutWithoutValue { name: name.into() });
     Ok(match name {
         "push" => (put()?, stack()),
         "insert" => (put()?, queue()),
@@ -117,11 +116,6 @@ pub(super) fn call_of(
         "remove" | "take" => (Take(found), None),
         "peek" => (Peek(found), None),
         "top" => (Peek(found), stack()),
-        _ => {
-            return Err(format!(
-                "unknown call `{name}`; known: push, insert, add, put; pop, poll, remove, take; \
-                 peek, top"
-            ));
-        }
+        _ => return Err(ReadError::UnknownCall { name: name.into() }),
     })
 }

@@ -6,7 +6,7 @@
 
 use std::io::BufRead;
 
-use super::{Found, History, Priority, Recorded, Wrong, lines};
+use super::{Found, History, Priority, ReadError, Recorded, Wrong, at_line, lines};
 use crate::check::objects::Op;
 use crate::check::objects::models::{ContainerCall, RmwCall, SemaphoreCall, SetCall};
 use crate::check::objects::recorded::Source;
@@ -27,23 +27,20 @@ pub(super) fn object(line: &str) -> Option<History> {
 /// Reads a history in this format.
 pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
     let (mut history, mut sources) = (None::<History>, vec![]);
-    lines(text, |line, said| {
-        if said.starts_with('#') {
-            match (object(said), &history) {
-                (Some(_), Some(_)) => return Err("the object is named a second time".into()),
+    lines(text, |line, content| {
+        if content.starts_with('#') {
+            match (object(content), &history) {
+                (Some(_), Some(_)) => return Err(ReadError::ObjectNamedTwice),
                 (named, None) => history = named,
                 (None, Some(_)) => {}
             }
             return Ok(());
         }
         let Some(history) = &mut history else {
-            return Err(
-                "expected `# OBJECT` first: stack, queue, priorityqueue, set, semaphore, rmw"
-                    .into(),
-            );
+            return Err(ReadError::OperationBeforeObject);
         };
-        let words: Vec<&str> = said.split_whitespace().collect();
-        let (process, invoked, returned, name, values) = match words.as_slice() {
+        let fields: Vec<&str> = content.split_whitespace().collect();
+        let (process, invoked, returned, name, values) = match fields.as_slice() {
             [client, rest @ ..] if client.parse::<u64>().is_ok() => match rest {
                 // An older variant has the interval at the end.
                 [name, values @ .., from, to] if name.parse::<u64>().is_err() => {
@@ -52,26 +49,17 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
                 [from, to, name, values @ ..] => {
                     (number(client)?, number(from)?, number(to)?, *name, values)
                 }
-                _ => {
-                    return Err("expected a client, when it called and returned, and a call".into());
-                }
+                _ => return Err(ReadError::IncompleteClientInterval),
             },
             [name, values @ .., from, to] => {
                 (sources.len() as u64, number(from)?, number(to)?, *name, values)
             }
-            _ => {
-                return Err(
-                    "expected a call, its value, and when it was called and returned".into()
-                );
-            }
+            _ => return Err(ReadError::IncompleteInterval),
         };
         if returned < invoked {
-            return Err(format!("it returns at {returned}, before its call at {invoked}"));
+            return Err(ReadError::ReturnBeforeCall { invoked, returned });
         }
-        let values = values
-            .iter()
-            .map(|word| word.parse::<i64>().map_err(|_| format!("`{word}` is no whole number")));
-        let values = values.collect::<Result<Vec<i64>, String>>()?;
+        let values = values.iter().copied().map(integer).collect::<Result<Vec<_>, _>>()?;
         let name = name.to_ascii_lowercase();
         let (name, returned) = (name.as_str(), Some(returned.saturating_sub(1).max(invoked)));
         match history {
@@ -97,37 +85,46 @@ pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
                 ops.push(Op { call: semaphore(name, &values)?, invoked, returned });
             }
             History::Rmw(_, ops) => ops.push(Op { call: rmw(name, &values)?, invoked, returned }),
-            _ => return Err("an object that is not written so".into()),
+            _ => return Err(ReadError::ObjectWithoutIntervals),
         }
         sources.push(Source { process, line });
         Ok(())
     })?;
     match history {
-        Some(history) => Ok(Recorded { later: 1, ..Recorded::of(history, sources) }),
-        None => Err(Wrong { line: 1, why: "no object is named".into() }),
+        Some(history) => Ok(Recorded { later: 1, ..Recorded::new(history, sources) }),
+        None => Err(at_line(1, ReadError::NoObject)),
     }
 }
 
-fn number(word: &str) -> Result<u64, String> {
-    word.parse().map_err(|_| format!("`{word}` is no number from 0 on"))
+fn number(field: &str) -> Result<u64, ReadError> {
+    field.parse().map_err(|_| ReadError::NotUnsigned { field: field.into() })
 }
 
-fn unknown<T>(name: &str, known: &str) -> Result<T, String> {
-    Err(format!("unknown call `{name}`, or not its values; known: {known}"))
+fn integer(field: &str) -> Result<i64, ReadError> {
+    field.parse().map_err(|_| ReadError::NotInteger { field: field.into() })
 }
 
-fn container(name: &str, values: &[i64], put: &str, take: &str) -> Result<ContainerCall, String> {
+fn unknown<T>(name: &str, known: &'static str) -> Result<T, ReadError> {
+    Err(ReadError::UnknownIntervalCall { name: name.into(), known })
+}
+
+fn container(
+    name: &str,
+    values: &[i64],
+    put: &'static str,
+    take: &'static str,
+) -> Result<ContainerCall, ReadError> {
     let found = |value| if value == -1 { Found::Nothing } else { Found::Value(value) };
     match values {
-        [-1] if name == put => Err("-1 cannot be put in: it stands for nothing".into()),
+        [-1] if name == put => Err(ReadError::PutOfReservedValue),
         [value] if name == put => Ok(ContainerCall::Put(*value)),
         [value] if name == take => Ok(ContainerCall::Take(found(*value))),
         [value] if name == "peek" => Ok(ContainerCall::Peek(found(*value))),
-        _ => unknown(name, &format!("{put} VALUE, {take} VALUE, peek VALUE")),
+        _ => Err(ReadError::UnknownContainerCall { name: name.into(), put, take }),
     }
 }
 
-fn set(name: &str, values: &[i64]) -> Result<SetCall, String> {
+fn set(name: &str, values: &[i64]) -> Result<SetCall, ReadError> {
     match (name, values) {
         ("insert", [element, new @ (0 | 1)]) => Ok(SetCall::Add(*element, Some(*new == 1))),
         ("remove", [element, new @ (0 | 1)]) => Ok(SetCall::Remove(*element, Some(*new == 1))),
@@ -141,7 +138,7 @@ fn set(name: &str, values: &[i64]) -> Result<SetCall, String> {
     }
 }
 
-fn semaphore(name: &str, values: &[i64]) -> Result<SemaphoreCall, String> {
+fn semaphore(name: &str, values: &[i64]) -> Result<SemaphoreCall, ReadError> {
     match (name, values) {
         ("incr", [1]) => Ok(SemaphoreCall::Up),
         ("decr", [1]) => Ok(SemaphoreCall::Down(Some(true))),
@@ -151,7 +148,7 @@ fn semaphore(name: &str, values: &[i64]) -> Result<SemaphoreCall, String> {
     }
 }
 
-fn rmw(name: &str, values: &[i64]) -> Result<RmwCall, String> {
+fn rmw(name: &str, values: &[i64]) -> Result<RmwCall, ReadError> {
     match (name, values) {
         ("read_modify_write" | "rmw", [found, after]) => {
             Ok(RmwCall::ReadModifyWrite(*found, *after))

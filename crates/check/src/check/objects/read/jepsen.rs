@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::pairs::{self, End, Pair};
-use super::{Found, History, Kind, Names, Recorded, Wrong, calls};
+use super::{Found, History, Kind, Names, ReadError, Recorded, Wrong, at_line, calls};
 use crate::check::objects::Op;
 use crate::check::objects::failed::Values;
 use crate::check::objects::models::{Access, ContainerCall, CounterCall, MutexCall, SetCall};
@@ -19,17 +19,13 @@ use crate::history::foreign::edn::Edn;
 pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, Wrong> {
     let pairs = pairs::read(text)?;
     let line = pairs.first().map_or(1, |pair| pair.line);
-    let wrong = |why: String| Wrong { line, why };
+
     let Some(kind) = kind.or_else(|| guess(&pairs)) else {
-        return Err(wrong(
-            "no lock (:acquire, :release), no set or counter (:add), no stack (:push), no priority \
-             queue (:insert), and not several registers (:txn, or :read of a map)"
-                .into(),
-        ));
+        return Err(at_line(line, ReadError::UndetectedKind));
     };
     let (mut names, mut all) = (Names::default(), vec![]);
     for (key, pairs) in by_key(pairs) {
-        let own = match kind {
+        let object = match kind {
             Kind::Mutex => build(&pairs, lock, History::Mutex)?,
             Kind::Set => build(&pairs, |pair| set(pair, &mut names), History::Set)?,
             Kind::Counter => {
@@ -37,19 +33,16 @@ pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, Wron
             }
             Kind::Registers => {
                 let registers = |ops| History::Registers(Default::default(), ops);
-                build(&pairs, |pair| several(pair, &mut names), registers)?
+                build(&pairs, |pair| accesses_of(pair, &mut names), registers)?
             }
             Kind::Stack => build(&pairs, |pair| container(pair, &mut names), History::Stack)?,
             Kind::Priority => {
                 let queue = |ops| History::Priority(Default::default(), ops);
                 build(&pairs, |pair| container(pair, &mut names), queue)?
             }
-            other => {
-                let why = format!("a {} is not read from EDN or JSON", other.name());
-                return Err(wrong(format!("{why}, but from lines under its name: `# OBJECT`")));
-            }
+            kind => return Err(at_line(line, ReadError::KindWithoutEvents { kind })),
         };
-        all.push(Recorded { key, ..own });
+        all.push(Recorded { key, ..object });
     }
     let names: Arc<[String]> = names.names.into();
     all.iter_mut().for_each(|one| one.names = Arc::clone(&names));
@@ -74,14 +67,14 @@ fn guess(pairs: &[Pair]) -> Option<Kind> {
     } else if has(&["add", "add-and-get"]) {
         Some(Kind::Counter)
     } else {
-        let several = has(&["txn"]) || answers.any(|answer| matches!(answer, Edn::Map(_)));
-        several.then_some(Kind::Registers)
+        let has_accesses = has(&["txn"]) || answers.any(|answer| matches!(answer, Edn::Map(_)));
+        has_accesses.then_some(Kind::Registers)
     }
 }
 
 /// Separates the objects, in order of appearance.
 fn by_key(mut pairs: Vec<Pair>) -> Vec<(Option<String>, Vec<Pair>)> {
-    let asks = |pair: &Pair| {
+    let takes_no_argument = |pair: &Pair| {
         let known = ["read", "r", "acquire", "release", "pop", "poll", "take", "peek", "top"];
         known.contains(&pair.f)
     };
@@ -92,7 +85,7 @@ fn by_key(mut pairs: Vec<Pair>) -> Vec<(Option<String>, Vec<Pair>)> {
         first.is_some_and(|first| first.seq().is_none())
     };
     let keyed = |pair: &Pair| is_tuple(pair.call.get("value")) && is_scalar(pair);
-    if !pairs.iter().filter(|pair| asks(pair)).any(keyed) {
+    if !pairs.iter().filter(|pair| takes_no_argument(pair)).any(keyed) {
         return vec![(None, pairs)];
     }
     let (mut places, mut all) = (BTreeMap::new(), vec![]);
@@ -114,8 +107,8 @@ fn take_key(event: &mut Edn) -> Option<String> {
     let (_, value) = entries.iter_mut().find(|(name, _)| name.word() == Some("value"))?;
     match value {
         Edn::Seq(tuple) if tuple.len() == 2 => {
-            let (own, key) = (tuple.pop()?, tuple.pop()?);
-            *value = own;
+            let (inner, key) = (tuple.pop()?, tuple.pop()?);
+            *value = inner;
             Some(key.to_string())
         }
         _ => None,
@@ -125,7 +118,7 @@ fn take_key(event: &mut Edn) -> Option<String> {
 /// `call` returns `None` for an operation that reveals nothing.
 fn build<C: Values>(
     pairs: &[Pair],
-    mut call: impl FnMut(&Pair) -> Result<Option<C>, String>,
+    mut call: impl FnMut(&Pair) -> Result<Option<C>, ReadError>,
     history: impl FnOnce(Vec<Op<C>>) -> History,
 ) -> Result<Recorded, Wrong> {
     let (mut ops, mut sources, mut failed) = (vec![], vec![], vec![]);
@@ -138,12 +131,12 @@ fn build<C: Values>(
             failed.extend(written.into_iter().map(|value| Failed { value, source, span }));
             continue;
         }
-        if let Some(call) = call(pair).map_err(|why| Wrong { line: pair.line, why })? {
+        if let Some(call) = call(pair).map_err(|error| at_line(pair.line, error))? {
             ops.push(Op { call, invoked: pair.invoked, returned: pair.returned });
             sources.push(source);
         }
     }
-    Ok(Recorded { failed, ..Recorded::of(history(ops), sources) })
+    Ok(Recorded { failed, ..Recorded::new(history(ops), sources) })
 }
 
 fn value<'e, 'a>(event: Option<&'e Edn<'a>>) -> Option<&'e Edn<'a>> {
@@ -155,11 +148,11 @@ fn answer<'e, 'a>(pair: &'e Pair<'a>) -> Option<&'e Edn<'a>> {
     value(pair.done.as_ref()).filter(|_| pair.end == End::Ok)
 }
 
-fn unknown<T>(pair: &Pair, known: &str) -> Result<T, String> {
-    Err(format!("unknown :f `{}`; known: {known}", pair.f))
+fn unknown<T>(pair: &Pair, known: &'static str) -> Result<T, ReadError> {
+    Err(ReadError::UnknownFunction { f: pair.f.into(), known })
 }
 
-fn lock(pair: &Pair) -> Result<Option<MutexCall>, String> {
+fn lock(pair: &Pair) -> Result<Option<MutexCall>, ReadError> {
     match pair.f {
         "acquire" => Ok(Some(MutexCall::Acquire)),
         "release" => Ok(Some(MutexCall::Release)),
@@ -168,9 +161,10 @@ fn lock(pair: &Pair) -> Result<Option<MutexCall>, String> {
 }
 
 /// A take or peek that returns nil found the container empty.
-fn container(pair: &Pair, names: &mut Names) -> Result<Option<ContainerCall>, String> {
-    let own = value(Some(&pair.call)).or_else(|| answer(pair)).map(|own| number(own, names));
-    let (call, _) = calls::call_of(pair.f, own)?;
+fn container(pair: &Pair, names: &mut Names) -> Result<Option<ContainerCall>, ReadError> {
+    let argument =
+        value(Some(&pair.call)).or_else(|| answer(pair)).map(|argument| number(argument, names));
+    let (call, _) = calls::parse_call(pair.f, argument)?;
     Ok(match call {
         ContainerCall::Take(Found::Unknown) if pair.end == End::Ok => {
             Some(ContainerCall::Take(Found::Nothing))
@@ -182,10 +176,11 @@ fn container(pair: &Pair, names: &mut Names) -> Result<Option<ContainerCall>, St
     })
 }
 
-fn set(pair: &Pair, names: &mut Names) -> Result<Option<SetCall>, String> {
+fn set(pair: &Pair, names: &mut Names) -> Result<Option<SetCall>, ReadError> {
     let mut element = || {
-        let own = value(Some(&pair.call)).ok_or_else(|| format!("`{}` without :value", pair.f))?;
-        Ok::<i64, String>(number(own, names))
+        let argument =
+            value(Some(&pair.call)).ok_or_else(|| ReadError::MissingValue { f: pair.f.into() })?;
+        Ok::<i64, ReadError>(number(argument, names))
     };
     match pair.f {
         "add" => Ok(Some(SetCall::Add(element()?, None))),
@@ -198,13 +193,13 @@ fn set(pair: &Pair, names: &mut Names) -> Result<Option<SetCall>, String> {
                 Some([element, Edn::Bool(is)]) => {
                     Ok(Some(SetCall::Contains(number(element, names), *is)))
                 }
-                _ => Err("a `contains` that answers neither true nor false".into()),
+                _ => Err(ReadError::InvalidContainsAnswer),
             },
         },
         "read" => match answer(pair) {
             None => Ok(None),
             Some(answer) => {
-                let all = answer.seq().ok_or("a `read` that answers no elements")?;
+                let all = answer.seq().ok_or(ReadError::InvalidSetAnswer)?;
                 let mut all: Vec<i64> = all.iter().map(|e| number(e, names)).collect();
                 all.sort_unstable();
                 Ok(Some(SetCall::All(all)))
@@ -214,10 +209,10 @@ fn set(pair: &Pair, names: &mut Names) -> Result<Option<SetCall>, String> {
     }
 }
 
-fn counter(pair: &Pair) -> Result<Option<CounterCall>, String> {
+fn counter(pair: &Pair) -> Result<Option<CounterCall>, ReadError> {
     let by = || {
-        let own = value(Some(&pair.call)).and_then(Edn::int);
-        own.ok_or_else(|| format!("`{}` without a whole number in :value", pair.f))
+        let amount = value(Some(&pair.call)).and_then(Edn::int);
+        amount.ok_or_else(|| ReadError::MissingAmount { f: pair.f.into() })
     };
     match pair.f {
         "add" => Ok(Some(CounterCall::Add(by()?))),
@@ -226,15 +221,16 @@ fn counter(pair: &Pair) -> Result<Option<CounterCall>, String> {
             Some(answer) => {
                 // The answer is the sum, or a pair of the amount and the sum.
                 let sum = answer.int().or_else(|| answer.seq().and_then(|all| all.last()?.int()));
-                let sum = sum.ok_or("an `add-and-get` that answers no whole number")?;
-                let own = value(Some(&pair.call)).and_then(|own| own.seq()?.first()?.int());
-                Ok(Some(CounterCall::AddAndGet(own.map_or_else(by, Ok)?, sum)))
+                let sum = sum.ok_or(ReadError::InvalidSumAnswer)?;
+                let amount =
+                    value(Some(&pair.call)).and_then(|amount| amount.seq()?.first()?.int());
+                Ok(Some(CounterCall::AddAndGet(amount.map_or_else(by, Ok)?, sum)))
             }
         },
         "read" => match answer(pair) {
             None => Ok(None),
             Some(answer) => {
-                let sum = answer.int().ok_or("a `read` that answers no whole number")?;
+                let sum = answer.int().ok_or(ReadError::InvalidCounterAnswer)?;
                 Ok(Some(CounterCall::Read(sum)))
             }
         },
@@ -242,24 +238,24 @@ fn counter(pair: &Pair) -> Result<Option<CounterCall>, String> {
     }
 }
 
-fn several(pair: &Pair, names: &mut Names) -> Result<Option<Vec<Access>>, String> {
+fn accesses_of(pair: &Pair, names: &mut Names) -> Result<Option<Vec<Access>>, ReadError> {
     let known = answer(pair);
-    let Some(said) = known.or_else(|| value(Some(&pair.call))) else {
+    let Some(content) = known.or_else(|| value(Some(&pair.call))) else {
         return match pair.f {
             "read" | "r" => Ok(None),
-            _ => Err(format!("`{}` without :value", pair.f)),
+            _ => Err(ReadError::MissingValue { f: pair.f.into() }),
         };
     };
     let mut all = vec![];
-    match (said, pair.f) {
+    match (content, pair.f) {
         (Edn::Map(_), "read" | "r") if known.is_none() => return Ok(None),
         (Edn::Map(entries), "read" | "r" | "write" | "w") => {
             for (key, value) in entries {
                 let key = number(key, names);
-                let held = held(value, names);
+                let register_value = register_value(value, names);
                 all.push(match pair.f {
-                    "read" | "r" => Access::Read(key, held),
-                    _ => Access::Write(key, held),
+                    "read" | "r" => Access::Read(key, register_value),
+                    _ => Access::Write(key, register_value),
                 });
             }
         }
@@ -267,15 +263,17 @@ fn several(pair: &Pair, names: &mut Names) -> Result<Option<Vec<Access>>, String
             for access in accesses {
                 let parts = access.seq().unwrap_or_default();
                 let [f, key, value] = parts else {
-                    return Err("expected accesses: [:r key value], [:w key value]".into());
+                    return Err(ReadError::InvalidAccess);
                 };
                 let key = number(key, names);
                 match f.word() {
-                    Some("w" | "write") => all.push(Access::Write(key, held(value, names))),
+                    Some("w" | "write") => {
+                        all.push(Access::Write(key, register_value(value, names)))
+                    }
                     // The result of this read is unknown.
                     Some("r" | "read") if known.is_none() => {}
-                    Some("r" | "read") => all.push(Access::Read(key, held(value, names))),
-                    _ => return Err("expected accesses: [:r key value], [:w key value]".into()),
+                    Some("r" | "read") => all.push(Access::Read(key, register_value(value, names))),
+                    _ => return Err(ReadError::InvalidAccess),
                 }
             }
         }
@@ -285,7 +283,7 @@ fn several(pair: &Pair, names: &mut Names) -> Result<Option<Vec<Access>>, String
 }
 
 /// The value of a register; `None` if it is unset.
-fn held(value: &Edn, names: &mut Names) -> Option<i64> {
+fn register_value(value: &Edn, names: &mut Names) -> Option<i64> {
     (*value != Edn::Nil).then(|| number(value, names))
 }
 

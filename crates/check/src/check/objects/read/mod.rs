@@ -2,6 +2,8 @@
 //!
 //! Formats with lines allow at most [`LINE_MAX`] bytes per line. Texts that are read as a whole have at most
 //! [`TEXT_MAX`] bytes. Never panics.
+//!
+//! The readers produce operations of a model. They do not know the checks, and the checks do not know the formats.
 
 mod calls;
 mod intervals;
@@ -9,8 +11,10 @@ mod jepsen;
 mod pairs;
 mod store;
 
+use std::fmt::Display;
 use std::io::{BufRead, Read};
 
+use crate::check::objects::error::ReadError;
 use crate::check::objects::models::{Found, Priority};
 use crate::check::objects::recorded::{History, Kind, Recorded};
 use crate::history::foreign::names::Names;
@@ -43,11 +47,10 @@ pub fn read(
     format: Option<Format>,
     kind: Option<Kind>,
 ) -> Result<Vec<Recorded>, Wrong> {
-    let failed = |e: std::io::Error| Wrong { line: 1, why: e.to_string() };
     let format = match format {
         Some(format) => format,
         None => {
-            let begin = text.fill_buf().map_err(failed)?;
+            let begin = text.fill_buf().map_err(|error| at_line(1, error))?;
             let why = "neither calls and returns, nor intervals, nor EDN or JSON";
             guess(begin).ok_or_else(|| foreign::unknown(begin, why))?
         }
@@ -77,7 +80,7 @@ fn guess(begin: &[u8]) -> Option<Format> {
         !line.is_empty() && (!line.starts_with('#') || intervals::object(line).is_some())
     });
     let is_call = text.lines().map(str::trim).any(|line| {
-        line.starts_with("# @object") || line.strip_prefix('[').is_some_and(calls::begins)
+        line.starts_with("# @object") || line.strip_prefix('[').is_some_and(calls::starts_call)
     });
     let is_store = text.contains(":key") || text.contains("\"key\"");
     if !is_call && foreign::is_event(begin) {
@@ -92,10 +95,15 @@ fn guess(begin: &[u8]) -> Option<Format> {
     }
 }
 
+/// Adds the line to an error.
+fn at_line(line: usize, error: impl Display) -> Wrong {
+    Wrong { line, why: error.to_string() }
+}
+
 fn whole(text: impl BufRead) -> Result<String, Wrong> {
     let whole = foreign::whole(text.take(TEXT_MAX + 1))?;
     match whole.len() as u64 > TEXT_MAX {
-        true => Err(Wrong { line: 1, why: format!("longer than {TEXT_MAX} bytes") }),
+        true => Err(at_line(1, ReadError::TextTooLong { limit: TEXT_MAX })),
         false => Ok(whole),
     }
 }
@@ -103,24 +111,24 @@ fn whole(text: impl BufRead) -> Result<String, Wrong> {
 /// Calls `take` with each line that is not blank, including comments, and its number.
 fn lines(
     mut text: impl BufRead,
-    mut take: impl FnMut(usize, &str) -> Result<(), String>,
+    mut take: impl FnMut(usize, &str) -> Result<(), ReadError>,
 ) -> Result<(), Wrong> {
     let (mut line, mut number) = (Vec::with_capacity(128), 0);
     loop {
         line.clear();
         number += 1;
-        let wrong = |why: String| Wrong { line: number, why };
+        let locate = |error: ReadError| at_line(number, error);
         let mut part = text.by_ref().take(LINE_MAX + 1);
-        let read = part.read_until(b'\n', &mut line).map_err(|e| wrong(e.to_string()))?;
+        let read = part.read_until(b'\n', &mut line).map_err(|e| locate(e.into()))?;
         if read == 0 {
             return Ok(());
         }
         if read as u64 > LINE_MAX {
-            return Err(wrong(format!("a line of more than {LINE_MAX} bytes")));
+            return Err(locate(ReadError::LineTooLong { limit: LINE_MAX }));
         }
-        let said = std::str::from_utf8(&line).map_err(|_| wrong("it is no UTF-8".into()))?;
-        if !said.trim().is_empty() {
-            take(number, said.trim()).map_err(wrong)?;
+        let content = std::str::from_utf8(&line).map_err(|_| locate(ReadError::NotUtf8))?;
+        if !content.trim().is_empty() {
+            take(number, content.trim()).map_err(locate)?;
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use super::Wrong;
+use super::{ReadError, Wrong, at_line};
 use crate::history::foreign::clients::Clients;
 use crate::history::foreign::edn::{Edn, Reader};
 use crate::history::foreign::goes_on;
@@ -46,27 +46,23 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, Wrong> {
         let line = reader.line();
         let Some(value) = reader.value()? else { break };
         now += 1;
-        let wrong = |why: String| Err(Wrong { line, why });
+        let fail = |error: ReadError| Err(at_line(line, error));
         let kind = value.get("type").and_then(Edn::word);
         let Some(kind @ ("invoke" | "ok" | "fail" | "info")) = kind else {
-            return wrong("expected a map with :type :invoke, :ok, :fail or :info".into());
+            return fail(ReadError::InvalidEventType);
         };
-        if let Err(why) = order.next(value.get("index").and_then(Edn::int)) {
-            return wrong(why);
-        }
+        order.next(value.get("index").and_then(Edn::int)).map_err(|error| at_line(line, error))?;
         let process = match value.get("process").map(|process| clients.of(process)) {
             Some(Ok(Some(process))) => u64::from(process),
             Some(Ok(None)) => continue,
-            Some(Err(why)) => return wrong(why.into()),
-            None => return wrong("an event without :process".into()),
+            Some(Err(error)) => return Err(at_line(line, error)),
+            None => return fail(ReadError::MissingProcess),
         };
         let f = value.get("f").and_then(Edn::word).unwrap_or_default();
         if kind == "invoke" {
-            if let Some(begun) = open.insert(process, pairs.len()) {
-                let line = pairs.get(begun).map_or(0, |pair| pair.line);
-                return wrong(format!(
-                    "process {process} invokes before its operation of line {line} has ended"
-                ));
+            if let Some(started) = open.insert(process, pairs.len()) {
+                let line = pairs.get(started).map_or(0, |pair| pair.line);
+                return fail(ReadError::InvocationOverlaps { process, line });
             }
             pairs.push(Pair {
                 line,
@@ -81,17 +77,16 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, Wrong> {
             });
             continue;
         }
-        let begun = open.remove(&process).and_then(|begun| pairs.get_mut(begun));
-        let Some(pair) = begun else {
-            return wrong(format!("process {process} ends an operation that it never invoked"));
+        let started = open.remove(&process).and_then(|started| pairs.get_mut(started));
+        let Some(pair) = started else {
+            return fail(ReadError::CompletionWithoutInvocation { process });
         };
         if f != pair.f {
-            return wrong(format!("process {process} ends `{f}`, but invoked `{}`", pair.f));
+            let (invoked, completed) = (pair.f.into(), f.into());
+            return fail(ReadError::CompletionMismatch { process, invoked, completed });
         }
         let time = |event: &Edn| event.get("time").and_then(Edn::int);
-        if let Err(why) = goes_on(time(&pair.call), time(&value)) {
-            return wrong(why);
-        }
+        goes_on(time(&pair.call), time(&value)).map_err(|error| at_line(line, error))?;
         pair.end = match kind {
             "ok" => End::Ok,
             "fail" => End::Fail,

@@ -10,15 +10,15 @@ fn all() -> Budget {
     Budget::of_steps(STEPS)
 }
 
-fn all_good(text: &str) -> Vec<Recorded> {
+fn parse_all(text: &str) -> Vec<Recorded> {
     read(text.as_bytes(), None, None).unwrap_or_else(|why| panic!("{why} in {text}"))
 }
 
-fn good(text: &str) -> Recorded {
-    all_good(text).remove(0)
+fn parse_one(text: &str) -> Recorded {
+    parse_all(text).remove(0)
 }
 
-fn told(text: &str) -> String {
+fn error_of(text: &str) -> String {
     read(text.as_bytes(), None, None).map(|_| ()).unwrap_err().to_string()
 }
 
@@ -27,7 +27,7 @@ fn reads_calls_and_returns() {
     let text = "# @object atomic-stack\n[1] call push(c)\n[2] call pop\n  [1] return\n[2] return c\n\
                 [3] call pop()\n[3] return empty\n[4] call push 7\n[5] call pop(7)\n[5] return\n\
                 [6] call pop\n[7] call peek(c)";
-    let read = good(text);
+    let read = parse_one(text);
     let History::Stack(ops) = &read.history else { panic!("{read:?}") };
     assert_eq!(ops[0].call, ContainerCall::Put(i64::MIN));
     assert_eq!(ops[1].call, ContainerCall::Take(Found::Value(i64::MIN)));
@@ -38,64 +38,70 @@ fn reads_calls_and_returns() {
     assert_eq!((ops[5].call, ops[5].returned), (ContainerCall::Take(Found::Unknown), None));
     assert_eq!(ops[6].call, ContainerCall::Peek(Found::Value(i64::MIN)));
     assert_eq!(read.history.judge(&mut all()), Answer::Yes);
-    assert!(matches!(good("[1] call poll\n[1] return 3").history, History::Priority(..)));
+    assert!(matches!(parse_one("[1] call poll\n[1] return 3").history, History::Priority(..)));
 }
 
 #[test]
 fn errors_in_calls_name_the_line() {
-    assert_eq!(told("[1] call pop\n[1] call pop"), "2: 1 calls before its last call has returned");
-    assert_eq!(told("[1] call pop\n[2] return"), "2: 2 returns from what it never called");
     assert_eq!(
-        told("[1] call pop\n[1] return 2\n[1] return 2"),
+        error_of("[1] call pop\n[1] call pop"),
+        "2: 1 calls before its last call has returned"
+    );
+    assert_eq!(error_of("[1] call pop\n[2] return"), "2: 2 returns from what it never called");
+    assert_eq!(
+        error_of("[1] call pop\n[1] return 2\n[1] return 2"),
         "3: 1 returns from what it never called"
     );
-    assert_eq!(told("[1] call push"), "1: `push` without what it puts");
+    assert_eq!(error_of("[1] call push"), "1: `push` without what it puts");
     assert_eq!(
-        told("[1] call pop(1)\n[1] return 2"),
+        error_of("[1] call pop(1)\n[1] return 2"),
         "2: it returns something else than its call says"
     );
-    assert!(told("[1] call sing").starts_with("1: unknown call `sing`; known: push"));
-    assert!(told("# @object atomic-cow\n[1] call pop").starts_with("1: `atomic-cow` is none"));
-    assert!(told("[1] call pop\nonce").starts_with("2: expected `[NUMBER] call NAME`"));
+    assert!(error_of("[1] call sing").starts_with("1: unknown call `sing`; known: push"));
+    assert!(error_of("# @object atomic-cow\n[1] call pop").starts_with("1: `atomic-cow` is none"));
+    assert!(error_of("[1] call pop\nonce").starts_with("2: expected `[NUMBER] call NAME`"));
     let long = format!("[1] call pop\n[1] return {}", "x".repeat(2 << 20));
-    assert_eq!(told(&long), "2: a line of more than 1048576 bytes");
+    assert_eq!(error_of(&long), "2: a line of more than 1048576 bytes");
 }
 
 #[test]
 fn reads_all_variants_of_intervals() {
-    let fast = good("# priorityqueue\ninsert 2 1 5\npeek -1 2 4\npoll 2 6 7\n");
+    let fast = parse_one("# priorityqueue\ninsert 2 1 5\npeek -1 2 4\npoll 2 6 7\n");
     let History::Priority(queue, ops) = &fast.history else { panic!("{fast:?}") };
     assert!(!queue.smallest_first && ops[1].call == ContainerCall::Peek(Found::Nothing));
     // A return at the time of a call precedes it.
     assert_eq!((ops[0].invoked, ops[0].returned, fast.sources[2].line), (1, Some(4), 4));
-    let fpt = good("# stack\n3 1 5 PUSH 7\n4 2 9 PEEK -1");
-    let older = good("# stack\n3 push 7 1 5\n4 peek -1 2 9");
+    let fpt = parse_one("# stack\n3 1 5 PUSH 7\n4 2 9 PEEK -1");
+    let older = parse_one("# stack\n3 push 7 1 5\n4 peek -1 2 9");
     for read in [fpt, older] {
         let History::Stack(ops) = &read.history else { panic!("{read:?}") };
         assert_eq!((ops[0].call, ops[0].returned), (ContainerCall::Put(7), Some(4)));
         assert_eq!((ops[1].invoked, read.sources[1].process), (2, 4));
     }
-    let judged = |text: &str| good(text).history.judge(&mut all());
-    assert_eq!(judged("# queue\n0 1 5 ENQ 1\n0 6 7 ENQ 1\n1 6 8 PEEK 1\n0 8 9 DEQ 1"), Answer::Yes);
-    assert_eq!(judged("# queue\nenq 1 1 2\nenq 2 2 3\ndeq 2 3 4\ndeq 1 4 5"), Answer::No(2));
-    assert_eq!(judged("# semaphore\n0 0 1 INCR 1\n0 2 3 DECR 1\n0 4 5 DECR 1"), Answer::No(2));
-    assert_eq!(judged("# set\n0 0 1 INSERT 3 1\n0 2 3 INSERT 3 1"), Answer::No(1));
+    let verdict_of = |text: &str| parse_one(text).history.judge(&mut all());
     assert_eq!(
-        judged("# rmw\n0 0 9 READ_MODIFY_WRITE 1 2\n1 0 9 READ_MODIFY_WRITE 0 1"),
+        verdict_of("# queue\n0 1 5 ENQ 1\n0 6 7 ENQ 1\n1 6 8 PEEK 1\n0 8 9 DEQ 1"),
+        Answer::Yes
+    );
+    assert_eq!(verdict_of("# queue\nenq 1 1 2\nenq 2 2 3\ndeq 2 3 4\ndeq 1 4 5"), Answer::No(2));
+    assert_eq!(verdict_of("# semaphore\n0 0 1 INCR 1\n0 2 3 DECR 1\n0 4 5 DECR 1"), Answer::No(2));
+    assert_eq!(verdict_of("# set\n0 0 1 INSERT 3 1\n0 2 3 INSERT 3 1"), Answer::No(1));
+    assert_eq!(
+        verdict_of("# rmw\n0 0 9 READ_MODIFY_WRITE 1 2\n1 0 9 READ_MODIFY_WRITE 0 1"),
         Answer::Yes
     );
 }
 
 #[test]
 fn errors_in_intervals_name_the_line() {
-    assert_eq!(told("# stack\npush 1 7 3"), "2: it returns at 3, before its call at 7");
-    assert_eq!(told("# stack\n\npush x 7 9"), "3: `x` is no whole number");
-    assert_eq!(told("# stack\n0 1 2 PUSH -1"), "2: -1 cannot be put in: it stands for nothing");
-    assert!(told("# stack\n0 1 2 POLL 1").starts_with("2: unknown call `poll`"));
-    assert!(told("# set\n0 1 2 INSERT 1 2").starts_with("2: unknown call `insert`, or not"));
-    assert_eq!(told("# stack\n# set\n"), "2: the object is named a second time");
-    assert!(told("# stack\n7").starts_with("2: expected a client"));
-    assert!(told("# stack\npush 1 -3 9").starts_with("2: `-3` is no number"));
+    assert_eq!(error_of("# stack\npush 1 7 3"), "2: it returns at 3, before its call at 7");
+    assert_eq!(error_of("# stack\n\npush x 7 9"), "3: `x` is no whole number");
+    assert_eq!(error_of("# stack\n0 1 2 PUSH -1"), "2: -1 cannot be put in: it stands for nothing");
+    assert!(error_of("# stack\n0 1 2 POLL 1").starts_with("2: unknown call `poll`"));
+    assert!(error_of("# set\n0 1 2 INSERT 1 2").starts_with("2: unknown call `insert`, or not"));
+    assert_eq!(error_of("# stack\n# set\n"), "2: the object is named a second time");
+    assert!(error_of("# stack\n7").starts_with("2: expected a client"));
+    assert!(error_of("# stack\npush 1 -3 9").starts_with("2: `-3` is no number"));
     let unnamed = read("push 1 2 3".as_bytes(), Some(Format::Intervals), None).unwrap_err();
     assert!(unnamed.to_string().starts_with("1: expected `# OBJECT` first"));
 }
@@ -112,17 +118,17 @@ fn stores_are_judged_by_key() {
         + &event(0, "ok", "get", "a", "\"xy\"")
         + &event(2, "invoke", "get", "b", "nil")
         + &event(2, "ok", "get", "b", "\"\"");
-    let read = all_good(&text);
+    let read = parse_all(&text);
     let History::Store(ops) = &read[0].history else { panic!("{read:?}") };
     assert_eq!(ops[1].call, TextCall::Append("y".into()));
     assert_eq!((ops[1].returned, read[0].sources[2].line), (None, 4));
-    let judged = |read: &[Recorded]| {
+    let verdict_of = |read: &[Recorded]| {
         read.iter().map(|one| one.history.judge(&mut all())).collect::<Vec<_>>()
     };
-    assert_eq!(judged(&read), [Answer::Yes, Answer::Yes]);
+    assert_eq!(verdict_of(&read), [Answer::Yes, Answer::Yes]);
     let broken = text.replace("\"xy\"", "\"yx\"");
-    let read = all_good(&broken);
-    assert_eq!(judged(&read), [Answer::No(2), Answer::Yes]);
+    let read = parse_all(&broken);
+    assert_eq!(verdict_of(&read), [Answer::No(2), Answer::Yes]);
     let evidence = lines(read[0].evidence(2, all()));
     assert_eq!(
         evidence[0],
@@ -132,26 +138,26 @@ fn stores_are_judged_by_key() {
     assert_eq!(evidence[2], "line 2, process 1, 2 to ?: append \"y\"");
     assert_eq!(read[1].key.as_deref(), Some("\"b\""));
     let twice = event(0, "invoke", "get", "a", "nil").repeat(2);
-    assert_eq!(told(&twice), "2: process 0 invokes before its operation of line 1 has ended");
+    assert_eq!(error_of(&twice), "2: process 0 invokes before its operation of line 1 has ended");
     assert_eq!(
-        told(&event(3, "ok", "get", "a", "nil")),
+        error_of(&event(3, "ok", "get", "a", "nil")),
         "1: process 3 ends an operation that it never invoked"
     );
     assert_eq!(
-        told(&event(0, "invoke", "sing", "a", "nil")),
+        error_of(&event(0, "invoke", "sing", "a", "nil")),
         "1: unknown :f `sing`; known: get, put, append"
     );
-    assert_eq!(told(&event(0, "invoke", "put", "a", "nil")), "1: `put` without :value");
+    assert_eq!(error_of(&event(0, "invoke", "put", "a", "nil")), "1: `put` without :value");
 }
 
 #[test]
 fn names_may_look_like_internal_numbers() {
     let name = "x-9223372036854775808";
     let text = format!("[1] call push({name})\n[1] return\n[2] call pop\n[2] return empty\n");
-    let read = good(&text);
+    let read = parse_one(&text);
     let Answer::No(at) = read.history.judge(&mut all()) else { panic!("{read:?}") };
-    let told = lines(read.evidence(at, all())).join("\n");
-    assert!(told.contains(&format!("put {name}")), "{told}");
+    let evidence_text = lines(read.evidence(at, all())).join("\n");
+    assert!(evidence_text.contains(&format!("put {name}")), "{evidence_text}");
 }
 
 #[test]
@@ -167,35 +173,37 @@ fn detects_the_object_of_jepsen_histories() {
         + &event(1, "fail", "acquire", "nil")
         + &event(2, "invoke", "release", "nil")
         + &event(2, "info", "release", "nil");
-    let History::Mutex(ops) = good(&lock).history else { panic!("{lock}") };
+    let History::Mutex(ops) = parse_one(&lock).history else { panic!("{lock}") };
     assert_eq!((ops.len(), ops[1].call, ops[1].returned), (2, MutexCall::Release, None));
     let set = both(0, "add", "3", "3") + &both(1, "read", "nil", "[3 2 3]");
-    let History::Set(ops) = good(&format!("[{set}]")).history else { panic!("{set}") };
+    let History::Set(ops) = parse_one(&format!("[{set}]")).history else { panic!("{set}") };
     assert_eq!(ops[1].call, SetCall::All(vec![2, 3, 3]));
     // A read that contains an element twice is illegal.
     let adds = both(0, "add", "3", "3") + &both(0, "add", "2", "2");
-    let read =
-        |found| good(&(adds.clone() + &both(1, "read", "nil", found))).history.judge(&mut all());
+    let read = |found| {
+        parse_one(&(adds.clone() + &both(1, "read", "nil", found))).history.judge(&mut all())
+    };
     assert_eq!(read("[3 2]"), Answer::Yes);
     assert!(matches!(read("[3 2 3]"), Answer::No(_)));
     let counter = both(0, "add", "3", "3") + &both(1, "read", "nil", "3");
-    let History::Counter(_, ops) = good(&counter).history else { panic!("{counter}") };
+    let History::Counter(_, ops) = parse_one(&counter).history else { panic!("{counter}") };
     assert_eq!(ops[1].call, CounterCall::Read(3));
     let txn = both(0, "txn", "[[:w 1 2] [:r 3 nil]]", "[[:w 1 2] [:r 3 nil]]")
         + &event(1, "invoke", "txn", "[[:read 1 nil] [:write 2 5]]");
-    let History::Registers(_, ops) = good(&txn).history else { panic!("{txn}") };
+    let History::Registers(_, ops) = parse_one(&txn).history else { panic!("{txn}") };
     assert_eq!(ops[0].call, [Access::Write(1, Some(2)), Access::Read(3, None)]);
     assert_eq!(ops[1].call, [Access::Write(2, Some(5))]);
     let maps = both(0, "write", "{1 2, 3 4}", "{1 2, 3 4}") + &both(0, "read", "nil", "{1 2}");
-    assert_eq!(good(&maps).history.judge(&mut all()), Answer::Yes);
+    assert_eq!(parse_one(&maps).history.judge(&mut all()), Answer::Yes);
     // The answer to `contains` is a boolean, or a pair of the element and a boolean.
-    let asked = both(0, "contains", "[:a nil]", "[:a true]") + &both(0, "contains", "7", "false");
-    let History::Set(ops) = good(&asked).history else { panic!("{asked}") };
+    let contains =
+        both(0, "contains", "[:a nil]", "[:a true]") + &both(0, "contains", "7", "false");
+    let History::Set(ops) = parse_one(&contains).history else { panic!("{contains}") };
     assert!(matches!(ops[0].call, SetCall::Contains(_, true)), "{ops:?}");
     assert_eq!(ops[1].call, SetCall::Contains(7, false));
     // With tuples of `jepsen.independent`, each key has a set of its own.
     let keyed = both(0, "add", "[:x 3]", "[:x 3]") + &both(1, "read", "[:y nil]", "[:y #{}]");
-    let read = all_good(&keyed);
+    let read = parse_all(&keyed);
     let keys: Vec<_> = read.iter().map(|one| one.key.as_deref()).collect();
     assert_eq!(keys, [Some(":x"), Some(":y")]);
     assert!(read.iter().all(|one| one.history.judge(&mut all()) == Answer::Yes));
@@ -203,23 +211,23 @@ fn detects_the_object_of_jepsen_histories() {
     let two = both(0, "push", "1", "1") + &both(0, "push", ":b", ":b");
     let taken = |found| two.clone() + &both(1, "pop", "nil", found);
     for (found, legal) in [(":b", true), ("1", false), ("nil", false)] {
-        let read = good(&taken(found));
+        let read = parse_one(&taken(found));
         assert!(matches!(read.history, History::Stack(_)), "{read:?}");
         assert_eq!(read.history.judge(&mut all()) == Answer::Yes, legal, "{found}");
     }
     // A take of unknown outcome may have removed the missing element; a failed one removed nothing.
     let lost = |end| event(2, "invoke", "pop", "nil") + &event(2, end, "pop", "nil") + &taken("1");
-    let judged = ["info", "fail"].map(|end| good(&lost(end)).history.judge(&mut all()));
-    assert!(matches!(judged, [Answer::Yes, Answer::No(_)]), "{judged:?}");
+    let verdicts = ["info", "fail"].map(|end| parse_one(&lost(end)).history.judge(&mut all()));
+    assert!(matches!(verdicts, [Answer::Yes, Answer::No(_)]), "{verdicts:?}");
     let queue = both(0, "insert", "1", "1") + &both(1, "peek", "nil", "nil");
-    let History::Priority(_, ops) = good(&queue).history else { panic!("{queue}") };
+    let History::Priority(_, ops) = parse_one(&queue).history else { panic!("{queue}") };
     assert_eq!(ops[1].call, ContainerCall::Peek(Found::Nothing));
     let keyed = both(0, "push", "[:x 3]", "[:x 3]") + &both(1, "pop", "[:y nil]", "[:y nil]");
-    let read = all_good(&keyed);
+    let read = parse_all(&keyed);
     assert!(read.iter().all(|one| one.history.judge(&mut all()) == Answer::Yes), "{read:?}");
     let json =
         r#"[{"type":"invoke","f":"acquire","process":1},{"type":"ok","f":"acquire","process":1}]"#;
-    assert!(matches!(good(json).history, History::Mutex(_)));
+    assert!(matches!(parse_one(json).history, History::Mutex(_)));
 }
 
 #[test]
@@ -227,19 +235,19 @@ fn errors_in_jepsen_histories_name_the_line() {
     let invoke = "{:process 0, :type :invoke, :f :acquire, :index 5}\n";
     let before = invoke.replace('0', "1").replace('5', "3");
     assert_eq!(
-        told(&format!("{invoke}{before}")),
+        error_of(&format!("{invoke}{before}")),
         "2: index 3 after 5: the events are not in their order"
     );
-    assert_eq!(told(&format!("{invoke}{{:type :ok}}")), "2: an event without :process");
+    assert_eq!(error_of(&format!("{invoke}{{:type :ok}}")), "2: an event without :process");
     assert_eq!(
-        told(&format!("{invoke}{{:type :ok, :process 0, :f :release}}")),
+        error_of(&format!("{invoke}{{:type :ok, :process 0, :f :release}}")),
         "2: process 0 ends `release`, but invoked `acquire`"
     );
-    assert_eq!(told(&format!("[{invoke}")), "2: it ends before `]`");
-    assert!(told(&format!("{invoke}]")).starts_with("2: a bracket"));
-    assert!(told("{:a 1}").starts_with("1: expected a map with :type"));
-    assert!(told("{:process 0, :type :invoke, :f :sing}").starts_with("1: no lock"));
-    assert!(told("once upon a time").starts_with("1: neither calls"));
+    assert_eq!(error_of(&format!("[{invoke}")), "2: it ends before `]`");
+    assert!(error_of(&format!("{invoke}]")).starts_with("2: a bracket"));
+    assert!(error_of("{:a 1}").starts_with("1: expected a map with :type"));
+    assert!(error_of("{:process 0, :type :invoke, :f :sing}").starts_with("1: no lock"));
+    assert!(error_of("once upon a time").starts_with("1: neither calls"));
 }
 
 #[test]
@@ -301,8 +309,8 @@ fn random_input_never_panics() {
     }
 }
 
-fn lines(shown: crate::check::objects::recorded::Shown) -> Vec<String> {
-    shown.lines(|culprits| culprits.into_iter().map(|(_, line)| line).collect())
+fn lines(counterexample: crate::check::objects::recorded::Counterexample) -> Vec<String> {
+    counterexample.lines(|culprits| culprits.into_iter().map(|(_, line)| line).collect())
 }
 
 /// Histories in which one process finds a value whose write was reported as failed to the other one.
@@ -314,7 +322,7 @@ fn finding_names_a_write_that_was_reported_as_failed() {
         (Kind::Priority, [":insert", "7", ":poll", "7"], "put 7"),
         (Kind::Registers, [":txn", "[[:w 1 7]]", ":txn", "[[:r 1 7]]"], "write 1 = 7"),
     ];
-    for (kind, [write, written, read, found], said) in histories {
+    for (kind, [write, written, read, found], description) in histories {
         let text = format!(
             "{{:type :invoke :f {write} :value {written} :process 1}}
 {{:type :fail :f {write} :value {written} :process 1}}
@@ -323,7 +331,7 @@ fn finding_names_a_write_that_was_reported_as_failed() {
         );
         let objects = super::read(text.as_bytes(), None, Some(kind)).unwrap();
         let evidence = finding(&objects, all()).evidence;
-        let line = format!("reported as failed: line 1, process 1, 1 to 2: {said}");
+        let line = format!("reported as failed: line 1, process 1, 1 to 2: {description}");
         assert_eq!(evidence.last(), Some(&line), "{evidence:?}");
         assert!(!evidence.iter().any(|line| line.contains("no client")), "{evidence:?}");
     }

@@ -1,9 +1,9 @@
 //! Checks histories with known verdicts, and compares small random ones with a search of every arbitration.
 
-mod kept;
 mod named;
 mod oracle;
 mod random;
+mod stores;
 mod unknown;
 
 use crate::history::{Call, Operation, Outcome as End, Process, Reply, Stage, Time};
@@ -32,11 +32,11 @@ fn unknown() -> End {
 /// unknown outcome, `w!` a failed one. `c x 7 8` is a successful compare-and-set, `c?` one of unknown outcome.
 fn parse(text: &str) -> Vec<Operation> {
     let one = |line: &str| {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let key = u32::from(words[2].as_bytes()[0] - b'x');
-        let number = |at: usize| words[at].parse::<i64>().unwrap();
-        let (call, outcome) = match words[1] {
-            "r" => (Call::Read { key }, End::Ok(Reply::Value(words[3].parse().ok()))),
+        let fields: Vec<&str> = line.split_whitespace().collect();
+        let key = u32::from(fields[2].as_bytes()[0] - b'x');
+        let number = |at: usize| fields[at].parse::<i64>().unwrap();
+        let (call, outcome) = match fields[1] {
+            "r" => (Call::Read { key }, End::Ok(Reply::Value(fields[3].parse().ok()))),
             "w" => (Call::Write { key, value: number(3) }, End::Ok(Reply::Done)),
             "w?" => (Call::Write { key, value: number(3) }, unknown()),
             "w!" => (Call::Write { key, value: number(3) }, End::Fail("".into())),
@@ -46,7 +46,7 @@ fn parse(text: &str) -> Vec<Operation> {
             "c?" => (Call::Cas { key, from: number(3), to: number(4) }, unknown()),
             other => panic!("{other}"),
         };
-        (words[0].parse().unwrap(), call, outcome)
+        (fields[0].parse().unwrap(), call, outcome)
     };
     history(text.split(';').map(one).collect())
 }

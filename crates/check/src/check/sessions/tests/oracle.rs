@@ -5,7 +5,7 @@ use crate::check::sessions::Guarantee;
 use crate::history::{Call, Operation, Outcome as End, Reply};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Does {
+enum StepKind {
     Write,
     /// The index of the write it read from; `None`: it returned nothing.
     Read(Option<usize>),
@@ -15,7 +15,7 @@ struct Act {
     operation: usize,
     session: usize,
     key: u32,
-    does: Does,
+    kind: StepKind,
 }
 
 /// Steps in an order that respects each session.
@@ -56,35 +56,36 @@ fn acts(operations: &[Operation]) -> Option<Acts> {
             }
         }
     }
-    let (mut all, mut of) = (vec![], vec![]);
+    let (mut all, mut operation_of) = (vec![], vec![]);
     let mut turns = [0; 10];
     for (i, o) in operations.iter().enumerate() {
         let session = o.process as usize * 100 + turns[o.process as usize];
         if let Some((key, _)) = value_read(o).filter(|_| happened[i] || o.call.is_read()) {
-            all.push(Act { operation: i, session, key, does: Does::Read(None) });
-            of.push(i);
+            all.push(Act { operation: i, session, key, kind: StepKind::Read(None) });
+            operation_of.push(i);
         }
         if let Some((key, _)) = value_written(o).filter(|_| happened[i]) {
-            all.push(Act { operation: i, session, key, does: Does::Write });
-            of.push(i);
+            all.push(Act { operation: i, session, key, kind: StepKind::Write });
+            operation_of.push(i);
         }
         if matches!(o.outcome, End::Unknown(_)) && !o.call.is_read() {
             turns[o.process as usize] += 1;
         }
     }
     for at in 0..all.len() {
-        let Some((key, Some(value))) = value_read(&operations[of[at]]) else { continue };
-        if all[at].does == Does::Write {
+        let Some((key, Some(value))) = value_read(&operations[operation_of[at]]) else { continue };
+        if all[at].kind == StepKind::Write {
             continue;
         }
         let writes = |b: &usize| {
-            all[*b].does == Does::Write && value_written(&operations[of[*b]]) == Some((key, value))
+            all[*b].kind == StepKind::Write
+                && value_written(&operations[operation_of[*b]]) == Some((key, value))
         };
         let from = (0..all.len()).find(writes)?;
         if all[from].session == all[at].session && from > at {
             return None;
         }
-        all[at].does = Does::Read(Some(from));
+        all[at].kind = StepKind::Read(Some(from));
     }
     Some(Acts(all))
 }
@@ -112,10 +113,10 @@ impl Acts {
         self.0[a].session == self.0[b].session && a < b
     }
     fn found(&self, write: usize, read: usize) -> bool {
-        self.0[read].does == Does::Read(Some(write))
+        self.0[read].kind == StepKind::Read(Some(write))
     }
     fn write(&self, a: usize) -> bool {
-        self.0[a].does == Does::Write
+        self.0[a].kind == StepKind::Write
     }
     fn read(&self, a: usize) -> bool {
         !self.write(a)
@@ -146,8 +147,8 @@ impl Acts {
 
     /// Returns which writes must be visible to which reads.
     fn visible(&self, guarantee: Guarantee) -> Relation {
-        let own = |w, r| self.so(w, r);
-        let seen = |w, r| self.any(|r0| self.found(w, r0) && self.so(r0, r));
+        let own_write = |w, r| self.so(w, r);
+        let clocks_at_read = |w, r| self.any(|r0| self.found(w, r0) && self.so(r0, r));
         let up_to = |r0, r| r0 == r || self.so(r0, r);
         let brought = |w, r| {
             self.any(|w2| {
@@ -169,11 +170,11 @@ impl Acts {
             self.write(w)
                 && self.read(r)
                 && match guarantee {
-                    Guarantee::ReadYourWrites => own(w, r),
-                    Guarantee::MonotonicReads => seen(w, r),
+                    Guarantee::ReadYourWrites => own_write(w, r),
+                    Guarantee::MonotonicReads => clocks_at_read(w, r),
                     Guarantee::MonotonicWrites => brought(w, r),
                     Guarantee::WritesFollowReads => followed(w, r),
-                    Guarantee::Pram => own(w, r) || seen(w, r) || brought(w, r),
+                    Guarantee::Pram => own_write(w, r) || clocks_at_read(w, r) || brought(w, r),
                     Guarantee::Causal => before[w][r],
                 }
         })
@@ -191,9 +192,9 @@ impl Acts {
         if !order.iter().enumerate().all(kept) {
             return false;
         }
-        (0..self.0.len()).all(|read| match self.0[read].does {
-            Does::Write => true,
-            Does::Read(found) => self.is_explained(order, must, read, found),
+        (0..self.0.len()).all(|read| match self.0[read].kind {
+            StepKind::Write => true,
+            StepKind::Read(found) => self.is_explained(order, must, read, found),
         })
     }
 
@@ -204,12 +205,12 @@ impl Acts {
         read: usize,
         found: Option<usize>,
     ) -> bool {
-        let own: Vec<usize> =
+        let key_writes: Vec<usize> =
             order.iter().copied().filter(|w| self.0[*w].key == self.0[read].key).collect();
-        (0..1_u32 << own.len()).any(|set| {
+        (0..1_u32 << key_writes.len()).any(|set| {
             let visible = |i: usize| set & (1 << i) != 0;
-            let enough = (0..own.len()).all(|i| visible(i) || !must[own[i]][read]);
-            let last = (0..own.len()).rev().find(|i| visible(*i)).map(|i| own[i]);
+            let enough = (0..key_writes.len()).all(|i| visible(i) || !must[key_writes[i]][read]);
+            let last = (0..key_writes.len()).rev().find(|i| visible(*i)).map(|i| key_writes[i]);
             enough && last == found
         })
     }
@@ -223,17 +224,17 @@ pub fn keeps(operations: &[Operation], guarantee: Guarantee) -> bool {
     any_order(&mut vec![], &writes, &|order| acts.explains(order, &keeps, &must))
 }
 
-fn any_order(begun: &mut Vec<usize>, all: &[usize], is: &dyn Fn(&[usize]) -> bool) -> bool {
-    if begun.len() == all.len() {
-        return is(begun);
+fn any_order(prefix: &mut Vec<usize>, all: &[usize], is: &dyn Fn(&[usize]) -> bool) -> bool {
+    if prefix.len() == all.len() {
+        return is(prefix);
     }
     all.iter().any(|next| {
-        if begun.contains(next) {
+        if prefix.contains(next) {
             return false;
         }
-        begun.push(*next);
-        let found = any_order(begun, all, is);
-        begun.pop();
+        prefix.push(*next);
+        let found = any_order(prefix, all, is);
+        prefix.pop();
         found
     })
 }

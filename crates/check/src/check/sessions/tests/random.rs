@@ -19,11 +19,11 @@ pub fn plans() -> impl Strategy<Value = Vec<Plan>> {
 
 /// Picks a value for a read: usually a recent one, sometimes none or a future one.
 fn pick(written: &[(usize, u32, i64)], at: usize, key: u32, which: usize) -> Option<i64> {
-    let own: Vec<_> = written.iter().filter(|(_, k, _)| *k == key).collect();
-    let before: Vec<_> = own.iter().filter(|(i, ..)| *i < at).collect();
+    let key_writes: Vec<_> = written.iter().filter(|(_, k, _)| *k == key).collect();
+    let before: Vec<_> = key_writes.iter().filter(|(i, ..)| *i < at).collect();
     match which {
         0 => None,
-        1 => own.get(at % own.len().max(1)).map(|(.., value)| *value),
+        1 => key_writes.get(at % key_writes.len().max(1)).map(|(.., value)| *value),
         _ => before.iter().rev().nth((which - 2) / 3).or(before.last()).map(|(.., value)| *value),
     }
 }
@@ -62,8 +62,8 @@ pub fn operations(plans: &[Plan]) -> Vec<Operation> {
 }
 
 /// Runs short plans on a causal store, then alters the result of one read.
-fn spoilt(plans: &[Plan], which: usize, value: usize) -> Vec<Operation> {
-    let mut operations = super::kept::causal(plans);
+fn with_altered_read(plans: &[Plan], which: usize, value: usize) -> Vec<Operation> {
+    let mut operations = super::stores::causal(plans);
     let mut writes = 0;
     operations.retain(|o| {
         writes += usize::from(!o.call.is_read());
@@ -72,9 +72,9 @@ fn spoilt(plans: &[Plan], which: usize, value: usize) -> Vec<Operation> {
     let reads: Vec<usize> =
         (0..operations.len()).filter(|i| operations[*i].call.is_read()).collect();
     let Some(read) = reads.get(which % reads.len().max(1)).copied() else { return operations };
-    let Call::Read { key: asked } = operations[read].call else { return operations };
+    let Call::Read { key: read_key } = operations[read].call else { return operations };
     let values = operations.iter().filter_map(|o| match o.call {
-        Call::Write { key, value } if key == asked => Some(value),
+        Call::Write { key, value } if key == read_key => Some(value),
         _ => None,
     });
     let mut values: Vec<Option<i64>> = values.map(Some).collect();
@@ -97,12 +97,12 @@ fn is_written(operations: &[Operation]) -> bool {
     })
 }
 
-pub fn judged(operations: &[Operation], guarantee: Guarantee) -> Outcome {
+pub fn check_history(operations: &[Operation], guarantee: Guarantee) -> Outcome {
     check(&operations.iter().collect::<Vec<_>>(), guarantee)
 }
 
 fn kept(operations: &[Operation], guarantee: Guarantee) -> bool {
-    match judged(operations, guarantee) {
+    match check_history(operations, guarantee) {
         Outcome::Holds => true,
         Outcome::Violated { .. } => false,
         Outcome::Undecided(why) => panic!("{why:?}"),
@@ -117,9 +117,9 @@ proptest! {
         let operations = operations(&plans);
         for guarantee in Guarantee::ALL {
             let expected = oracle::keeps(&operations, guarantee);
-            let judged = judged(&operations, guarantee);
+            let result = check_history(&operations, guarantee);
             let name = guarantee.name();
-            prop_assert_eq!(expected, judged == Outcome::Holds, "{} {:?}", name, judged);
+            prop_assert_eq!(expected, result == Outcome::Holds, "{} {:?}", name, result);
         }
     }
 
@@ -129,12 +129,12 @@ proptest! {
         which in 0..40_usize,
         value in 0..7_usize,
     ) {
-        let operations = spoilt(&plans, which, value);
+        let operations = with_altered_read(&plans, which, value);
         for guarantee in Guarantee::ALL {
             let expected = oracle::keeps(&operations, guarantee);
-            let judged = judged(&operations, guarantee);
+            let result = check_history(&operations, guarantee);
             let name = guarantee.name();
-            prop_assert_eq!(expected, judged == Outcome::Holds, "{} {:?}", name, judged);
+            prop_assert_eq!(expected, result == Outcome::Holds, "{} {:?}", name, result);
         }
     }
 
@@ -142,13 +142,13 @@ proptest! {
     fn evidence_alone_is_a_violation(plans in plans()) {
         let operations = operations(&plans);
         for guarantee in Guarantee::ALL {
-            let Outcome::Violated { operations: places, reasons } = judged(&operations, guarantee)
+            let Outcome::Violated { operations: places, reasons } = check_history(&operations, guarantee)
             else { continue };
             prop_assert!(places.windows(2).all(|pair| pair[0] < pair[1]));
-            let own: Vec<Operation> = places.iter().map(|i| operations[*i].clone()).collect();
-            prop_assert!(!oracle::keeps(&own, guarantee), "{} {reasons:?}", guarantee.name());
+            let subset: Vec<Operation> = places.iter().map(|i| operations[*i].clone()).collect();
+            prop_assert!(!oracle::keeps(&subset, guarantee), "{} {reasons:?}", guarantee.name());
             let impossible = matches!(reasons[..], [Reason::Failed { .. } | Reason::NeverWritten(..)]);
-            prop_assert!(impossible || is_written(&own), "{reasons:?}");
+            prop_assert!(impossible || is_written(&subset), "{reasons:?}");
         }
     }
 

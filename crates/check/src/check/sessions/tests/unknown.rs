@@ -1,6 +1,6 @@
 //! Covers operations of unknown outcome, failed operations, and histories that cannot be judged.
 
-use super::random::judged;
+use super::random::check_history;
 use super::{oracle, parse};
 use crate::check::sessions::reason::{Reason, Undecided, Version};
 use crate::check::sessions::{Guarantee, Outcome};
@@ -8,12 +8,12 @@ use crate::history::Time;
 
 fn all(text: &str) -> Vec<bool> {
     let operations = parse(text);
-    let judged: Vec<bool> =
-        Guarantee::ALL.iter().map(|g| judged(&operations, *g) == Outcome::Holds).collect();
+    let result: Vec<bool> =
+        Guarantee::ALL.iter().map(|g| check_history(&operations, *g) == Outcome::Holds).collect();
     let expected: Vec<bool> =
         Guarantee::ALL.iter().map(|g| oracle::keeps(&operations, *g)).collect();
-    assert_eq!(judged, expected, "{text}");
-    judged
+    assert_eq!(result, expected, "{text}");
+    result
 }
 
 fn kept(text: &str) {
@@ -21,7 +21,7 @@ fn kept(text: &str) {
 }
 
 fn violated(text: &str, guarantee: Guarantee) -> Vec<Reason> {
-    match judged(&parse(text), guarantee) {
+    match check_history(&parse(text), guarantee) {
         Outcome::Violated { reasons, .. } => reasons,
         other => panic!("{text}: {other:?}"),
     }
@@ -58,7 +58,8 @@ fn unknown_compare_and_set_read_its_expected_value_if_it_happened() {
 #[test]
 fn reader_of_an_unknown_write_is_part_of_the_evidence() {
     let operations = parse("1 w x 5; 1 w x 7; 1 c? x 5 6; 2 r y -; 2 r x 6");
-    let Outcome::Violated { operations, reasons } = judged(&operations, Guarantee::ReadYourWrites)
+    let Outcome::Violated { operations, reasons } =
+        check_history(&operations, Guarantee::ReadYourWrites)
     else {
         panic!()
     };
@@ -82,7 +83,7 @@ fn value_written_twice_is_undecided() {
     let twice = parse("1 w x 1; 2 w? x 1; 2 w y 1");
     for guarantee in Guarantee::ALL {
         let expected = Outcome::Undecided(Undecided::WrittenTwice(0, 1));
-        assert_eq!(judged(&twice, guarantee), expected);
+        assert_eq!(check_history(&twice, guarantee), expected);
     }
 }
 
@@ -90,7 +91,7 @@ fn value_written_twice_is_undecided() {
 fn overlapping_operations_of_a_process_are_undecided() {
     let mut operations = parse("1 w x 1; 2 w x 2; 1 r x 1");
     operations[0].returned = Some(Time(25));
-    let Outcome::Undecided(why) = judged(&operations, Guarantee::Causal) else { panic!() };
+    let Outcome::Undecided(why) = check_history(&operations, Guarantee::Causal) else { panic!() };
     assert!(matches!(why, Undecided::Overlap(1, _)), "{why:?}");
 }
 
@@ -98,7 +99,8 @@ fn overlapping_operations_of_a_process_are_undecided() {
 fn operations_are_sorted_by_invocation_and_reported_by_input_index() {
     let mut operations = parse("1 w x 1; 1 w x 2; 1 r x 1");
     operations.reverse();
-    let Outcome::Violated { operations, .. } = judged(&operations, Guarantee::ReadYourWrites)
+    let Outcome::Violated { operations, .. } =
+        check_history(&operations, Guarantee::ReadYourWrites)
     else {
         panic!()
     };
@@ -107,15 +109,15 @@ fn operations_are_sorted_by_invocation_and_reported_by_input_index() {
     swapped.reverse();
     (swapped[0].invoked, swapped[2].invoked) = (Time(0), Time(20));
     (swapped[0].returned, swapped[2].returned) = (Some(Time(1)), Some(Time(21)));
-    violated_of(&swapped);
+    assert_violated(&swapped);
 }
 
-fn violated_of(operations: &[crate::history::Operation]) {
-    let judged = judged(operations, Guarantee::ReadYourWrites);
-    assert!(matches!(judged, Outcome::Violated { .. }), "{judged:?}");
+fn assert_violated(operations: &[crate::history::Operation]) {
+    let result = check_history(operations, Guarantee::ReadYourWrites);
+    assert!(matches!(result, Outcome::Violated { .. }), "{result:?}");
 }
 
 #[test]
 fn empty_history_satisfies_every_guarantee() {
-    assert_eq!(judged(&[], Guarantee::Causal), Outcome::Holds);
+    assert_eq!(check_history(&[], Guarantee::Causal), Outcome::Holds);
 }

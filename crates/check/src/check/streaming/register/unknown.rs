@@ -39,7 +39,7 @@ impl Register {
         calls.filter_map(|called| called.action).chain(before)
     }
 
-    pub(super) fn tidy(&mut self) {
+    pub(super) fn cleanup(&mut self) {
         self.kinds.settle(self.first);
         if !self.kinds.is_empty() {
             self.use_up();
@@ -75,13 +75,13 @@ impl Register {
         if swaps.is_empty() {
             return;
         }
-        let standing = self.states().filter_map(|state| match state.value {
+        let current = self.states().filter_map(|state| match state.value {
             Value::Is(value) => Some(value),
             _ => None,
         });
         let set = self.actions().filter_map(Action::sets);
         let alive: HashSet<i64, FixedState> =
-            standing.chain(set).chain(self.kinds.targets()).collect();
+            current.chain(set).chain(self.kinds.targets()).collect();
         for (kind, from) in swaps {
             if from > self.highest || alive.contains(&from) || self.kinds.is_old(from) {
                 continue;
@@ -100,8 +100,9 @@ impl Register {
         if !self.missed.is_empty() {
             let set: HashSet<i64, FixedState> = self.actions().filter_map(Action::sets).collect();
             let missed = std::mem::take(&mut self.missed);
-            let may = |value: &i64| set.contains(value) || !self.kinds.setting(*value).is_empty();
-            self.missed = missed.into_iter().filter(may).collect();
+            let may_be_set =
+                |value: &i64| set.contains(value) || !self.kinds.setting(*value).is_empty();
+            self.missed = missed.into_iter().filter(may_be_set).collect();
         }
     }
 
@@ -111,21 +112,21 @@ impl Register {
         if single.is_empty() {
             return;
         }
-        let mut asked: Vec<i64> = self.actions().filter_map(Action::asks).collect();
-        asked.sort_unstable();
-        asked.dedup();
-        self.kinds.lead_to(&mut asked, &[]);
+        let mut expected: Vec<i64> = self.actions().filter_map(Action::expects).collect();
+        expected.sort_unstable();
+        expected.dedup();
+        self.kinds.lead_to(&mut expected, &[]);
         for (invoked, kind, value) in single {
-            let stands = self.states().any(|state| state.value == Value::Is(value));
+            let is_current = self.states().any(|state| state.value == Value::Is(value));
             let missed = self.missed.contains(&value);
-            if stands || missed || asked.contains(&value) || self.kinds.is_old(value) {
+            if is_current || missed || expected.contains(&value) || self.kinds.is_old(value) {
                 continue;
             }
             self.kinds.age(kind);
             self.change(|_, mut state, into| {
                 if state.used.count(kind) > 0 {
                     state.used.give_back(kind, 1);
-                    state.waste(invoked);
+                    state.use_old_write(invoked);
                 }
                 into.add(state);
             });
@@ -135,13 +136,13 @@ impl Register {
     /// Moves old writes that all states have used from the states to a common list.
     fn spend(&mut self) {
         let mut states = self.states();
-        let mut common = states.next().map_or(vec![], |state| state.junk.clone());
+        let mut common = states.next().map_or(vec![], |state| state.old_writes.clone());
         for state in states {
-            intersect(&mut common, &state.junk);
+            intersect(&mut common, &state.old_writes);
         }
         if !common.is_empty() {
             self.change(|_, mut state, into| {
-                subtract(&mut state.junk, &common);
+                subtract(&mut state.old_writes, &common);
                 into.add(state);
             });
             self.kinds.spend(common);
@@ -150,42 +151,42 @@ impl Register {
 
     /// An operation expects this value. Turns old writes back into kinds of their own if they set it, or a value
     /// from which unknown swaps lead to it. A state may have used such a write or not, so both cases are kept.
-    pub(super) fn recall(&mut self, value: i64) {
-        let mut wanted = vec![value];
-        self.kinds.lead_to(&mut wanted, &[]);
-        for value in wanted {
-            let Some((kind, invoked)) = self.kinds.recall(value) else { continue };
-            if let Some(until) = self.kinds.unspend(invoked) {
+    pub(super) fn restore_old(&mut self, value: i64) {
+        let mut needed = vec![value];
+        self.kinds.lead_to(&mut needed, &[]);
+        for value in needed {
+            let Some((kind, invoked)) = self.kinds.restore_old(value) else { continue };
+            if let Some(until) = self.kinds.take_back_spent(invoked) {
                 self.change(|_, mut state, into| {
-                    state.waste(until);
+                    state.use_old_write(until);
                     into.add(state);
                 });
             }
-            let mut tally = std::mem::take(&mut self.tally);
+            let mut effort = std::mem::take(&mut self.effort);
             self.change(|kinds, state, into| {
-                let early = state.junk.partition_point(|until| *until < invoked);
-                if early < state.junk.len() {
+                let early = state.old_writes.partition_point(|until| *until < invoked);
+                if early < state.old_writes.len() {
                     let mut used = state.clone();
-                    used.junk.remove(early);
+                    used.old_writes.remove(early);
                     used.used.take(kind);
-                    if tally.allows(kinds, &used) {
+                    if effort.allows(kinds, &used) {
                         into.add(used);
                     }
                 }
-                if let Value::Junk(until) = state.value
+                if let Value::OldWrite(until) = state.value
                     && until >= invoked
                 {
-                    let mut stands = State { value: Value::Is(value), ..state.clone() };
-                    stands.used.take(kind);
-                    if tally.allows(kinds, &stands) {
-                        into.add(stands);
+                    let mut current_state = State { value: Value::Is(value), ..state.clone() };
+                    current_state.used.take(kind);
+                    if effort.allows(kinds, &current_state) {
+                        into.add(current_state);
                     }
                 }
-                if tally.allows(kinds, &state) {
+                if effort.allows(kinds, &state) {
                     into.add(state);
                 }
             });
-            self.tally = tally;
+            self.effort = effort;
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
-use super::invented::{Op, events, failed, tell, unknown};
+use super::fixtures::{Op, events, failed, feed, unknown};
 use crate::check::Code;
 use crate::check::invented::cases;
 use crate::check::streaming::Streaming;
@@ -73,27 +73,27 @@ impl Prefix<'_> {
     }
 
     /// The codes of the violations in this prefix.
-    fn wrong(&self) -> BTreeSet<Code> {
+    fn violation_codes(&self) -> BTreeSet<Code> {
         let (appends, claims) = (self.appends(), self.claims());
-        let mut wrong = BTreeSet::new();
+        let mut codes = BTreeSet::new();
         for (at, message) in &claims {
             let sent = appends.iter().find(|(m, ..)| m == message);
             match sent {
-                None => drop(wrong.insert(Code::Phantom)),
+                None => drop(codes.insert(Code::Phantom)),
                 // If the append failed before the read, the message is unknown.
-                Some((_, _, Known::Failed, _)) => wrong.extend([Code::Phantom, Code::AbortedRead]),
+                Some((_, _, Known::Failed, _)) => codes.extend([Code::Phantom, Code::AbortedRead]),
                 Some(_) => {}
             }
             for (other_at, other) in &claims {
                 if at == other_at && message != other {
-                    wrong.insert(Code::InconsistentOffsets);
+                    codes.insert(Code::InconsistentOffsets);
                 }
                 if at != other_at && message == other {
-                    wrong.insert(Code::Duplicate);
+                    codes.insert(Code::Duplicate);
                 }
                 let same = message.sender == other.sender;
                 if at < other_at && same && message.sequence > other.sequence {
-                    wrong.insert(Code::OutOfOrder);
+                    codes.insert(Code::OutOfOrder);
                 }
                 let acknowledged = appends.iter().find_map(|(m, _, known, returned)| {
                     (m == other && matches!(known, Known::At(_))).then_some(*returned)
@@ -103,7 +103,7 @@ impl Prefix<'_> {
                 if let (true, Some(before), Some(called)) = (at < other_at, acknowledged, called)
                     && before < called
                 {
-                    wrong.insert(Code::OutOfOrder);
+                    codes.insert(Code::OutOfOrder);
                 }
             }
         }
@@ -113,10 +113,10 @@ impl Prefix<'_> {
                 covered && *returned < called && !messages.contains(message)
             };
             if appends.iter().any(missing) {
-                wrong.insert(Code::LostWrite);
+                codes.insert(Code::LostWrite);
             }
         }
-        wrong
+        codes
     }
 }
 
@@ -124,8 +124,8 @@ impl Prefix<'_> {
 fn oracle(ops: &[Op]) -> Option<(u64, BTreeSet<Code>)> {
     let events = events(ops);
     (1..=events.len()).filter(|n| events[n - 1].1).find_map(|n| {
-        let wrong = Prefix { ops, events: &events[..n] }.wrong();
-        (!wrong.is_empty()).then_some((events[n - 1].2 as u64, wrong))
+        let codes = Prefix { ops, events: &events[..n] }.violation_codes();
+        (!codes.is_empty()).then_some((events[n - 1].2 as u64, codes))
     })
 }
 
@@ -138,21 +138,21 @@ struct Plan {
     effect: u64,
     append: bool,
     from: u64,
-    fate: u8,
+    outcome_choice: u8,
     lie: u8,
 }
 
 fn plan() -> impl Strategy<Value = Plan> {
     let times = (0..3usize, 0..4u64, 0..9u64, 0..=8u64);
     (times, prop::bool::weighted(0.6), 0..5u64, 0..10u8, 0..40u8).prop_map(
-        |((process, after, took, effect), append, from, fate, lie)| Plan {
+        |((process, after, took, effect), append, from, outcome_choice, lie)| Plan {
             process,
             after,
             took,
             effect,
             append,
             from,
-            fate,
+            outcome_choice,
             lie,
         },
     )
@@ -173,21 +173,23 @@ fn run(plans: &[Plan]) -> Vec<Op> {
     points.sort_unstable();
     let (mut log, mut ops) = (vec![], vec![]);
     for (_, i, invoked, returned, message) in points {
-        let Plan { append, from, fate, lie, .. } = plans[i];
+        let Plan { append, from, outcome_choice, lie, .. } = plans[i];
         let key = 0;
         let call = match append {
             true => Call::Append { key, message },
             false => Call::ReadLog { key, from: from.min(log.len() as u64) },
         };
-        let outcome = match fate {
+        let outcome = match outcome_choice {
             0 | 1 => unknown(),
             2 => failed(),
             _ => Outcome::Ok(answer(&call, from, &mut log, lie)),
         };
-        if let (true, true, Call::Append { message, .. }) = (fate < 2, lie % 2 == 0, &call) {
+        if let (true, true, Call::Append { message, .. }) =
+            (outcome_choice < 2, lie % 2 == 0, &call)
+        {
             log.push(*message);
         }
-        let op = Op { invoked, returned: (fate > 0).then_some(returned), call, outcome };
+        let op = Op { invoked, returned: (outcome_choice > 0).then_some(returned), call, outcome };
         ops.push((invoked, i, op));
     }
     ops.sort_by_key(|(invoked, i, _)| (*invoked, *i));
@@ -238,13 +240,13 @@ proptest! {
     #[test]
     fn log_violation_is_reported_immediately(plans in prop::collection::vec(plan(), 1..=9)) {
         let ops = run(&plans);
-        let violation = tell(&mut Streaming::default(), &ops);
+        let violation = feed(&mut Streaming::default(), &ops);
         match oracle(&ops) {
             None => prop_assert_eq!(violation, None),
-            Some((operation, wrong)) => {
-                let violation = violation.ok_or_else(|| TestCaseError::fail(format!("{wrong:?}")))?;
+            Some((operation, codes)) => {
+                let violation = violation.ok_or_else(|| TestCaseError::fail(format!("{codes:?}")))?;
                 prop_assert_eq!(violation.operation, operation);
-                prop_assert!(wrong.contains(&violation.code), "{wrong:?} {violation:?}");
+                prop_assert!(codes.contains(&violation.code), "{codes:?} {violation:?}");
             }
         }
     }

@@ -1,6 +1,6 @@
 //! Compares the checks, event by event, with reference implementations that start over at each event.
 
-mod invented;
+mod fixtures;
 mod logs;
 mod registers;
 mod single;

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use proptest::prelude::*;
 
-use super::invented::{Op, events, failed, tell, unknown};
+use super::fixtures::{Op, events, failed, feed, unknown};
 use crate::check::invented::cases;
 use crate::check::streaming::{Limits, Streaming};
 use crate::history::{Call, Outcome, Reply};
@@ -50,7 +50,7 @@ fn prefix(ops: &[Op], events: &[(u64, bool, usize)], n: usize) -> Vec<Counted> {
 
 /// Tries every order. The next operation can be any that was called before the first return among the remaining
 /// ones.
-fn suits(
+fn has_order(
     all: &[Counted],
     left: u32,
     value: Option<i64>,
@@ -69,7 +69,7 @@ fn suits(
             Effect::Set(to) => Some(Some(to)),
             Effect::Swapped(from, to) => (value == Some(from)).then_some(Some(to)),
         };
-        next.is_some_and(|next| suits(all, left & !(1 << i), next, seen))
+        next.is_some_and(|next| has_order(all, left & !(1 << i), next, seen))
     })
 }
 
@@ -78,7 +78,7 @@ fn oracle(ops: &[Op]) -> Option<u64> {
     let events = events(ops);
     (1..=events.len()).filter(|n| events[n - 1].1).find_map(|n| {
         let all = prefix(ops, &events, n);
-        let broken = !suits(&all, (1 << all.len()) - 1, None, &mut HashSet::new());
+        let broken = !has_order(&all, (1 << all.len()) - 1, None, &mut HashSet::new());
         broken.then_some(events[n - 1].2 as u64)
     })
 }
@@ -93,7 +93,7 @@ struct Plan {
     effect: u64,
     kind: u8,
     values: (i64, i64),
-    fate: u8,
+    outcome_choice: u8,
     /// Whether the reply is wrong.
     invented: bool,
 }
@@ -102,14 +102,14 @@ fn plan(most: i64, lies: f64) -> impl Strategy<Value = Plan> {
     let times = (0..3usize, 0..4u64, 0..9u64, 0..=8u64);
     let values = (1..=most, 1..=most);
     (times, 0..9u8, values, 0..12u8, prop::bool::weighted(lies)).prop_map(
-        |((process, after, took, effect), kind, values, fate, invented)| Plan {
+        |((process, after, took, effect), kind, values, outcome_choice, invented)| Plan {
             process,
             after,
             took,
             effect,
             kind,
             values,
-            fate,
+            outcome_choice,
             invented,
         },
     )
@@ -122,7 +122,7 @@ fn run(plans: Vec<Plan>, once: bool) -> Vec<Op> {
     for (i, plan) in plans.iter().enumerate() {
         let invoked = free[plan.process] + plan.after;
         // Fate 0 stays in flight until the end, fate 1 takes longer than the others.
-        let took = if plan.fate == 1 { plan.took * 4 } else { plan.took };
+        let took = if plan.outcome_choice == 1 { plan.took * 4 } else { plan.took };
         free[plan.process] = invoked + took + 1;
         points.push((invoked * 8 + took * plan.effect, i, invoked, invoked + took));
     }
@@ -132,7 +132,7 @@ fn run(plans: Vec<Plan>, once: bool) -> Vec<Op> {
     let mut called: Vec<_> = points.iter().map(|(_, i, invoked, _)| (*invoked, *i)).collect();
     called.sort_unstable();
     for (_, i, invoked, returned) in points {
-        let Plan { kind, values: (a, b), fate, invented, .. } = plans[i];
+        let Plan { kind, values: (a, b), outcome_choice, invented, .. } = plans[i];
         let order = called.iter().position(|(_, other)| *other == i).unwrap();
         let to = if once { order as i64 + 1 } else { b };
         let key = 0;
@@ -142,27 +142,27 @@ fn run(plans: Vec<Plan>, once: bool) -> Vec<Op> {
             6 | 7 => Call::Cas { key, from: value.unwrap_or(a), to },
             _ => Call::Cas { key, from: a, to },
         };
-        let wrong = (a > 1).then_some(b);
+        let altered = (a > 1).then_some(b);
         let (reply, after) = match call {
-            Call::Read { .. } => (Reply::Value(if invented { wrong } else { value }), value),
+            Call::Read { .. } => (Reply::Value(if invented { altered } else { value }), value),
             Call::Cas { from, .. } => {
                 let swaps = value == Some(from);
                 (Reply::Swapped(swaps != invented), if swaps { Some(to) } else { value })
             }
             _ => (Reply::Done, Some(to)),
         };
-        let outcome = match fate {
+        let outcome = match outcome_choice {
             0..=3 => unknown(),
             4 => failed(),
             _ => Outcome::Ok(reply),
         };
-        let happens = match fate {
+        let happens = match outcome_choice {
             0..=3 => a != b,
             4 => invented,
             _ => true,
         };
         value = if happens { after } else { value };
-        let op = Op { invoked, returned: (fate > 0).then_some(returned), call, outcome };
+        let op = Op { invoked, returned: (outcome_choice > 0).then_some(returned), call, outcome };
         ops.push((invoked, i, op));
     }
     ops.sort_by_key(|(invoked, i, _)| (*invoked, *i));
@@ -171,12 +171,12 @@ fn run(plans: Vec<Plan>, once: bool) -> Vec<Op> {
 
 /// A history with many unknown writes. Some of them must have taken effect: compare-and-sets miss the value that was
 /// there, and some values are found later.
-fn wasteful(plans: Vec<Plan>) -> Vec<Op> {
+fn with_many_unknown_writes(plans: Vec<Plan>) -> Vec<Op> {
     let (mut free, mut ops, mut last, mut now) = ([0u64; 3], vec![], 1, 0);
     for (i, plan) in plans.into_iter().enumerate() {
         let invoked = free[plan.process].max(now + plan.after / 3);
         now = invoked;
-        let took = if plan.fate == 1 { plan.took * 4 } else { plan.took / 4 };
+        let took = if plan.outcome_choice == 1 { plan.took * 4 } else { plan.took / 4 };
         free[plan.process] = invoked + took + 1;
         let (key, value, (a, b)) = (0, i as i64 + 1, plan.values);
         let (call, outcome) = match plan.kind {
@@ -205,9 +205,9 @@ fn wasteful(plans: Vec<Plan>) -> Vec<Op> {
 
 /// Checks that clean up the unknown operations at different intervals.
 fn all(once: bool) -> impl Iterator<Item = Streaming> {
-    [1, 3, 1000].into_iter().map(move |tidy| {
+    [1, 3, 1000].into_iter().map(move |cleanup| {
         let mut streaming = Streaming::within(Limits { set_once: once, ..Limits::default() });
-        streaming.limits.tidy = tidy;
+        streaming.limits.cleanup = cleanup;
         streaming
     })
 }
@@ -215,14 +215,14 @@ fn all(once: bool) -> impl Iterator<Item = Streaming> {
 fn agrees(ops: &[Op], once: bool) -> Result<(), TestCaseError> {
     let expected = oracle(ops);
     for mut streaming in all(once) {
-        let violation = tell(&mut streaming, ops);
+        let violation = feed(&mut streaming, ops);
         prop_assert_eq!(streaming.undecided(), &[]);
         prop_assert_eq!(violation.map(|v| v.operation), expected, "{:#?}", ops);
     }
     // If the search skips more writes, the answer must still be correct or undecided.
     for mut streaming in all(once).take(1) {
         streaming.limits.spare = 0;
-        let violation = tell(&mut streaming, ops);
+        let violation = feed(&mut streaming, ops);
         let expected = expected.filter(|_| streaming.undecided().is_empty());
         if violation.is_some() || streaming.undecided().is_empty() {
             prop_assert_eq!(violation.map(|v| v.operation), expected, "{:#?}", ops);
@@ -257,7 +257,7 @@ proptest! {
     fn unknown_writes_take_effect_at_most_once(
         plans in prop::collection::vec(plan(11, 0.2), 5..=11), once in any::<bool>(),
     ) {
-        agrees(&wasteful(plans), once)?;
+        agrees(&with_many_unknown_writes(plans), once)?;
     }
 
     #[test]
@@ -267,7 +267,7 @@ proptest! {
         let ops = run(plans, false);
         let expected = oracle(&ops);
         for mut streaming in all(true) {
-            let violation = tell(&mut streaming, &ops);
+            let violation = feed(&mut streaming, &ops);
             if streaming.undecided().is_empty() {
                 prop_assert_eq!(violation.map(|v| v.operation), expected);
             } else {

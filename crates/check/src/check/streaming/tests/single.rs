@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::invented::{Op, failed, tell, unknown};
+use super::fixtures::{Op, failed, feed, unknown};
 use crate::check::Code;
 use crate::check::streaming::{Limits, Streaming, Violation};
 use crate::history::{Call, Message, Outcome, Reply, Time};
@@ -26,8 +26,8 @@ fn cas(invoked: u64, returned: u64, from: i64, to: i64, swapped: bool) -> Op {
     op(invoked, returned, Call::Cas { key: KEY, from, to }, outcome)
 }
 
-fn told(ops: &[Op]) -> Option<u64> {
-    tell(&mut Streaming::default(), ops).map(|violation| violation.operation)
+fn first_violation(ops: &[Op]) -> Option<u64> {
+    feed(&mut Streaming::default(), ops).map(|violation| violation.operation)
 }
 
 #[test]
@@ -38,19 +38,19 @@ fn stale_read_is_reported_with_time_and_key() {
         "register k3 is not linearizable: no order of the operations so far is valid".to_string();
     let code = Code::NotLinearizable;
     let expected = Violation { at: Time(9), operation: 2, key: KEY, code, words };
-    assert_eq!(tell(&mut streaming, &ops), Some(expected));
+    assert_eq!(feed(&mut streaming, &ops), Some(expected));
     assert_eq!(streaming.kept, 0, "nothing is kept of what is judged no further");
-    assert_eq!(tell(&mut streaming, &ops), None, "once is enough");
+    assert_eq!(feed(&mut streaming, &ops), None, "once is enough");
 }
 
 #[test]
 fn failed_write_that_was_read_is_a_violation() {
     let mut ops = vec![write(0, 9, 1), read(2, 3, Some(1)), write(4, 5, 2)];
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     ops[0].outcome = failed();
-    assert_eq!(told(&ops), Some(0));
+    assert_eq!(first_violation(&ops), Some(0));
     ops[0].outcome = unknown();
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
 }
 
 #[test]
@@ -62,9 +62,9 @@ fn unknown_write_takes_effect_at_most_once() {
         ops.push(Op { outcome: unknown(), ..write(at + 2, at + 3, i as i64 + 1000) });
     }
     ops.extend([read(5000, 5001, Some(100)), read(5002, 5003, Some(1003)), write(5004, 5005, 2)]);
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     ops.push(read(5006, 5007, Some(100)));
-    assert_eq!(told(&ops), Some(ops.len() as u64 - 1));
+    assert_eq!(first_violation(&ops), Some(ops.len() as u64 - 1));
 }
 
 /// Each old unknown write that was never read explains one miss.
@@ -80,13 +80,13 @@ fn each_miss_uses_an_old_unknown_write() {
             ops.push(write(at, at + 1, value));
             ops.push(cas(at + 2, at + 3, value, -1, false));
         }
-        assert_eq!(told(&ops), None, "{many}");
+        assert_eq!(first_violation(&ops), None, "{many}");
         // No write is left to explain another miss, and a used write cannot be read.
         let more = [write(9000, 9001, 900), cas(9002, 9003, 900, -1, false)];
         let all: Vec<Op> = ops.iter().cloned().chain(more).collect();
-        assert_eq!(told(&all), Some(all.len() as u64 - 1), "{many}");
+        assert_eq!(first_violation(&all), Some(all.len() as u64 - 1), "{many}");
         ops.extend([write(9000, 9001, 900), read(9002, 9003, Some(1))]);
-        assert_eq!(told(&ops), Some(ops.len() as u64 - 1), "{many}");
+        assert_eq!(first_violation(&ops), Some(ops.len() as u64 - 1), "{many}");
     }
 }
 
@@ -106,9 +106,9 @@ fn either_unknown_write_may_explain_a_miss() {
     for (one, other) in [(1, 2), (2, 1)] {
         ops.truncate(7);
         ops.push(read(103, 104, Some(one)));
-        assert_eq!(told(&ops), None, "{one}");
+        assert_eq!(first_violation(&ops), None, "{one}");
         ops.push(read(105, 106, Some(other)));
-        assert_eq!(told(&ops), Some(8), "{one}");
+        assert_eq!(first_violation(&ops), Some(8), "{one}");
     }
 }
 
@@ -129,11 +129,11 @@ fn writes_needed_for_misses_cannot_be_read() {
         ops.push(read(at + 3, at + 4, Some(value)));
     }
     ops.extend([write(60, 61, 520), unknown_write(62, 62, 521)]);
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     for value in [1, 3] {
         let last = read(70, 71, Some(value));
         let all: Vec<Op> = ops.iter().cloned().chain([last]).collect();
-        assert_eq!(told(&all), Some(ops.len() as u64), "{value}");
+        assert_eq!(first_violation(&all), Some(ops.len() as u64), "{value}");
     }
 }
 
@@ -142,9 +142,9 @@ fn writes_needed_for_misses_cannot_be_read() {
 fn used_write_may_be_expected_later() {
     let mut ops = vec![unknown_write(0, 0, 1), write(1, 2, 500), cas(3, 4, 500, -1, false)];
     ops.extend([write(5, 6, 501), unknown_write(7, 7, 2), cas(8, 9, 1, -1, false)]);
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     ops.push(read(10, 11, Some(1)));
-    assert_eq!(told(&ops), Some(6));
+    assert_eq!(first_violation(&ops), Some(6));
 }
 
 /// The last compare-and-set missed 1, so the register had the value 3. The write of 3 is used.
@@ -153,14 +153,14 @@ fn missed_value_was_not_current() {
     let mut ops = vec![unknown_write(0, 0, 1), write(1, 1, 2), unknown_write(1, 1, 3)];
     ops.extend([cas(2, 2, 2, 4, false), cas(2, 3, 2, 5, false), cas(4, 4, 1, 6, false)]);
     ops.extend([write(5, 5, 7), read(6, 6, Some(3))]);
-    let told = |ops: &[Op]| {
+    let first_violation = |ops: &[Op]| {
         let mut streaming = Streaming::default();
-        streaming.limits.tidy = 1;
-        tell(&mut streaming, ops).map(|violation| violation.operation)
+        streaming.limits.cleanup = 1;
+        feed(&mut streaming, ops).map(|violation| violation.operation)
     };
-    assert_eq!(told(&ops), Some(7));
+    assert_eq!(first_violation(&ops), Some(7));
     ops[7] = read(6, 6, Some(1));
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
 }
 
 /// An unknown write that may explain a miss is read and overwritten. It must not be read again.
@@ -170,9 +170,9 @@ fn value_that_was_read_is_used() {
     ops.push(Op { outcome: unknown(), ..read(10, 100, None) });
     ops.extend([unknown_write(11, 12, 2), cas(13, 14, 500, -1, false)]);
     ops.extend([read(101, 102, Some(2)), write(103, 104, 501)]);
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     ops.push(read(105, 106, Some(2)));
-    assert_eq!(told(&ops), Some(7));
+    assert_eq!(first_violation(&ops), Some(7));
 }
 
 /// An unknown compare-and-set expects a value whose write is in flight.
@@ -186,7 +186,7 @@ fn unknown_swap_may_expect_a_write_in_flight() {
         read(101, 102, Some(6)),
     ];
     let mut streaming = Streaming::default();
-    assert_eq!(tell(&mut streaming, &ops), None);
+    assert_eq!(feed(&mut streaming, &ops), None);
     assert_eq!(streaming.undecided(), &[]);
 }
 
@@ -194,7 +194,7 @@ fn unknown_swap_may_expect_a_write_in_flight() {
 #[test]
 fn current_value_may_be_written_again() {
     let ops = [cas(0, 4, 8, 1, true), write(1, 3, 8), write(4, 4, 8), read(8, 8, Some(1))];
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     let ops = [
         write(0, 1, 8),
         Op { outcome: unknown(), ..cas(2, 3, 8, 1, true) },
@@ -202,7 +202,7 @@ fn current_value_may_be_written_again() {
         cas(10, 15, 8, 5, false),
         read(21, 22, Some(1)),
     ];
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
 }
 
 /// If a write becomes unknown after a miss, it explains the miss only if it was called before.
@@ -212,7 +212,7 @@ fn unknown_write_does_not_explain_earlier_miss() {
         let mut ops = vec![write(0, 1, 1)];
         ops.push(Op { outcome: unknown(), ..write(invoked, 300, 2) });
         ops.push(cas(100, 200, 1, -1, false));
-        told(&ops)
+        first_violation(&ops)
     };
     assert_eq!(early(50), None);
     assert_eq!(early(250), Some(2));
@@ -222,7 +222,7 @@ fn unknown_write_does_not_explain_earlier_miss() {
 fn initial_value_is_respected() {
     let with = |initial, ops: &[Op]| {
         let mut streaming = Streaming::within(Limits { initial, ..Limits::default() });
-        tell(&mut streaming, ops).map(|violation| violation.operation)
+        feed(&mut streaming, ops).map(|violation| violation.operation)
     };
     let ops = [read(0, 1, Some(7)), read(2, 3, None)];
     assert_eq!(with(Some(7), &ops), None, "whoever reads nothing was not answered");
@@ -237,21 +237,21 @@ fn exceeded_limits_affect_only_one_register() {
     let many: Vec<Op> = (0..30).map(|i| write(i, 100 + i, i as i64)).collect();
     let mut ops = many.clone();
     ops.push(op(200, 201, Call::Read { key: 9 }, Outcome::Ok(Reply::Value(Some(1)))));
-    let violation = tell(&mut streaming, &ops).map(|violation| violation.key);
+    let violation = feed(&mut streaming, &ops).map(|violation| violation.key);
     assert_eq!(violation, Some(9));
     let undecided = streaming.undecided();
     assert_eq!((undecided.len(), undecided[0].key), (1, KEY));
     assert_eq!(undecided[0].words, "too many states are possible at a time");
 
     let mut streaming = Streaming::within(Limits { all_states: 20, ..Limits::default() });
-    assert_eq!(tell(&mut streaming, &many), None);
+    assert_eq!(feed(&mut streaming, &many), None);
     assert_eq!(streaming.undecided()[0].words, "too many states are possible in all registers");
     assert_eq!(streaming.kept, 0);
 
     let mut streaming = Streaming::within(Limits { steps: 3, ..Limits::default() });
     let mut reads = many;
     reads.extend((0..9).map(|i| read(40, 90 + i, Some(i as i64 * 2))));
-    assert_eq!(tell(&mut streaming, &reads), None);
+    assert_eq!(feed(&mut streaming, &reads), None);
     assert_eq!(streaming.undecided()[0].words, "too many orders are possible");
 }
 
@@ -260,7 +260,7 @@ fn more_than_128_operations_in_flight_are_undecided() {
     for (n, undecided) in [(128, 0), (129, 1)] {
         let mut streaming = Streaming::default();
         let ops: Vec<Op> = (0..n).map(|i| write(i, 1000 + i, i as i64)).collect();
-        assert_eq!(tell(&mut streaming, &ops), None);
+        assert_eq!(feed(&mut streaming, &ops), None);
         assert_eq!(streaming.undecided().len(), undecided);
     }
 }
@@ -306,15 +306,15 @@ fn long_read_uses_bounded_memory() {
     let mut ops = vec![Op { returned: None, ..read(0, 0, None) }];
     ops.extend((1..=500).map(|i| write(10 * i, 10 * i + 1, i as i64)));
     let mut streaming = Streaming::default();
-    assert_eq!(tell(&mut streaming, &ops), None);
+    assert_eq!(feed(&mut streaming, &ops), None);
     assert!((500..510).contains(&streaming.kept), "{}", streaming.kept);
     let mut streaming = Streaming::within(Limits { states: 400, ..Limits::default() });
-    assert_eq!(tell(&mut streaming, &ops), None);
+    assert_eq!(feed(&mut streaming, &ops), None);
     assert_eq!(streaming.undecided().len(), 1);
     // The value of the long read must have been current after its call at 35. This holds for 3, but not for 2.
     let at_last = |value| {
         let found = Op { returned: Some(6000), ..read(35, 0, Some(value)) };
-        told(&ops[1..].iter().cloned().chain([found]).collect::<Vec<_>>())
+        first_violation(&ops[1..].iter().cloned().chain([found]).collect::<Vec<_>>())
     };
     assert_eq!((at_last(3), at_last(400)), (None, None));
     assert_eq!(at_last(2), Some(500));
@@ -335,13 +335,13 @@ fn read_log(invoked: u64, returned: u64, from: u64, messages: &[Message]) -> Op 
 
 #[test]
 fn log_violations_are_described() {
-    let words = |last: Op| {
+    let description_of = |last: Op| {
         let first = [append(0, 1, message(1, 0), 0), append(2, 3, message(1, 1), 5)];
         let ops: Vec<Op> = first.into_iter().chain([last]).collect();
-        tell(&mut Streaming::default(), &ops).map(|violation| violation.words)
+        feed(&mut Streaming::default(), &ops).map(|violation| violation.words)
     };
     let is = |last: Op, expected: &str| {
-        assert_eq!(words(last), Some(format!("log k3: {expected}")));
+        assert_eq!(description_of(last), Some(format!("log k3: {expected}")));
     };
     let (first, second) = (message(1, 0), message(1, 1));
     is(read_log(4, 5, 5, &[first]), "offset 5 has message 1.1 and message 1.0");
@@ -359,16 +359,16 @@ fn log_violations_are_described() {
         append(4, 5, message(2, 0), 6),
         append(3, 5, message(2, 0), 4),
     ] {
-        assert_eq!(words(fine), None);
+        assert_eq!(description_of(fine), None);
     }
 }
 
 #[test]
 fn failed_append_that_was_read_is_a_violation() {
     let mut ops = vec![append(0, 9, message(1, 0), 0), read_log(2, 3, 0, &[message(1, 0)])];
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
     ops[0].outcome = failed();
-    assert_eq!(told(&ops), Some(0));
+    assert_eq!(first_violation(&ops), Some(0));
     ops[1].outcome = Outcome::Ok(Reply::Messages(Box::default()));
-    assert_eq!(told(&ops), None);
+    assert_eq!(first_violation(&ops), None);
 }

@@ -6,24 +6,24 @@
 
 /// A literal: one side of a choice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Lit(u32);
+pub struct Literal(u32);
 
-impl Lit {
-    /// Creates a literal for the first side, or for the second if `turned`.
-    pub fn new(choice: u32, turned: bool) -> Lit {
-        Lit(choice * 2 + u32::from(turned))
+impl Literal {
+    /// Creates a literal for the first side, or for the second if `is_second`.
+    pub fn new(choice: u32, is_second: bool) -> Literal {
+        Literal(choice * 2 + u32::from(is_second))
     }
     /// Returns the choice.
     pub fn choice(self) -> u32 {
         self.0 / 2
     }
     /// Whether it is the second side.
-    pub fn is_turned(self) -> bool {
+    pub fn is_second(self) -> bool {
         self.0 % 2 == 1
     }
     /// Returns the other side of the same choice.
-    pub fn not(self) -> Lit {
-        Lit(self.0 ^ 1)
+    pub fn not(self) -> Literal {
+        Literal(self.0 ^ 1)
     }
 }
 
@@ -41,7 +41,7 @@ pub enum Source {
 /// A clause whose literals are all false.
 #[derive(Debug)]
 pub struct Conflict {
-    pub clause: Vec<Lit>,
+    pub clause: Vec<Literal>,
     pub source: Source,
 }
 
@@ -51,13 +51,13 @@ pub struct Learned {
     /// The level to return to.
     pub level: u32,
     /// At that level, only the first literal is not false.
-    pub clause: Vec<Lit>,
+    pub clause: Vec<Literal>,
     sources: Vec<Source>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct Made {
-    lit: Option<Lit>,
+struct Assignment {
+    literal: Option<Literal>,
     /// The number of free decisions before it.
     level: u32,
     /// The clause that forced it.
@@ -67,40 +67,40 @@ struct Made {
 /// The state of a conflict-driven search: assignments and clauses.
 #[derive(Debug, Default)]
 pub struct Choices {
-    made: Vec<Made>,
+    assigned: Vec<Assignment>,
     /// The assigned literals, in order.
-    trail: Vec<Lit>,
+    trail: Vec<Literal>,
     /// The start of each level in the trail.
     levels: Vec<usize>,
     /// The number of propagated literals, and of clauses already examined for the next one.
-    followed: usize,
-    looked: usize,
+    propagated: usize,
+    examined: usize,
     /// At least one literal of each clause must be true. The first two are watched.
-    clauses: Vec<Box<[Lit]>>,
+    clauses: Vec<Box<[Literal]>>,
     sources: Vec<Box<[Source]>>,
     /// The clauses that watch each literal.
     watches: Vec<Vec<u32>>,
-    held: usize,
+    bytes_used: usize,
     marked: Vec<bool>,
 }
 
 impl Choices {
     /// Adds a choice and returns its number.
     pub fn new_choice(&mut self) -> u32 {
-        self.made.push(Made::default());
+        self.assigned.push(Assignment::default());
         self.marked.push(false);
         self.watches.extend([vec![], vec![]]);
-        self.made.len() as u32 - 1
+        self.assigned.len() as u32 - 1
     }
 
     /// Returns the assigned side of a choice.
-    pub fn made(&self, choice: u32) -> Option<Lit> {
-        self.made.get(choice as usize).and_then(|made| made.lit)
+    pub fn assigned(&self, choice: u32) -> Option<Literal> {
+        self.assigned.get(choice as usize).and_then(|assigned| assigned.literal)
     }
 
     /// Returns the memory that the clauses use, in bytes.
     pub fn bytes(&self) -> usize {
-        self.held
+        self.bytes_used
     }
 
     /// Starts a new level. The next assignment is a free decision.
@@ -109,27 +109,29 @@ impl Choices {
     }
 
     /// Assigns a literal.
-    pub fn set(&mut self, lit: Lit, reason: Option<u32>) {
+    pub fn set(&mut self, literal: Literal, reason: Option<u32>) {
         let level = self.levels.len() as u32;
-        self.made[lit.choice() as usize] = Made { lit: Some(lit), level, reason };
-        self.trail.push(lit);
+        self.assigned[literal.choice() as usize] =
+            Assignment { literal: Some(literal), level, reason };
+        self.trail.push(literal);
     }
 
-    fn is_false(&self, lit: Lit) -> bool {
-        self.made(lit.choice()) == Some(lit.not())
+    fn is_false(&self, literal: Literal) -> bool {
+        self.assigned(literal.choice()) == Some(literal.not())
     }
 
-    fn is_true(&self, lit: Lit) -> bool {
-        self.made(lit.choice()) == Some(lit)
+    fn is_true(&self, literal: Literal) -> bool {
+        self.assigned(literal.choice()) == Some(literal)
     }
 
     /// Propagates the assignments. Returns the next forced literal with its clause, or the clause that is violated.
-    pub fn follow(&mut self) -> Result<Option<(Lit, u32)>, Conflict> {
-        while let Some(lit) = self.trail.get(self.followed).copied() {
-            let lost = lit.not();
-            while let Some(number) = self.watches[lost.0 as usize].get(self.looked).copied() {
+    pub fn follow(&mut self) -> Result<Option<(Literal, u32)>, Conflict> {
+        while let Some(literal) = self.trail.get(self.propagated).copied() {
+            let falsified = literal.not();
+            while let Some(number) = self.watches[falsified.0 as usize].get(self.examined).copied()
+            {
                 let mut clause = std::mem::take(&mut self.clauses[number as usize]);
-                if clause[0] == lost {
+                if clause[0] == falsified {
                     clause.swap(0, 1);
                 }
                 let first = clause[0];
@@ -138,9 +140,9 @@ impl Choices {
                 if let Some(free) = free.filter(|_| !is_kept) {
                     clause.swap(1, free);
                     self.watches[clause[1].0 as usize].push(number);
-                    self.watches[lost.0 as usize].swap_remove(self.looked);
+                    self.watches[falsified.0 as usize].swap_remove(self.examined);
                 } else {
-                    self.looked += 1;
+                    self.examined += 1;
                 }
                 self.clauses[number as usize] = clause;
                 if is_kept || free.is_some() {
@@ -152,7 +154,7 @@ impl Choices {
                 }
                 return Ok(Some((first, number)));
             }
-            (self.followed, self.looked) = (self.followed + 1, 0);
+            (self.propagated, self.examined) = (self.propagated + 1, 0);
         }
         Ok(None)
     }
@@ -168,7 +170,7 @@ impl Choices {
         let first = loop {
             for side in sides.drain(..) {
                 let choice = side.choice() as usize;
-                let level = self.made[choice].level;
+                let level = self.assigned[choice].level;
                 if level == 0 {
                     sources.push(Source::Settled(side.choice()));
                     continue;
@@ -186,21 +188,21 @@ impl Choices {
                 at -= 1;
             }
             at = at.checked_sub(1)?;
-            let lit = self.trail[at];
-            self.marked[lit.choice() as usize] = false;
+            let literal = self.trail[at];
+            self.marked[literal.choice() as usize] = false;
             open -= 1;
             if open == 0 {
-                break lit.not();
+                break literal.not();
             }
-            if let Some(reason) = self.made[lit.choice() as usize].reason {
+            if let Some(reason) = self.assigned[literal.choice() as usize].reason {
                 sources.push(Source::Clause(reason));
                 let clause = self.clauses[reason as usize].iter();
-                sides.extend(clause.filter(|side| **side != lit));
+                sides.extend(clause.filter(|side| **side != literal));
             }
         };
         learned.iter().for_each(|side| self.marked[side.choice() as usize] = false);
         // The literal that became false last is watched together with the first.
-        let level = |side: &Lit| self.made[side.choice() as usize].level;
+        let level = |side: &Literal| self.assigned[side.choice() as usize].level;
         learned.sort_unstable_by_key(|side| std::cmp::Reverse(level(side)));
         let back = learned.first().map_or(0, level);
         learned.insert(0, first);
@@ -216,7 +218,7 @@ impl Choices {
         for side in learned.clause.get(..2).unwrap_or_default() {
             self.watches[side.0 as usize].push(number);
         }
-        self.held += learned.clause.len() * 4 + learned.sources.len() * 8 + 64;
+        self.bytes_used += learned.clause.len() * 4 + learned.sources.len() * 8 + 64;
         self.clauses.push(learned.clause.into());
         self.sources.push(learned.sources.into());
         number
@@ -224,11 +226,11 @@ impl Choices {
 
     /// Returns the cycles that caused a conflict without free decisions.
     pub fn cycles(&self, conflict: &Conflict) -> Vec<u32> {
-        let settled = |side: &Lit| Source::Settled(side.choice());
+        let settled = |side: &Literal| Source::Settled(side.choice());
         let mut next: Vec<Source> = conflict.clause.iter().map(settled).collect();
         next.push(conflict.source);
         let (mut clauses, mut choices) =
-            (vec![false; self.clauses.len()], vec![false; self.made.len()]);
+            (vec![false; self.clauses.len()], vec![false; self.assigned.len()]);
         let mut cycles = vec![];
         while let Some(source) = next.pop() {
             match source {
@@ -239,7 +241,7 @@ impl Choices {
                     }
                 }
                 Source::Settled(choice) => {
-                    let reason = self.made[choice as usize].reason;
+                    let reason = self.assigned[choice as usize].reason;
                     let is_known = std::mem::replace(&mut choices[choice as usize], true);
                     if let Some(reason) = reason.filter(|_| !is_known) {
                         next.push(Source::Clause(reason));
@@ -252,14 +254,14 @@ impl Choices {
     }
 
     /// Undoes all assignments above a level and returns them.
-    pub fn back(&mut self, level: u32) -> Vec<Lit> {
+    pub fn back(&mut self, level: u32) -> Vec<Literal> {
         let Some(from) = self.levels.get(level as usize).copied() else { return vec![] };
         self.levels.truncate(level as usize);
         let undone = self.trail.split_off(from);
-        for lit in &undone {
-            self.made[lit.choice() as usize] = Made::default();
+        for literal in &undone {
+            self.assigned[literal.choice() as usize] = Assignment::default();
         }
-        (self.followed, self.looked) = (self.followed.min(from), 0);
+        (self.propagated, self.examined) = (self.propagated.min(from), 0);
         undone
     }
 }

@@ -68,7 +68,7 @@ struct Versions {
 impl Known {
     /// Derives the graph and the chains from the transactions. `split`: for snapshot isolation; otherwise for a
     /// serial order.
-    pub fn of(part: &Part, split: bool) -> Known {
+    pub fn new(part: &Part, split: bool) -> Known {
         let nodes = part.len() * (1 + u32::from(split));
         let (links, readers) = (Vec::with_capacity(part.txns.len() * 4), vec![]);
         let (chains, ends, key_of) = (vec![], vec![], vec![]);
@@ -117,7 +117,7 @@ impl Known {
         let (next, is_next) = (vec![NONE; all], vec![false; all]);
         let mut versions = Versions { next, is_next, read: vec![NONE; all] };
         for txn in 0..part.len() {
-            for (key, from) in part.reads.of(txn) {
+            for (key, from) in part.reads.row(txn) {
                 let version = match from {
                     &NONE => Some(part.written.total() + *key as usize),
                     from => part.version(*from, *key),
@@ -128,12 +128,12 @@ impl Known {
                 }
                 // If two transactions replace the same version, the second counts as a plain reader. That is enough
                 // for a contradiction.
-                if let Some(own) = part.version(txn, *key)
+                if let Some(next_version) = part.version(txn, *key)
                     && versions.next[version] == NONE
-                    && !versions.is_next[own]
+                    && !versions.is_next[next_version]
                 {
                     versions.next[version] = txn;
-                    versions.is_next[own] = true;
+                    versions.is_next[next_version] = true;
                     continue;
                 }
                 let read = &mut versions.read[version];
@@ -154,14 +154,16 @@ impl Known {
         let mut heads: Vec<(u32, u32)> = vec![];
         for txn in 0..part.len() {
             let range = part.written.range(txn);
-            let own = part.written.of(txn).iter().zip(range);
-            heads.extend(own.filter(|(_, v)| !versions.is_next[*v]).map(|(key, _)| (*key, txn)));
+            let written_versions = part.written.row(txn).iter().zip(range);
+            heads.extend(
+                written_versions.filter(|(_, v)| !versions.is_next[*v]).map(|(key, _)| (*key, txn)),
+            );
         }
         heads.sort_unstable();
         let mut heads = heads.into_iter().peekable();
         for key in 0..part.keys.len() as u32 {
-            let beginning = part.written.total() + key as usize;
-            let first = self.follow(part, versions, key, (NONE, beginning));
+            let initial = part.written.total() + key as usize;
+            let first = self.follow(part, versions, key, (NONE, initial));
             while let Some((_, head)) = heads.next_if(|head| head.0 == key) {
                 let Some(version) = part.version(head, key) else { continue };
                 let chain = self.follow(part, versions, key, (head, version));

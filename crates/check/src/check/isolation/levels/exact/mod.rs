@@ -5,18 +5,18 @@
 //! For the cost, see [`search`]. Memory is linear in the history, plus up to 512 MiB for learned clauses.
 
 mod choices;
-mod fewest;
+mod explain;
 mod known;
 mod order;
 mod part;
 mod replay;
 mod search;
-mod told;
+mod shrink;
 
 use super::{Checker, Level};
 use crate::check::Budget;
 use crate::check::isolation::models::Models;
-use crate::check::isolation::{Report, Verdict, Why};
+use crate::check::isolation::{Report, Verdict, VerdictReason};
 use known::Known;
 use part::Part;
 use search::Answer;
@@ -24,25 +24,25 @@ use search::Answer;
 /// Decides whether the history satisfies the level.
 pub(super) fn check(checker: &Checker<'_>, level: Level, budget: Budget) -> Report {
     let split = level == Level::SnapshotIsolation;
-    let part = Part::of(checker);
-    let known = Known::of(&part, split);
+    let part = Part::new(checker);
+    let known = Known::new(&part, split);
     let mut left = budget;
     let involved = match search::search(&part, &known, &ranks(checker, &part, &known), &mut left) {
         Answer::Yes(place) if replay::explains(&part, &known, &place) => {
-            return Report { why: Some(Why::Replayed), ..Report::of(Verdict::Valid) };
+            return Report { why: Some(VerdictReason::Replayed), ..Report::new(Verdict::Valid) };
         }
         Answer::Yes(_) => {
-            return Report::unknown(Why::OrderWrong);
+            return Report::unknown(VerdictReason::OrderWrong);
         }
         Answer::GaveUp { keys, open } => {
             let reached = budget.reached(&left).words("steps");
-            return Report::unknown(Why::OrderUnknown { reached, open, keys });
+            return Report::unknown(VerdictReason::OrderUnknown { reached, open, keys });
         }
         Answer::No(involved) => involved,
     };
     drop(known);
-    let few = fewest::fewest(&part, &involved, split, &budget);
-    let evidence = told::told(&few, &Known::of(&few, split));
+    let subset = shrink::shrink(&part, &involved, split, &budget);
+    let evidence = explain::explain(&subset, &Known::new(&subset, split));
     Report {
         verdict: Verdict::Invalid,
         anomalies: [evidence.anomaly].into_iter().collect(),
@@ -58,9 +58,9 @@ fn ranks(checker: &Checker<'_>, part: &Part, known: &Known) -> Vec<u64> {
     let mut rank = vec![0; known.nodes as usize];
     if checker.history.timed() {
         for txn in 0..part.len() {
-            let own = &checker.history.all()[part.txns[txn as usize] as usize];
-            rank[known.begin(txn) as usize] = own.invoked;
-            rank[known.commit(txn) as usize] = own.returned.unwrap_or(own.invoked);
+            let transaction = &checker.history.all()[part.txns[txn as usize] as usize];
+            rank[known.begin(txn) as usize] = transaction.invoked;
+            rank[known.commit(txn) as usize] = transaction.returned.unwrap_or(transaction.invoked);
         }
     }
     rank

@@ -41,12 +41,12 @@ pub struct Order {
 }
 
 /// A path of edges, each starting where the previous one ends.
-pub type Way = Vec<u32>;
+pub type Path = Vec<u32>;
 
 impl Order {
     /// Sorts the nodes. Of the nodes that may come next, picks the lowest rank, then the shortest chain of
     /// predecessors. Returns a cycle if there is one.
-    pub fn of(nodes: u32, links: &[Link], rank: &[u64]) -> (Order, Option<Way>) {
+    pub fn new(nodes: u32, links: &[Link], rank: &[u64]) -> (Order, Option<Path>) {
         let n = nodes as usize;
         let mut order = Order {
             edges: Vec::with_capacity(links.len()),
@@ -67,13 +67,13 @@ impl Order {
     }
 
     fn link(&mut self, from: u32, to: u32, choice: u32) {
-        let own = self.edges.len() as u32;
-        let next_out = std::mem::replace(&mut self.out[from as usize], own);
-        let next_in = std::mem::replace(&mut self.into[to as usize], own);
+        let index = self.edges.len() as u32;
+        let next_out = std::mem::replace(&mut self.out[from as usize], index);
+        let next_in = std::mem::replace(&mut self.into[to as usize], index);
         self.edges.push(Edge { from, to, choice, next_out, next_in });
     }
 
-    fn sort(&mut self, rank: &[u64]) -> Option<Way> {
+    fn sort(&mut self, rank: &[u64]) -> Option<Path> {
         let mut before = vec![0_u32; self.out.len()];
         self.edges.iter().for_each(|edge| before[edge.to as usize] += 1);
         let free = (0..before.len() as u32).filter(|node| before[*node as usize] == 0);
@@ -81,7 +81,7 @@ impl Order {
         let ranked = |node: u32, depth: u32| Reverse((rank[node as usize], depth, node));
         let mut heap: BinaryHeap<_> = free.map(|node| ranked(node, 0)).collect();
         let mut next = 0;
-        while let Some(Reverse((_, own, node))) = heap.pop() {
+        while let Some(Reverse((_, node_depth, node))) = heap.pop() {
             self.place[node as usize] = next;
             next += 1;
             let mut at = self.out[node as usize];
@@ -89,7 +89,7 @@ impl Order {
                 let left = &mut before[edge.to as usize];
                 *left -= 1;
                 let depth = &mut depth[edge.to as usize];
-                *depth = (*depth).max(own + 1);
+                *depth = (*depth).max(node_depth + 1);
                 if *left == 0 {
                     heap.push(ranked(edge.to, *depth));
                 }
@@ -102,7 +102,7 @@ impl Order {
 
     /// Follows edges backwards through nodes without a position. Each has such a predecessor, so the path closes a
     /// cycle.
-    fn cycle(&self, from: u32) -> Way {
+    fn cycle(&self, from: u32) -> Path {
         let before = |node: u32| {
             let mut at = self.into[node as usize];
             while let Some(edge) = self.edges.get(at as usize) {
@@ -113,25 +113,25 @@ impl Order {
             }
             at
         };
-        let (mut way, mut met, mut node) = (vec![], vec![NONE; self.out.len()], from);
-        while met[node as usize] == NONE {
-            met[node as usize] = way.len() as u32;
+        let (mut path, mut visited_at, mut node) = (vec![], vec![NONE; self.out.len()], from);
+        while visited_at[node as usize] == NONE {
+            visited_at[node as usize] = path.len() as u32;
             let edge = before(node);
-            let Some(found) = self.edges.get(edge as usize) else { return way };
-            way.push(edge);
+            let Some(found) = self.edges.get(edge as usize) else { return path };
+            path.push(edge);
             node = found.from;
         }
-        let mut way = way.split_off(met[node as usize] as usize);
-        way.reverse();
-        way
+        let mut path = path.split_off(visited_at[node as usize] as usize);
+        path.reverse();
+        path
     }
 
     /// Adds an edge that follows from a choice. If it would close a cycle, returns the path from `to` back to `from`.
-    pub fn add(&mut self, from: u32, to: u32, choice: u32) -> Result<(), Way> {
+    pub fn add(&mut self, from: u32, to: u32, choice: u32) -> Result<(), Path> {
         let (low, high) = (self.place[to as usize], self.place[from as usize]);
         if low < high {
-            self.look_ahead(to, from, high)?;
-            self.look_behind(from, low);
+            self.collect_successors(to, from, high)?;
+            self.collect_predecessors(from, low);
             self.rearrange();
         } else if from == to {
             return Err(vec![]);
@@ -161,7 +161,7 @@ impl Order {
 
     /// Collects the successors of a node up to position `high`. If `goal` is among them, returns the shortest path to
     /// it as an error.
-    fn look_ahead(&mut self, from: u32, goal: u32, high: u32) -> Result<(), Way> {
+    fn collect_successors(&mut self, from: u32, goal: u32, high: u32) -> Result<(), Path> {
         self.search += 1;
         self.ahead.clear();
         self.ahead.push(from);
@@ -178,7 +178,7 @@ impl Order {
                     self.ahead.push(edge.to);
                     if edge.to == goal {
                         self.steps += done as u64;
-                        return Err(self.way(from, goal));
+                        return Err(self.path(from, goal));
                     }
                 }
                 at = edge.next_out;
@@ -188,19 +188,19 @@ impl Order {
         Ok(())
     }
 
-    fn way(&self, from: u32, to: u32) -> Way {
-        let (mut way, mut node) = (vec![], to);
+    fn path(&self, from: u32, to: u32) -> Path {
+        let (mut path, mut node) = (vec![], to);
         while node != from {
             let edge = self.by[node as usize];
-            way.push(edge);
+            path.push(edge);
             node = self.edges[edge as usize].from;
         }
-        way.reverse();
-        way
+        path.reverse();
+        path
     }
 
     /// Collects the predecessors of a node above position `low`.
-    fn look_behind(&mut self, from: u32, low: u32) {
+    fn collect_predecessors(&mut self, from: u32, low: u32) {
         self.behind.clear();
         self.behind.push(from);
         self.seen[from as usize] = self.search;

@@ -26,7 +26,7 @@ impl<T> Rows<T> {
     }
 
     /// Returns a row.
-    pub fn of(&self, row: u32) -> &[T] {
+    pub fn row(&self, row: u32) -> &[T] {
         &self.all[self.range(row)]
     }
 
@@ -54,21 +54,22 @@ pub struct Part {
 
 impl Part {
     /// Collects all transactions that count.
-    pub fn of(all: &Checker<'_>) -> Part {
+    pub fn new(all: &Checker<'_>) -> Part {
         let txns: Vec<u32> = all.sessions.iter().flatten().copied().collect();
-        let mut own = vec![NONE; all.init as usize + 1];
-        txns.iter().enumerate().for_each(|(i, txn)| own[*txn as usize] = i as u32);
+        let mut local = vec![NONE; all.init as usize + 1];
+        txns.iter().enumerate().for_each(|(i, txn)| local[*txn as usize] = i as u32);
         let (mut reads, mut written) = (Rows::new(), Rows::new());
         for txn in &txns {
             let mut row: Vec<_> =
-                all.reads(*txn).iter().map(|r| (r.key, own[r.from as usize])).collect();
+                all.reads(*txn).iter().map(|r| (r.key, local[r.from as usize])).collect();
             row.sort_unstable();
             row.dedup();
             reads.push(row.into_iter());
             written.push(all.written(*txn).iter().copied());
         }
         let numbered = all.sessions.iter().enumerate();
-        let sessions = numbered.flat_map(|(i, own)| own.iter().map(move |_| i as u32)).collect();
+        let sessions =
+            numbered.flat_map(|(i, local)| local.iter().map(move |_| i as u32)).collect();
         let keys = (0..all.history.keys() as u32).collect();
         Part { txns, sessions, keys, reads, written }
     }
@@ -80,26 +81,27 @@ impl Part {
 
     /// Returns a subset of the transactions, given in ascending order. Reads from other transactions are dropped. Any
     /// order that explains all transactions also explains the subset.
-    pub fn only(&self, few: &[u32]) -> Part {
-        let place = |txn: u32| few.binary_search(&txn).ok().map(|i| i as u32);
+    pub fn only(&self, subset: &[u32]) -> Part {
+        let place = |txn: u32| subset.binary_search(&txn).ok().map(|i| i as u32);
         let known = |read: &(u32, u32)| match read.1 {
             NONE => Some(*read),
             from => place(from).map(|from| (read.0, from)),
         };
-        let mut keys: Vec<u32> = few.iter().flat_map(|t| self.written.of(*t)).copied().collect();
+        let mut keys: Vec<u32> =
+            subset.iter().flat_map(|t| self.written.row(*t)).copied().collect();
         keys.sort_unstable();
         keys.dedup();
         // Keys that no transaction of the subset wrote cannot cause a contradiction.
         let key = |key: u32| keys.binary_search(&key).ok().map(|i| i as u32);
         let (mut reads, mut written) = (Rows::new(), Rows::new());
-        for txn in few {
-            let own = self.reads.of(*txn).iter().filter_map(known);
-            reads.push(own.filter_map(|(k, from)| Some((key(k)?, from))));
-            written.push(self.written.of(*txn).iter().filter_map(|k| key(*k)));
+        for txn in subset {
+            let known_reads = self.reads.row(*txn).iter().filter_map(known);
+            reads.push(known_reads.filter_map(|(k, from)| Some((key(k)?, from))));
+            written.push(self.written.row(*txn).iter().filter_map(|k| key(*k)));
         }
         Part {
-            txns: few.iter().map(|t| self.txns[*t as usize]).collect(),
-            sessions: few.iter().map(|t| self.sessions[*t as usize]).collect(),
+            txns: subset.iter().map(|t| self.txns[*t as usize]).collect(),
+            sessions: subset.iter().map(|t| self.sessions[*t as usize]).collect(),
             keys: keys.iter().map(|k| self.keys[*k as usize]).collect(),
             reads,
             written,
@@ -114,7 +116,7 @@ impl Part {
 
     /// Returns the index of a version among all written versions.
     pub fn version(&self, txn: u32, key: u32) -> Option<usize> {
-        let place = self.written.of(txn).binary_search(&key).ok()?;
+        let place = self.written.row(txn).binary_search(&key).ok()?;
         Some(self.written.range(txn).start + place)
     }
 }

@@ -19,9 +19,9 @@ pub fn explains(part: &Part, known: &Known, place: &[u32]) -> bool {
     let mut state = vec![(NONE, 0); part.keys.len()];
     events.into_iter().all(|(at, commits, txn)| {
         if !commits {
-            return part.reads.of(txn).iter().all(|(key, from)| state[*key as usize].0 == *from);
+            return part.reads.row(txn).iter().all(|(key, from)| state[*key as usize].0 == *from);
         }
-        part.written.of(txn).iter().all(|key| {
+        part.written.row(txn).iter().all(|key| {
             let (before, when) = std::mem::replace(&mut state[*key as usize], (txn, at));
             before == NONE || when < begin(txn)
         })

@@ -11,9 +11,9 @@
 
 use std::collections::HashMap;
 
-use super::choices::{Choices, Conflict, Lit, Source};
+use super::choices::{Choices, Conflict, Literal, Source};
 use super::known::{Known, Link};
-use super::order::{Order, Way};
+use super::order::{Order, Path};
 use super::part::Part;
 use crate::check::Budget;
 use crate::check::isolation::writes::NONE;
@@ -33,7 +33,7 @@ pub enum Answer {
 const BYTES_MAX: usize = 512 << 20;
 
 /// The number of steps between two checks of the budget.
-const BETWEEN_LOOKS: u64 = 20_000;
+const BUDGET_CHECK_INTERVAL: u64 = 20_000;
 
 struct Search<'a> {
     part: &'a Part,
@@ -46,19 +46,19 @@ struct Search<'a> {
     /// The number of edges before each choice.
     edges: Vec<usize>,
     /// Keys whose chains may overlap.
-    agenda: Vec<u32>,
-    waits: Vec<bool>,
+    worklist: Vec<u32>,
+    is_scheduled: Vec<bool>,
     /// Pairs of chains that overlapped when their key was examined.
     found: Vec<(u32, u32)>,
     /// The transactions of each cycle found so far.
     cycles: Vec<Vec<u32>>,
     /// The memory that `cycles` uses, in bytes.
-    held: usize,
+    bytes_used: usize,
 }
 
 /// Searches for an order. `rank` determines the initial order of instants.
 pub fn search(part: &Part, known: &Known, rank: &[u64], budget: &mut Budget) -> Answer {
-    let (order, cycle) = Order::of(known.nodes, &known.links, rank);
+    let (order, cycle) = Order::new(known.nodes, &known.links, rank);
     let keys = part.keys.len();
     let mut search = Search {
         part,
@@ -68,11 +68,11 @@ pub fn search(part: &Part, known: &Known, rank: &[u64], budget: &mut Budget) -> 
         numbers: HashMap::new(),
         pairs: vec![],
         edges: vec![],
-        agenda: (0..keys as u32).collect(),
-        waits: vec![true; keys],
+        worklist: (0..keys as u32).collect(),
+        is_scheduled: vec![true; keys],
         found: vec![],
         cycles: vec![],
-        held: 0,
+        bytes_used: 0,
     };
     match cycle {
         Some(cycle) => Answer::No(search.involved(&cycle, None)),
@@ -83,48 +83,48 @@ pub fn search(part: &Part, known: &Known, rank: &[u64], budget: &mut Budget) -> 
 impl Search<'_> {
     fn run(&mut self, budget: &mut Budget) -> Answer {
         let bytes = budget.bytes(BYTES_MAX);
-        let mut looked = 0;
+        let mut charged_steps = 0;
         loop {
-            if self.order.steps - looked >= BETWEEN_LOOKS.min(budget.steps) {
-                budget.steps = budget.steps.saturating_sub(self.order.steps - looked);
-                looked = self.order.steps;
-                if budget.is_spent() || self.choices.bytes() + self.held > bytes {
+            if self.order.steps - charged_steps >= BUDGET_CHECK_INTERVAL.min(budget.steps) {
+                budget.steps = budget.steps.saturating_sub(self.order.steps - charged_steps);
+                charged_steps = self.order.steps;
+                if budget.is_spent() || self.choices.bytes() + self.bytes_used > bytes {
                     return self.gave_up();
                 }
             }
-            let Some(lit) = self.next() else {
+            let Some(literal) = self.next() else {
                 return Answer::Yes(std::mem::take(&mut self.order.place));
             };
             self.choices.decide();
-            let mut wrong = self.choose(lit, None);
+            let mut pending_conflict = self.choose(literal, None);
             loop {
-                wrong = wrong.or_else(|| self.follow());
-                let Some(conflict) = wrong else { break };
+                pending_conflict = pending_conflict.or_else(|| self.follow());
+                let Some(conflict) = pending_conflict else { break };
                 let Some(learned) = self.choices.learn(&conflict) else {
-                    return self.no(&conflict);
+                    return self.refutation(&conflict);
                 };
                 self.back(learned.level);
-                let lit = learned.clause[0];
+                let literal = learned.clause[0];
                 let reason = self.choices.add(learned);
-                wrong = self.choose(lit, Some(reason));
+                pending_conflict = self.choose(literal, Some(reason));
             }
         }
     }
 
     /// Makes a choice and updates the order of instants. Returns a conflict if that closes a cycle.
-    fn choose(&mut self, lit: Lit, reason: Option<u32>) -> Option<Conflict> {
+    fn choose(&mut self, literal: Literal, reason: Option<u32>) -> Option<Conflict> {
         self.edges.push(self.order.len());
-        self.choices.set(lit, reason);
-        let (mut one, mut other) = self.pairs[lit.choice() as usize];
-        if lit.is_turned() {
+        self.choices.set(literal, reason);
+        let (mut one, mut other) = self.pairs[literal.choice() as usize];
+        if literal.is_second() {
             std::mem::swap(&mut one, &mut other);
         }
         for link in self.before(one, other).into_iter().flatten() {
-            if let Err(way) = self.order.add(link.from, link.to, lit.choice()) {
-                return Some(self.conflict(lit, &way));
+            if let Err(path) = self.order.add(link.from, link.to, literal.choice()) {
+                return Some(self.conflict(literal, &path));
             }
         }
-        self.note();
+        self.schedule_moved();
         None
     }
 
@@ -133,8 +133,8 @@ impl Search<'_> {
         loop {
             match self.choices.follow() {
                 Ok(None) => return None,
-                Ok(Some((lit, reason))) => {
-                    if let Some(conflict) = self.choose(lit, Some(reason)) {
+                Ok(Some((literal, reason))) => {
+                    if let Some(conflict) = self.choose(literal, Some(reason)) {
                         return Some(conflict);
                     }
                 }
@@ -144,16 +144,16 @@ impl Search<'_> {
     }
 
     /// Creates a conflict from the choices in a cycle.
-    fn conflict(&mut self, lit: Lit, way: &Way) -> Conflict {
-        let mut clause = vec![lit.not()];
-        for edge in way {
+    fn conflict(&mut self, literal: Literal, path: &Path) -> Conflict {
+        let mut clause = vec![literal.not()];
+        for edge in path {
             let (.., choice) = self.order.edge(*edge);
-            clause.extend(self.choices.made(choice).map(Lit::not));
+            clause.extend(self.choices.assigned(choice).map(Literal::not));
         }
         clause.sort_unstable();
         clause.dedup();
-        let txns = self.involved(way, Some(lit.choice()));
-        self.held += txns.capacity() * 4 + 24;
+        let txns = self.involved(path, Some(literal.choice()));
+        self.bytes_used += txns.capacity() * 4 + 24;
         self.cycles.push(txns);
         Conflict { clause, source: Source::Cycle(self.cycles.len() as u32 - 1) }
     }
@@ -166,65 +166,65 @@ impl Search<'_> {
             self.order.truncate(*edges);
         }
         self.edges.truncate(left);
-        for lit in undone {
-            let (chain, _) = self.pairs[lit.choice() as usize];
-            self.wait(self.known.key_of[chain as usize]);
+        for literal in undone {
+            let (chain, _) = self.pairs[literal.choice() as usize];
+            self.schedule(self.known.key_of[chain as usize]);
         }
-        self.note();
+        self.schedule_moved();
     }
 
-    fn wait(&mut self, key: u32) {
-        if !std::mem::replace(&mut self.waits[key as usize], true) {
-            self.agenda.push(key);
+    fn schedule(&mut self, key: u32) {
+        if !std::mem::replace(&mut self.is_scheduled[key as usize], true) {
+            self.worklist.push(key);
         }
     }
 
     /// Schedules the keys whose instants moved.
-    fn note(&mut self) {
+    fn schedule_moved(&mut self) {
         for node in std::mem::take(&mut self.order.moved) {
             match self.known.owner(node) {
-                Ok(txn) => self.part.written.of(txn).iter().for_each(|key| self.wait(*key)),
-                Err((_, key)) => self.wait(key),
+                Ok(txn) => self.part.written.row(txn).iter().for_each(|key| self.schedule(*key)),
+                Err((_, key)) => self.schedule(key),
             }
         }
     }
 
     /// Returns the next choice: two chains that overlap, with the one that needs the smaller change first.
-    fn next(&mut self) -> Option<Lit> {
+    fn next(&mut self) -> Option<Literal> {
         loop {
             while let Some((one, other)) = self.found.pop() {
-                let lit = self.lit(one, other);
-                if self.choices.made(lit.choice()).is_some() {
+                let literal = self.literal(one, other);
+                if self.choices.assigned(literal.choice()).is_some() {
                     continue;
                 }
-                let (late, turned) = (self.overlap(one, other), self.overlap(other, one));
-                if late > 0 && turned > 0 {
-                    return Some(if late <= turned { lit } else { lit.not() });
+                let (late, reversed) = (self.overlap(one, other), self.overlap(other, one));
+                if late > 0 && reversed > 0 {
+                    return Some(if late <= reversed { literal } else { literal.not() });
                 }
             }
-            if self.agenda.is_empty() {
+            if self.worklist.is_empty() {
                 return None;
             }
-            for key in std::mem::take(&mut self.agenda) {
-                self.waits[key as usize] = false;
-                self.look(key);
+            for key in std::mem::take(&mut self.worklist) {
+                self.is_scheduled[key as usize] = false;
+                self.find_overlaps(key);
             }
         }
     }
 
     /// Finds neighbouring chains of a key that overlap.
-    fn look(&mut self, key: u32) {
+    fn find_overlaps(&mut self, key: u32) {
         let place = &self.order.place;
         let end = |chain: &u32| {
             let chain = &self.known.chains[*chain as usize];
             place[self.known.commit(chain.tail) as usize]
         };
-        let mut own: Vec<u32> = self.known.chains(key).collect();
-        own.sort_unstable_by_key(end);
-        self.order.steps += own.len() as u64;
-        let pairs = own.windows(2).map(|pair| (pair[0], pair[1]));
-        let wrong: Vec<_> = pairs.filter(|(a, b)| self.overlap(*a, *b) > 0).collect();
-        self.found.extend(wrong);
+        let mut chains: Vec<u32> = self.known.chains(key).collect();
+        chains.sort_unstable_by_key(end);
+        self.order.steps += chains.len() as u64;
+        let pairs = chains.windows(2).map(|pair| (pair[0], pair[1]));
+        let overlapping: Vec<_> = pairs.filter(|(a, b)| self.overlap(*a, *b) > 0).collect();
+        self.found.extend(overlapping);
     }
 
     /// Returns by how many positions chain `one` is too late to come before chain `other`.
@@ -241,18 +241,18 @@ impl Search<'_> {
     }
 
     /// Returns the literal for "`one` comes before `other`".
-    fn lit(&mut self, one: u32, other: u32) -> Lit {
+    fn literal(&mut self, one: u32, other: u32) -> Literal {
         let pair = (one.min(other), one.max(other));
         let choice = *self.numbers.entry(pair).or_insert_with(|| {
             self.pairs.push(pair);
             self.choices.new_choice()
         });
-        Lit::new(choice, one > other)
+        Literal::new(choice, one > other)
     }
 
     /// Returns the transactions of a cycle, and those at the ends of the chains whose order it depends on.
-    fn involved(&self, way: &Way, choice: Option<u32>) -> Vec<u32> {
-        let edges = way.iter().map(|edge| self.order.edge(*edge));
+    fn involved(&self, path: &Path, choice: Option<u32>) -> Vec<u32> {
+        let edges = path.iter().map(|edge| self.order.edge(*edge));
         let nodes = edges.clone().flat_map(|(from, to, _)| [from, to]);
         let owner = |node| self.known.owner(node).unwrap_or_else(|(writer, _)| writer);
         let choices = edges.map(|(.., choice)| choice).chain(choice);
@@ -268,7 +268,7 @@ impl Search<'_> {
         txns
     }
 
-    fn no(&self, conflict: &Conflict) -> Answer {
+    fn refutation(&self, conflict: &Conflict) -> Answer {
         let cycles = self.choices.cycles(conflict).into_iter();
         let mut txns: Vec<u32> =
             cycles.flat_map(|cycle| &self.cycles[cycle as usize]).copied().collect();
@@ -282,7 +282,7 @@ impl Search<'_> {
         let mut open = 0;
         for key in 0..keys as u32 {
             self.found.clear();
-            self.look(key);
+            self.find_overlaps(key);
             open += usize::from(!self.found.is_empty());
         }
         Answer::GaveUp { keys, open }

@@ -66,7 +66,7 @@ proptest! {
             }
             Verdict::Broken { at, exact: true } => {
                 prop_assert_eq!(truth, Answer::No(at), "{:?}", &ops);
-                prop_assert!(wrong(&ops, at).is_some(), "{:?}", &ops);
+                prop_assert!(find_violation(&ops, at).is_some(), "{:?}", &ops);
             }
             Verdict::Broken { .. } => prop_assert!(matches!(truth, Answer::No(_)), "{:?}", &ops),
             Verdict::Undecided => prop_assert!(known, "{:?}", &ops),
@@ -82,12 +82,12 @@ proptest! {
             Answer::No(at) => Verdict::Broken { at, exact: true },
             Answer::GaveUp(_) | Answer::Unproven(_) => return Ok(()),
         };
-        let judged = judge(&ops);
-        let is_so = match (judged, expected) {
+        let result = judge(&ops);
+        let is_consistent = match (result, expected) {
             (Verdict::Broken { exact: false, .. }, Verdict::Broken { .. }) => true,
-            _ => judged == expected,
+            _ => result == expected,
         };
-        prop_assert!(is_so, "{judged:?}, not {expected:?}, of {ops:?}");
+        prop_assert!(is_consistent, "{result:?}, not {expected:?}, of {ops:?}");
     }
 }
 
@@ -101,10 +101,14 @@ fn impossible_positions_are_violations() {
         (LogCall::From(1, vec![5]), 1),
     ] {
         let ops = [append.clone(), op(call, 2)];
-        let judged = judge(&ops);
-        assert!(matches!(judged, Verdict::Broken { at: 1, exact: true }), "{judged:?} of {ops:?}");
-        let is_missing = matches!(wrong(&ops, 1), Some(Wrong::Missing { place: 0, .. }));
-        assert!(is_missing || wrong(&ops, 1) == Some(Wrong::Beyond { by: 1, place }), "{ops:?}");
+        let result = judge(&ops);
+        assert!(matches!(result, Verdict::Broken { at: 1, exact: true }), "{result:?} of {ops:?}");
+        let is_missing =
+            matches!(find_violation(&ops, 1), Some(LogViolation::Missing { place: 0, .. }));
+        assert!(
+            is_missing || find_violation(&ops, 1) == Some(LogViolation::Beyond { by: 1, place }),
+            "{ops:?}"
+        );
     }
     let ops = [append, op(LogCall::From(usize::MAX, vec![]), 2)];
     assert_eq!(judge(&ops), Verdict::Linearizable);

@@ -1,14 +1,14 @@
 //! Judges first-in-first-out queues whose elements are enqueued once each, in O(n log n). There are four kinds of
-//! violations (Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs"; Bouajjani, Emmi, Enea and
-//! Hamza, "On reducing linearizability to state reachability"): an element was never enqueued, an element is
-//! dequeued twice, two elements are dequeued in the wrong order, or the queue is found empty although it cannot have
-//! been.
+//! violations, and no others (Henzinger, Sezgin and Vafeiadis, "Aspect-oriented linearizability proofs"; Bouajjani,
+//! Emmi, Enea and Hamza, "On reducing linearizability to state reachability"): an element was never enqueued, an
+//! element is dequeued twice, two elements are dequeued in the wrong order, or the queue is found empty although it
+//! cannot have been.
 //!
 //! This implementation also supports unknown outcomes. An enqueue of unknown outcome happened if its element was
 //! dequeued; otherwise it need not have happened. An unknown dequeue may have taken any element without a known
 //! dequeue. Such an element must be gone before a later element is dequeued, and before the queue is found empty.
 //! The earliest unknown dequeues are assigned to the elements with the earliest deadlines: if that fails, every
-//! assignment does.
+//! assignment does. So the monitor need not guess, as those for stacks and priority queues do.
 //!
 //! Memory: O(n).
 
@@ -18,12 +18,12 @@ use std::collections::HashMap;
 
 use foldhash::fast::RandomState;
 
-use super::Partly;
+use super::PrefixVerdict;
 use crate::check::objects::Op;
 use crate::check::objects::models::{ContainerCall, Found};
 
 /// An operation on a queue, independent of its type.
-pub(crate) trait Used {
+pub(crate) trait QueueOperation {
     /// The call with its answer.
     fn call(&self) -> ContainerCall;
     /// Time of the call.
@@ -32,7 +32,7 @@ pub(crate) trait Used {
     fn returned(&self) -> u64;
 }
 
-impl Used for Op<ContainerCall> {
+impl QueueOperation for Op<ContainerCall> {
     fn call(&self) -> ContainerCall {
         self.call
     }
@@ -49,7 +49,7 @@ pub(crate) const NEVER: u64 = u64::MAX;
 
 /// A reason why a queue has no linearization. The numbers are elements.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Wrong {
+pub(crate) enum QueueViolation {
     /// The element is dequeued twice.
     Twice(i64),
     /// The element is dequeued, but no operation enqueued it.
@@ -65,11 +65,11 @@ pub(crate) enum Wrong {
 }
 
 /// The verdict on a queue.
-pub(crate) enum Judged<'a, O> {
+pub(crate) enum QueueVerdict<'a, O> {
     /// There is a linearization. Contains the indexes of unknown dequeues that took an element, and that element.
     Linearizable(Vec<(usize, i64)>),
     /// There is none, for this reason. The operations prove it.
-    Broken(Wrong, Vec<&'a O>),
+    Broken(QueueViolation, Vec<&'a O>),
     /// There is none, for any assignment of elements to unknown dequeues.
     Unexplained,
     /// An element is enqueued more than once, or there is a peek.
@@ -90,9 +90,9 @@ impl<O> Clone for Element<'_, O> {
 }
 impl<O> Copy for Element<'_, O> {}
 
-impl<O: Used> Element<'_, O> {
+impl<O: QueueOperation> Element<'_, O> {
     /// The element was in the queue by this time at the latest.
-    fn there_by(&self) -> u64 {
+    fn present_by(&self) -> u64 {
         self.enqueue.map_or(NEVER, |o| match (o.returned(), self.dequeue) {
             // The dequeue proves that the element was in the queue.
             (NEVER, Some(taken)) => taken.returned(),
@@ -100,22 +100,22 @@ impl<O: Used> Element<'_, O> {
         })
     }
     /// The element stayed in the queue at least until this time.
-    fn there_until(&self) -> u64 {
-        self.dequeue.map_or(NEVER, Used::invoked)
+    fn present_until(&self) -> u64 {
+        self.dequeue.map_or(NEVER, QueueOperation::invoked)
     }
-    fn called(&self) -> u64 {
-        self.enqueue.map_or(NEVER, Used::invoked)
+    fn enqueue_call(&self) -> u64 {
+        self.enqueue.map_or(NEVER, QueueOperation::invoked)
     }
-    fn gone(&self) -> u64 {
-        self.dequeue.map_or(NEVER, Used::returned)
+    fn dequeued_by(&self) -> u64 {
+        self.dequeue.map_or(NEVER, QueueOperation::returned)
     }
     fn is_certain(&self) -> bool {
-        self.gone() != NEVER || self.enqueue.is_some_and(|o| o.returned() != NEVER)
+        self.dequeued_by() != NEVER || self.enqueue.is_some_and(|o| o.returned() != NEVER)
     }
 }
 
 /// Which of two dequeues of the same element happened; `None` if both did.
-fn one_of<'a, O: Used>(a: &'a O, b: &'a O) -> Option<&'a O> {
+fn effective_dequeue<'a, O: QueueOperation>(a: &'a O, b: &'a O) -> Option<&'a O> {
     match (a.returned(), b.returned()) {
         (NEVER, NEVER) => Some(if a.invoked() <= b.invoked() { a } else { b }),
         (_, NEVER) => Some(a),
@@ -125,12 +125,12 @@ fn one_of<'a, O: Used>(a: &'a O, b: &'a O) -> Option<&'a O> {
 }
 
 /// Judges a queue that is initially empty.
-pub(crate) fn judge<'a, O: Used>(operations: &[&'a O]) -> Judged<'a, O> {
+pub(crate) fn judge<'a, O: QueueOperation>(operations: &[&'a O]) -> QueueVerdict<'a, O> {
     // Most elements are enqueued and dequeued.
-    let some = operations.len() / 2;
+    let capacity = operations.len() / 2;
     let mut places: HashMap<i64, u32, RandomState> =
-        HashMap::with_capacity_and_hasher(some, RandomState::default());
-    let mut elements: Vec<Element<O>> = Vec::with_capacity(some);
+        HashMap::with_capacity_and_hasher(capacity, RandomState::default());
+    let mut elements: Vec<Element<O>> = Vec::with_capacity(capacity);
     let (mut empty, mut unknown) = (vec![], vec![]);
     let mut at = |elements: &mut Vec<Element<'a, O>>, value: i64| {
         let place = *places.entry(value).or_insert(elements.len() as u32) as usize;
@@ -144,22 +144,22 @@ pub(crate) fn judge<'a, O: Used>(operations: &[&'a O]) -> Judged<'a, O> {
             ContainerCall::Put(value) => {
                 let place = at(&mut elements, value);
                 if elements[place].enqueue.replace(o).is_some() {
-                    return Judged::Undecided;
+                    return QueueVerdict::Undecided;
                 }
             }
             ContainerCall::Take(Found::Value(value)) => {
                 let place = at(&mut elements, value);
                 if let Some(before) = elements[place].dequeue.replace(o) {
-                    elements[place].dequeue = one_of(before, o);
+                    elements[place].dequeue = effective_dequeue(before, o);
                     if elements[place].dequeue.is_none() {
-                        return Judged::Broken(Wrong::Twice(value), vec![before, o]);
+                        return QueueVerdict::Broken(QueueViolation::Twice(value), vec![before, o]);
                     }
                 }
             }
             ContainerCall::Take(Found::Nothing) if o.returned() != NEVER => empty.push(*o),
             ContainerCall::Take(Found::Nothing) => {}
             ContainerCall::Take(Found::Unknown) => unknown.push((o.invoked(), place)),
-            ContainerCall::Peek(_) => return Judged::Undecided,
+            ContainerCall::Peek(_) => return QueueVerdict::Undecided,
         }
     }
     drop(places);
@@ -168,46 +168,48 @@ pub(crate) fn judge<'a, O: Used>(operations: &[&'a O]) -> Judged<'a, O> {
         let (Some(taken), value) = (element.dequeue, element.value) else { continue };
         match element.enqueue {
             None => {
-                return Judged::Broken(Wrong::Invented(value), vec![taken]);
+                return QueueVerdict::Broken(QueueViolation::Invented(value), vec![taken]);
             }
             Some(put) if taken.returned() < put.invoked() => {
-                return Judged::Broken(Wrong::Early(value), vec![put, taken]);
+                return QueueVerdict::Broken(QueueViolation::Early(value), vec![put, taken]);
             }
             Some(_) => {}
         }
     }
     if unknown.is_empty() {
-        return match wrong(&elements, &empty) {
-            None => Judged::Linearizable(vec![]),
-            Some((why, culprits)) => Judged::Broken(why, culprits),
+        return match find_violation(&elements, &empty) {
+            None => QueueVerdict::Linearizable(vec![]),
+            Some((why, culprits)) => QueueVerdict::Broken(why, culprits),
         };
     }
     // Elements with a known dequeue come first: a violation among them does not depend on how unknown dequeues are
     // assigned.
     let taken: Vec<Element<O>> = elements.iter().copied().filter(|e| e.dequeue.is_some()).collect();
-    if let Some((why, culprits)) = wrong(&taken, &empty) {
-        return Judged::Broken(why, culprits);
+    if let Some((why, culprits)) = find_violation(&taken, &empty) {
+        return QueueVerdict::Broken(why, culprits);
     }
     unknown.sort_unstable();
     let untaken = elements.iter().filter(|e| e.dequeue.is_none());
     match assigned(&taken, untaken, &unknown, &empty) {
-        Some(assigned) => Judged::Linearizable(assigned),
-        None => Judged::Unexplained,
+        Some(assigned) => QueueVerdict::Linearizable(assigned),
+        None => QueueVerdict::Unexplained,
     }
 }
 
 /// Whether the operations have a linearization, according to their elements.
-pub(super) fn partly(ops: &[Op<ContainerCall>]) -> Partly {
+pub(super) fn judge_prefix(ops: &[Op<ContainerCall>]) -> PrefixVerdict {
     match judge(&ops.iter().collect::<Vec<_>>()) {
-        Judged::Linearizable(_) => Partly::Suits,
-        Judged::Broken(..) | Judged::Unexplained => Partly::Broken,
-        Judged::Undecided => Partly::Undecided,
+        QueueVerdict::Linearizable(_) => PrefixVerdict::Legal,
+        QueueVerdict::Broken(..) | QueueVerdict::Unexplained => PrefixVerdict::Broken,
+        QueueVerdict::Undecided => PrefixVerdict::Undecided,
     }
 }
 
 /// A linearization of the operations, as a proof.
 pub(crate) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
-    let Judged::Linearizable(taken) = judge(&ops.iter().collect::<Vec<_>>()) else { return None };
+    let QueueVerdict::Linearizable(taken) = judge(&ops.iter().collect::<Vec<_>>()) else {
+        return None;
+    };
     let mut guessed = ops.to_vec();
     for (place, value) in taken {
         guessed[place].call = ContainerCall::Take(Found::Value(value));
@@ -217,16 +219,17 @@ pub(crate) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
 
 /// Assigns unknown dequeues to the elements that must be gone. Returns `None` if there are too few. `unknown`: the
 /// time of each call, ascending, and the operation's index.
-fn assigned<'e, 'a: 'e, O: Used + 'a>(
+fn assigned<'e, 'a: 'e, O: QueueOperation + 'a>(
     taken: &[Element<O>],
     untaken: impl Iterator<Item = &'e Element<'a, O>>,
     unknown: &[(u64, usize)],
     empty: &[&O],
 ) -> Option<Vec<(usize, i64)>> {
-    let mut untaken: Vec<(u64, i64)> = untaken.map(|e| (e.there_by(), e.value)).collect();
+    let mut untaken: Vec<(u64, i64)> = untaken.map(|e| (e.present_by(), e.value)).collect();
     untaken.sort_unstable();
     // The call of each enqueue, and the first return of a dequeue of this element or a later one.
-    let mut later: Vec<(u64, u64)> = taken.iter().map(|e| (e.called(), e.gone())).collect();
+    let mut later: Vec<(u64, u64)> =
+        taken.iter().map(|e| (e.enqueue_call(), e.dequeued_by())).collect();
     later.sort_unstable();
     let mut first = NEVER;
     for (_, gone) in later.iter_mut().rev() {
@@ -235,9 +238,9 @@ fn assigned<'e, 'a: 'e, O: Used + 'a>(
     }
     let empty = instants(taken, &untaken, unknown, empty)?;
     let mut due: Vec<(u64, i64)> = Vec::with_capacity(untaken.len());
-    for (there_by, value) in &untaken {
-        let next = later.get(later.partition_point(|(called, _)| called <= there_by));
-        let found = empty.get(empty.partition_point(|instant| instant <= there_by));
+    for (present_by, value) in &untaken {
+        let next = later.get(later.partition_point(|(called, _)| called <= present_by));
+        let found = empty.get(empty.partition_point(|instant| instant <= present_by));
         let by = next.map_or(NEVER, |next| next.1).min(found.copied().unwrap_or(NEVER));
         due.extend((by != NEVER).then_some((by, *value)));
     }
@@ -254,22 +257,22 @@ fn assigned<'e, 'a: 'e, O: Used + 'a>(
 /// dequeue is certainly in it, and all other elements can have been taken by the unknown dequeues called by then.
 /// The earliest such time is the least restrictive one. The result is ascending; `None` if an operation has no such
 /// time.
-fn instants<O: Used>(
+fn instants<O: QueueOperation>(
     taken: &[Element<O>],
     untaken: &[(u64, i64)],
     unknown: &[(u64, usize)],
     empty: &[&O],
 ) -> Option<Vec<u64>> {
-    let mut there: Vec<(u64, u64)> =
-        taken.iter().map(|e| (e.there_by(), e.there_until())).collect();
-    there.retain(|(from, until)| from < until);
-    there.sort_unstable();
-    let spans = spans(there);
+    let mut present: Vec<(u64, u64)> =
+        taken.iter().map(|e| (e.present_by(), e.present_until())).collect();
+    present.retain(|(from, until)| from < until);
+    present.sort_unstable();
+    let spans = spans(present);
     let is_free = |instant: u64| {
         let before = spans.partition_point(|(from, _)| *from < instant).checked_sub(1);
-        let came = untaken.partition_point(|(there_by, _)| *there_by < instant);
+        let arrived = untaken.partition_point(|(present_by, _)| *present_by < instant);
         before.is_none_or(|before| spans[before].1 <= instant)
-            && came <= unknown.partition_point(|(invoked, _)| *invoked <= instant)
+            && arrived <= unknown.partition_point(|(invoked, _)| *invoked <= instant)
     };
     let ends = spans.iter().map(|(_, until)| *until);
     let mut free: Vec<u64> = ends.chain(unknown.iter().map(|(invoked, _)| *invoked)).collect();
@@ -286,10 +289,10 @@ fn instants<O: Used>(
 }
 
 /// Merges overlapping intervals. Intervals that only touch stay separate, since the queue can be empty between them.
-/// `there` is ascending.
-fn spans(there: impl IntoIterator<Item = (u64, u64)>) -> Vec<(u64, u64)> {
+/// `present` is ascending.
+fn spans(present: impl IntoIterator<Item = (u64, u64)>) -> Vec<(u64, u64)> {
     let mut spans: Vec<(u64, u64)> = vec![];
-    for (from, until) in there {
+    for (from, until) in present {
         match spans.last_mut() {
             Some((_, end)) if from < *end => *end = until.max(*end),
             _ => spans.push((from, until)),
@@ -298,31 +301,37 @@ fn spans(there: impl IntoIterator<Item = (u64, u64)>) -> Vec<(u64, u64)> {
     spans
 }
 
-fn wrong<'a, O: Used>(elements: &[Element<'a, O>], empty: &[&'a O]) -> Option<(Wrong, Vec<&'a O>)> {
-    turned_round(elements).or_else(|| found_empty(elements, empty))
+fn find_violation<'a, O: QueueOperation>(
+    elements: &[Element<'a, O>],
+    empty: &[&'a O],
+) -> Option<(QueueViolation, Vec<&'a O>)> {
+    find_reordering(elements).or_else(|| find_false_empty(elements, empty))
 }
 
 /// Finds two elements that were dequeued in the wrong order.
-fn turned_round<'a, O: Used>(elements: &[Element<'a, O>]) -> Option<(Wrong, Vec<&'a O>)> {
+fn find_reordering<'a, O: QueueOperation>(
+    elements: &[Element<'a, O>],
+) -> Option<(QueueViolation, Vec<&'a O>)> {
     let mut earlier: Vec<&Element<O>> = elements.iter().collect();
-    earlier.sort_by_cached_key(|element| element.there_by());
+    earlier.sort_by_cached_key(|element| element.present_by());
     let mut later: Vec<&Element<O>> = elements.iter().filter(|e| e.dequeue.is_some()).collect();
-    later.sort_by_cached_key(|element| element.called());
+    later.sort_by_cached_key(|element| element.enqueue_call());
     let (mut next, mut longest): (usize, Option<&Element<O>>) = (0, None);
     for second in later {
         // Among the elements that were certainly enqueued before this one, the one that stays longest.
-        while let Some(first) = earlier.get(next).filter(|e| e.there_by() < second.called()) {
+        while let Some(first) = earlier.get(next).filter(|e| e.present_by() < second.enqueue_call())
+        {
             next += 1;
-            if longest.is_none_or(|known| known.there_until() < first.there_until()) {
+            if longest.is_none_or(|known| known.present_until() < first.present_until()) {
                 longest = Some(first);
             }
         }
-        let gone = second.gone();
-        if let Some(first) = longest.filter(|first| gone < first.there_until()) {
+        let gone = second.dequeued_by();
+        if let Some(first) = longest.filter(|first| gone < first.present_until()) {
             let (one, other) = (first.value, second.value);
             let why = match first.dequeue {
-                Some(_) => Wrong::Overtaken(one, other),
-                None => Wrong::Skipped(one, other),
+                Some(_) => QueueViolation::Overtaken(one, other),
+                None => QueueViolation::Skipped(one, other),
             };
             let all = [first.enqueue, first.dequeue, second.enqueue, second.dequeue];
             return Some((why, all.into_iter().flatten().collect()));
@@ -332,21 +341,21 @@ fn turned_round<'a, O: Used>(elements: &[Element<'a, O>]) -> Option<(Wrong, Vec<
 }
 
 /// Finds an operation that found the queue empty although it contained at least one element during the whole call.
-fn found_empty<'a, O: Used>(
+fn find_false_empty<'a, O: QueueOperation>(
     elements: &[Element<'a, O>],
     empty: &[&'a O],
-) -> Option<(Wrong, Vec<&'a O>)> {
-    let mut there: Vec<&Element<O>> =
-        elements.iter().filter(|e| e.there_by() < e.there_until()).collect();
-    there.sort_by_cached_key(|element| element.there_by());
-    let spans = spans(there.iter().map(|e| (e.there_by(), e.there_until())));
+) -> Option<(QueueViolation, Vec<&'a O>)> {
+    let mut present: Vec<&Element<O>> =
+        elements.iter().filter(|e| e.present_by() < e.present_until()).collect();
+    present.sort_by_cached_key(|element| element.present_by());
+    let spans = spans(present.iter().map(|e| (e.present_by(), e.present_until())));
     empty.iter().find_map(|o| {
         let (call, end) = (o.invoked(), o.returned());
         let span = spans.partition_point(|(from, _)| *from < call).checked_sub(1)?;
         let (from, until) = spans.get(span).filter(|(_, until)| end < *until)?;
-        let of_span = |e: &&&Element<O>| *from <= e.there_by() && e.there_by() < *until;
-        let around = relay(there.iter().copied().filter(|e| of_span(&e)), call, end);
-        let why = Wrong::FoundEmpty(around.iter().map(|e| e.value).collect());
+        let of_span = |e: &&&Element<O>| *from <= e.present_by() && e.present_by() < *until;
+        let around = minimal_cover(present.iter().copied().filter(|e| of_span(&e)), call, end);
+        let why = QueueViolation::FoundEmpty(around.iter().map(|e| e.value).collect());
         let all = around.iter().flat_map(|e| [e.enqueue, e.dequeue]).flatten();
         Some((why, all.chain([*o]).collect()))
     })
@@ -354,7 +363,7 @@ fn found_empty<'a, O: Used>(
 
 /// The smallest set of elements that covers the time between two instants without a gap. The result is in order of
 /// enqueue.
-fn relay<'e, 'a, O: Used>(
+fn minimal_cover<'e, 'a, O: QueueOperation>(
     elements: impl Iterator<Item = &'e Element<'a, O>>,
     from: u64,
     until: u64,
@@ -364,19 +373,19 @@ fn relay<'e, 'a, O: Used>(
     for element in elements {
         // The first element must be in the queue at the start, each later one before its predecessor leaves.
         let late = |e: &Element<O>| match chosen.is_empty() {
-            true => e.there_by() >= from,
-            false => e.there_by() >= covered,
+            true => e.present_by() >= from,
+            false => e.present_by() >= covered,
         };
         if late(element)
             && let Some(next) = best.take()
         {
-            covered = next.there_until();
+            covered = next.present_until();
             chosen.push(next);
             if covered > until {
                 return chosen;
             }
         }
-        if best.is_none_or(|known| known.there_until() < element.there_until()) {
+        if best.is_none_or(|known| known.present_until() < element.present_until()) {
             best = Some(element);
         }
     }

@@ -19,18 +19,21 @@ type Span = (u32, u32);
 struct Element {
     enqueue: usize,
     dequeue: Option<usize>,
-    comes: Span,
-    goes: Span,
+    enters: Span,
+    leaves: Span,
 }
 
 /// Returns `None` if no order exists or an element is enqueued more than once.
 pub(super) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
     let spans = spans(ops);
-    let (mut empty, mut of): (Vec<usize>, BTreeMap<i64, [Option<usize>; 2]>) = Default::default();
+    let (mut empty, mut by_value): (Vec<usize>, BTreeMap<i64, [Option<usize>; 2]>) =
+        Default::default();
     for (at, op) in ops.iter().enumerate() {
         let known = match op.call {
-            ContainerCall::Put(value) => of.entry(value).or_default().get_mut(0),
-            ContainerCall::Take(Found::Value(value)) => of.entry(value).or_default().get_mut(1),
+            ContainerCall::Put(value) => by_value.entry(value).or_default().get_mut(0),
+            ContainerCall::Take(Found::Value(value)) => {
+                by_value.entry(value).or_default().get_mut(1)
+            }
             ContainerCall::Take(Found::Nothing) => {
                 empty.push(at);
                 continue;
@@ -43,21 +46,21 @@ pub(super) fn order(ops: &[Op<ContainerCall>]) -> Option<Vec<usize>> {
             return None;
         }
     }
-    let mut elements = Vec::with_capacity(of.len());
-    for [enqueue, dequeue] in of.into_values() {
+    let mut elements = Vec::with_capacity(by_value.len());
+    for [enqueue, dequeue] in by_value.into_values() {
         let enqueue = enqueue?;
-        let (came, goes) = (spans[enqueue], dequeue.map_or((NEVER, NEVER), |at| spans[at]));
+        let (put, leaves) = (spans[enqueue], dequeue.map_or((NEVER, NEVER), |at| spans[at]));
         // The enqueue must take effect before the dequeue.
-        let (comes, goes) = ((came.0, came.1.min(goes.1)), (goes.0.max(came.0), goes.1));
-        if dequeue.is_some() || comes.1 != NEVER {
-            elements.push(Element { enqueue, dequeue, comes, goes });
+        let (enters, leaves) = ((put.0, put.1.min(leaves.1)), (leaves.0.max(put.0), leaves.1));
+        if dequeue.is_some() || enters.1 != NEVER {
+            elements.push(Element { enqueue, dequeue, enters, leaves });
         }
     }
     let cuts = cuts(&elements, empty.into_iter().map(|at| (spans[at], at)))?;
     let phase = |instant: u32| cuts.partition_point(|(cut, _)| *cut < instant);
     let mut phases: Vec<Vec<Element>> = (0..=cuts.len()).map(|_| vec![]).collect();
     for element in elements {
-        phases[phase(element.comes.0).max(phase(element.goes.0))].push(element);
+        phases[phase(element.enters.0).max(phase(element.leaves.0))].push(element);
     }
     let (mut order, mut empty) = (Vec::with_capacity(ops.len()), cuts.iter());
     for elements in phases {
@@ -72,11 +75,11 @@ fn cuts(
     elements: &[Element],
     empty: impl Iterator<Item = (Span, usize)>,
 ) -> Option<Vec<(u32, usize)>> {
-    let is_there = |e: &Element| (e.comes.1 < e.goes.0).then_some((e.comes.1, e.goes.0));
-    let mut there: Vec<Span> = elements.iter().filter_map(is_there).collect();
-    there.sort_unstable();
+    let presence = |e: &Element| (e.enters.1 < e.leaves.0).then_some((e.enters.1, e.leaves.0));
+    let mut present: Vec<Span> = elements.iter().filter_map(presence).collect();
+    present.sort_unstable();
     let mut full: Vec<Span> = vec![];
-    for (from, until) in there {
+    for (from, until) in present {
         match full.last_mut() {
             Some((_, end)) if from < *end => *end = until.max(*end),
             _ => full.push((from, until)),
@@ -94,15 +97,16 @@ fn cuts(
 
 /// Sorts the elements so that each one follows its predecessors. Returns `None` if that is impossible.
 fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
-    elements.sort_unstable_by_key(|element| element.comes.0);
+    elements.sort_unstable_by_key(|element| element.enters.0);
     // The remaining elements by the return of their enqueue, or of their dequeue.
     let by = |end: fn(&Element) -> u32| {
         let ends = elements.iter().enumerate().map(|(at, element)| Reverse((end(element), at)));
         ends.collect::<BinaryHeap<_>>()
     };
-    let (mut came, mut gone) = (by(|e| e.comes.1), by(|e| e.goes.1));
+    let (mut enqueue_return, mut dequeue_return) = (by(|e| e.enters.1), by(|e| e.leaves.1));
     let mut is_left = vec![true; elements.len()];
-    let (mut next, mut come, mut order) = (0, BinaryHeap::new(), Vec::with_capacity(is_left.len()));
+    let (mut next, mut candidates, mut order) =
+        (0, BinaryHeap::new(), Vec::with_capacity(is_left.len()));
     while order.len() < elements.len() {
         let first = |ends: &mut BinaryHeap<Reverse<(u32, usize)>>| {
             while ends.peek().is_some_and(|Reverse((_, at))| !is_left[*at]) {
@@ -110,12 +114,14 @@ fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
             }
             ends.peek().map(|Reverse((end, _))| *end)
         };
-        let (came, gone) = (first(&mut came)?, first(&mut gone)?);
-        while let Some(element) = elements.get(next).filter(|e| e.comes.0 <= came) {
-            come.push(Reverse((element.goes.0, next)));
+        let (enqueue_return, dequeue_return) =
+            (first(&mut enqueue_return)?, first(&mut dequeue_return)?);
+        while let Some(element) = elements.get(next).filter(|e| e.enters.0 <= enqueue_return) {
+            candidates.push(Reverse((element.leaves.0, next)));
             next += 1;
         }
-        let Reverse((_, at)) = come.pop().filter(|Reverse((called, _))| *called <= gone)?;
+        let Reverse((_, at)) =
+            candidates.pop().filter(|Reverse((called, _))| *called <= dequeue_return)?;
         is_left[at] = false;
         order.push(at);
     }
@@ -125,15 +131,15 @@ fn in_order(mut elements: Vec<Element>) -> Option<Vec<Element>> {
 
 /// Adds the enqueues and dequeues of the elements, each as early as possible.
 fn interleave(elements: &[Element], order: &mut Vec<usize>) {
-    let (mut came, mut gone) = (0, 0);
+    let (mut enqueued_at, mut dequeued_at) = (0, 0);
     let mut instants = Vec::with_capacity(2 * elements.len());
     for element in elements {
-        came = element.comes.0.max(came);
-        gone = element.goes.0.max(gone).max(came);
-        instants.push((came, false, element.enqueue));
-        instants.extend(element.dequeue.map(|dequeue| (gone, true, dequeue)));
+        enqueued_at = element.enters.0.max(enqueued_at);
+        dequeued_at = element.leaves.0.max(dequeued_at).max(enqueued_at);
+        instants.push((enqueued_at, false, element.enqueue));
+        instants.extend(element.dequeue.map(|dequeue| (dequeued_at, true, dequeue)));
     }
     // The sort is stable, so operations at equal times stay in the order of their elements.
-    instants.sort_by_key(|(instant, goes, _)| (*instant, *goes));
+    instants.sort_by_key(|(instant, leaves, _)| (*instant, *leaves));
     order.extend(instants.into_iter().map(|(_, _, at)| at));
 }

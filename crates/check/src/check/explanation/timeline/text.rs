@@ -9,19 +9,20 @@ pub fn name(op: &Operation) -> String {
 }
 
 /// Says how many operations have a valid order, when it became impossible for all, and which faults were near.
-pub fn sentence(told: &Timeline) -> String {
-    let Some(interval) = told.interval else {
+pub fn sentence(timeline: &Timeline) -> String {
+    let Some(interval) = timeline.interval else {
         return "there is a linearization of all operations".to_owned();
     };
-    let known = told.operations.iter().filter(|op| op.returned.is_some()).count();
-    let placed = told.order.iter().filter(|p| told.operations[p.operation].returned.is_some());
-    let (placed, last) = (placed.count(), name(&told.operations[interval.operation]));
-    let [bound, extent] = match told.exact {
+    let known = timeline.operations.iter().filter(|op| op.returned.is_some()).count();
+    let placed =
+        timeline.order.iter().filter(|p| timeline.operations[p.operation].returned.is_some());
+    let (placed, last) = (placed.count(), name(&timeline.operations[interval.operation]));
+    let [bound, extent] = match timeline.exact {
         true => ["at most", ""],
         false => ["at least", " or later: the search reached its limit"],
     };
-    let faults = told.near.iter().map(|near| {
-        let fault = &told.faults[near.fault].name;
+    let faults = timeline.near.iter().map(|near| {
+        let fault = &timeline.faults[near.fault].name;
         match near.before {
             0 => format!("; during {fault}"),
             ns => format!("; {} after {fault} ended", span(ns)),

@@ -18,7 +18,7 @@ struct Read<'a> {
 }
 
 /// The reads and additions of a set that only grows.
-struct Grown<'a> {
+struct GrowOnlySet<'a> {
     reads: Vec<Read<'a>>,
     /// For each element, the first call of an addition and the first return of one.
     adds: HashMap<i64, (u32, u32), foldhash::fast::FixedState>,
@@ -27,32 +27,32 @@ struct Grown<'a> {
 /// Returns `None` if there are other operations than reads and additions without an answer.
 pub(super) fn judge(ops: &[Op<SetCall>]) -> Option<Answer> {
     let spans = spans(ops);
-    let mut grown = Grown { reads: vec![], adds: HashMap::default() };
+    let mut set = GrowOnlySet { reads: vec![], adds: HashMap::default() };
     for (op, (call, end)) in ops.iter().zip(&spans) {
         match &op.call {
-            SetCall::All(all) => grown.reads.push(Read { call: *call, end: *end, all }),
+            SetCall::All(all) => set.reads.push(Read { call: *call, end: *end, all }),
             SetCall::Add(element, None) => {
-                let known = grown.adds.entry(*element).or_insert((NEVER, NEVER));
+                let known = set.adds.entry(*element).or_insert((NEVER, NEVER));
                 *known = (known.0.min(*call), known.1.min(*end));
             }
             _ => return None,
         }
     }
     // Reads in a chain are ordered by size.
-    grown.reads.sort_unstable_by_key(|read| (read.all.len(), read.call));
-    if grown.suits(NEVER) {
+    set.reads.sort_unstable_by_key(|read| (read.all.len(), read.call));
+    if set.is_legal(NEVER) {
         return Some(Answer::Yes);
     }
     let returned = spans.iter().enumerate().filter(|(_, (_, end))| *end != NEVER);
     let mut returns: Vec<(u32, usize)> = returned.map(|(op, (_, end))| (*end, op)).collect();
     returns.sort_unstable();
-    let first = returns.partition_point(|(rank, _)| grown.suits(rank + 1));
+    let first = returns.partition_point(|(rank, _)| set.is_legal(rank + 1));
     returns.get(first).map(|(_, op)| Answer::No(*op))
 }
 
-impl Grown<'_> {
+impl GrowOnlySet<'_> {
     /// Whether the first `events` events have a linearization.
-    fn suits(&self, events: u32) -> bool {
+    fn is_legal(&self, events: u32) -> bool {
         let reads: Vec<&Read> = self.reads.iter().filter(|read| read.end < events).collect();
         // For each read, the earliest time at which its new elements can be in the set.
         let mut since: Vec<u32> = Vec::with_capacity(reads.len());
@@ -63,9 +63,9 @@ impl Grown<'_> {
             if read.all.windows(2).any(|pair| pair[0] == pair[1]) {
                 return false;
             }
-            let mut own = read.all.iter();
+            let mut elements = read.all.iter();
             // Both are ascending.
-            if !before.iter().all(|element| own.any(|other| other == element)) {
+            if !before.iter().all(|element| elements.any(|other| other == element)) {
                 return false;
             }
             let mut latest = 0;

@@ -33,7 +33,7 @@ pub fn events(ops: &[Op]) -> Vec<(u64, bool, usize)> {
 }
 
 /// Passes all events to the check. Returns the first violation.
-pub fn tell(streaming: &mut Streaming, ops: &[Op]) -> Option<Violation> {
+pub fn feed(streaming: &mut Streaming, ops: &[Op]) -> Option<Violation> {
     events(ops).into_iter().find_map(|(at, returns, id)| {
         if returns {
             return streaming.returned(id as u64, Time(at), &ops[id].outcome);

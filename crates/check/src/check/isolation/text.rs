@@ -1,14 +1,14 @@
 //! The sentences about the isolation of transactions.
 
 use super::numbers::{Reader, Readers, WrittenAgain};
-use super::proof::{Evidence, How, Order, Proof, Step, Version, What, Why};
-use super::{Anomaly, Level, Model, Models, Report, Verdict, Wanted, Workload};
+use super::proof::{Dependency, Evidence, Fact, Order, Proof, Step, VerdictReason, Version};
+use super::{Anomaly, IsolationRequirement, Level, Model, Models, Report, Verdict, Workload};
 use crate::check::describe;
 use crate::history::Time;
 use crate::history::transactions::Transactions;
 
 /// The maximum number of anomalies described as evidence.
-pub const SHOWN: usize = 4;
+pub const EXAMPLES_MAX: usize = 4;
 
 /// The maximum number of transactions that are listed without an order.
 const LISTED: usize = 64;
@@ -16,18 +16,22 @@ const LISTED: usize = 64;
 pub const NO_TRANSACTION: &str = "there was no transaction";
 
 /// Summarizes the report in one line.
-pub fn summary(history: &Transactions, wanted: &Wanted, report: &Report) -> String {
+pub fn summary(
+    history: &Transactions,
+    requirement: &IsolationRequirement,
+    report: &Report,
+) -> String {
     let n = describe::count(history.len(), "transaction");
-    let why = report.why.as_ref().map(|why| why.words(history));
+    let why = report.why.as_ref().map(|why| why.describe(history));
     match report.verdict {
         Verdict::Valid => {
             let extent = why.unwrap_or_else(|| "as far as the reads show".into());
-            format!("{}, {extent}", requirement(wanted, history.len(), true))
+            format!("{}, {extent}", describe_requirement(requirement, history.len(), true))
         }
         Verdict::Unknown => format!("{} ({n})", why.unwrap_or_else(|| "unknown".into())),
         Verdict::Invalid => {
             let names = listed(report.anomalies.iter().map(Anomaly::name));
-            format!("{names}: {}", requirement(wanted, history.len(), false))
+            format!("{names}: {}", describe_requirement(requirement, history.len(), false))
         }
     }
 }
@@ -39,7 +43,11 @@ pub fn unread(history: &Transactions) -> String {
 }
 
 /// Says whether this number of transactions meets the requirement.
-fn requirement(wanted: &Wanted, transactions: usize, is_met: bool) -> String {
+fn describe_requirement(
+    requirement: &IsolationRequirement,
+    transactions: usize,
+    is_met: bool,
+) -> String {
     let n = describe::count(transactions, "transaction");
     let [are, satisfy, contain] = match (transactions, is_met) {
         (1, true) => ["is", "satisfies", "contains no excluded anomaly"],
@@ -47,10 +55,12 @@ fn requirement(wanted: &Wanted, transactions: usize, is_met: bool) -> String {
         (_, true) => ["are", "satisfy", "contain no excluded anomaly"],
         (_, false) => ["are not", "do not satisfy", "contain an excluded anomaly"],
     };
-    let models = match wanted {
-        Wanted::Models(_, options) => options.models,
-        Wanted::Level(level, _) => return format!("{n} {satisfy} {}", level_noun(*level)),
-        Wanted::NoLongFork => return format!("{n} {contain}"),
+    let models = match requirement {
+        IsolationRequirement::Models(_, options) => options.models,
+        IsolationRequirement::Level(level, _) => {
+            return format!("{n} {satisfy} {}", level_noun(*level));
+        }
+        IsolationRequirement::NoLongFork => return format!("{n} {contain}"),
     };
     match models.iter().collect::<Vec<_>>().as_slice() {
         [] => format!("{n} {contain}"),
@@ -79,16 +89,16 @@ pub fn lines(history: &Transactions, report: &Report) -> Vec<String> {
     if !report.also_not.is_empty() {
         lines.push(format!("so these do not hold either: {}", all(report.also_not)));
     }
-    let mut told = vec![];
+    let mut listed_anomalies = vec![];
     // One example of each anomaly comes first.
     let (first, again): (Vec<_>, Vec<_>) = report.evidence.iter().partition(|evidence| {
-        let new = !told.contains(&evidence.anomaly);
-        told.push(evidence.anomaly);
+        let new = !listed_anomalies.contains(&evidence.anomaly);
+        listed_anomalies.push(evidence.anomaly);
         new
     });
-    for evidence in first.into_iter().chain(again).take(SHOWN) {
-        lines.push(format!("{}:", evidence.anomaly.told()));
-        lines.extend(evidence.words(history).iter().map(|line| format!("  {line}")));
+    for evidence in first.into_iter().chain(again).take(EXAMPLES_MAX) {
+        lines.push(format!("{}:", evidence.anomaly.describe()));
+        lines.extend(evidence.describe(history).iter().map(|line| format!("  {line}")));
     }
     lines
 }
@@ -99,21 +109,27 @@ fn listed<'a>(all: impl Iterator<Item = &'a str>) -> String {
 
 /// Names a transaction so that users can find it in the history.
 pub fn transaction(history: &Transactions, txn: u32) -> String {
-    let Some(own) = history.all().get(txn as usize) else { return "the beginning".into() };
+    let Some(transaction_data) = history.all().get(txn as usize) else {
+        return "the beginning".into();
+    };
     // A history that was not read from a file has no line numbers.
-    match own.line {
-        0 => format!("T{txn} (process {} at {})", own.process, Time(own.invoked)),
-        line => format!("T{txn} (process {}, line {line})", own.process),
+    match transaction_data.line {
+        0 => format!(
+            "T{txn} (process {} at {})",
+            transaction_data.process,
+            Time(transaction_data.invoked)
+        ),
+        line => format!("T{txn} (process {}, line {line})", transaction_data.process),
     }
 }
 
 impl Evidence {
     /// Describes the anomaly, one line each. For a cycle, each line says why one transaction comes before the next.
-    pub fn words(&self, history: &Transactions) -> Vec<String> {
+    pub fn describe(&self, history: &Transactions) -> Vec<String> {
         let name = |txn: u32| transaction(history, txn);
         let indented = |lines: Vec<String>| lines.into_iter().map(|line| format!("  {line}"));
         match &self.proof {
-            Proof::Fact { key, what } => vec![self.fact(history, *key, what)],
+            Proof::Fact { key, fact } => vec![self.fact(history, *key, fact)],
             Proof::Cycle { steps, since } => {
                 let mut lines = cycle(history, steps);
                 if let Some(Order { first, second, key, steps }) = since {
@@ -157,74 +173,74 @@ impl Evidence {
         }
     }
 
-    fn fact(&self, history: &Transactions, key: u32, what: &What) -> String {
+    fn fact(&self, history: &Transactions, key: u32, fact: &Fact) -> String {
         let (key, value) = (history.key(key), |value: &i64| history.value(*value));
         let names: Vec<String> = self.txns.iter().map(|txn| transaction(history, *txn)).collect();
         let names = names.join(", ");
-        let words = match what {
-            What::BothAppended(0) => format!("both found {key} empty and appended to it"),
-            What::BothAppended(1) => {
+        let description = match fact {
+            Fact::BothAppended(0) => format!("both found {key} empty and appended to it"),
+            Fact::BothAppended(1) => {
                 format!("both read the first element of {key} and appended to it")
             }
-            What::BothAppended(n) => {
+            Fact::BothAppended(n) => {
                 format!("both read the first {n} elements of {key} and appended to it")
             }
-            What::BothWrote(read) => {
+            Fact::BothWrote(read) => {
                 format!("both read {key} = {} and wrote it afterwards", version(history, read))
             }
-            What::Diverged => {
+            Fact::Diverged => {
                 format!("two reads of {key}, of which neither continues the other")
             }
-            What::Twice(own) => format!("a read of {key} has {} twice", value(own)),
-            What::Failed(own) => {
-                format!("a read of {key} has {}, whose transaction failed", value(own))
+            Fact::Twice(item) => format!("a read of {key} has {} twice", value(item)),
+            Fact::Failed(item) => {
+                format!("a read of {key} has {}, whose transaction failed", value(item))
             }
-            What::NeverAppended(own) => {
-                format!("a read of {key} has {}, which no client appended", value(own))
+            Fact::NeverAppended(item) => {
+                format!("a read of {key} has {}, which no client appended", value(item))
             }
-            What::AppendedLater(own) => {
-                let own = value(own);
-                format!("a read of {key} has {own}, which its own transaction appends later")
+            Fact::AppendedLater(item) => {
+                let item = value(item);
+                format!("a read of {key} has {item}, which its own transaction appends later")
             }
-            What::NotLastAppended(own) => {
-                let own = value(own);
-                format!("a read of {key} ends with {own}, which is not its writer's last append")
+            Fact::NotLastAppended(item) => {
+                let item = value(item);
+                format!("a read of {key} ends with {item}, which is not its writer's last append")
             }
-            What::BehindLater(own) => {
+            Fact::BehindLater(item) => {
                 format!(
                     "in {key}, {} comes after a value that its writer appended later",
-                    value(own)
+                    value(item)
                 )
             }
-            What::BehindFailed(own) => {
-                format!("{} was appended to {key} after a failed append", value(own))
+            Fact::BehindFailed(item) => {
+                format!("{} was appended to {key} after a failed append", value(item))
             }
-            What::ReadFailed(own) => {
-                format!("a read of {key} = {}, whose transaction failed", value(own))
+            Fact::ReadFailed(item) => {
+                format!("a read of {key} = {}, whose transaction failed", value(item))
             }
-            What::NeverWritten(own) => {
-                format!("a read of {key} = {}, which no client wrote", value(own))
+            Fact::NeverWritten(item) => {
+                format!("a read of {key} = {}, which no client wrote", value(item))
             }
-            What::WrittenLater(own) => {
-                format!("a read of {key} = {}, which its own transaction writes later", value(own))
+            Fact::WrittenLater(item) => {
+                format!("a read of {key} = {}, which its own transaction writes later", value(item))
             }
-            What::NotLastWritten(own) => {
-                let own = value(own);
-                format!("a read of {key} = {own}, which is not its transaction's last write")
+            Fact::NotLastWritten(item) => {
+                let item = value(item);
+                format!("a read of {key} = {item}, which is not its transaction's last write")
             }
-            What::Contradicts => {
+            Fact::Contradicts => {
                 format!("a read of {key} contradicts what its own transaction did before")
             }
-            What::OwnWriteMissed => {
+            Fact::OwnWriteMissed => {
                 return format!("{names} did not read what it had written to {key}");
             }
-            What::Cyclic(rule, versions) => {
-                let all: Vec<String> = versions.iter().map(|own| version(history, own)).collect();
+            Fact::Cyclic(rule, versions) => {
+                let all: Vec<String> = versions.iter().map(|item| version(history, item)).collect();
                 let all = all.join(", ");
                 format!("by {rule}, each of these versions of {key} came before the others: {all}")
             }
         };
-        format!("{words} ({names})")
+        format!("{description} ({names})")
     }
 }
 
@@ -232,8 +248,8 @@ impl Evidence {
 fn cycle(history: &Transactions, steps: &[Step]) -> Vec<String> {
     let next = steps.iter().cycle().skip(1);
     let line = |(step, next): (&Step, &Step)| {
-        let [own, next] = [step.txn, next.txn].map(|txn| transaction(history, txn));
-        format!("{own} {} {next}", step.how.words(history))
+        let [current, next] = [step.txn, next.txn].map(|txn| transaction(history, txn));
+        format!("{current} {} {next}", step.dependency.describe(history))
     };
     steps.iter().zip(next).map(line).collect()
 }
@@ -246,9 +262,9 @@ fn version(history: &Transactions, version: &Version) -> String {
     }
 }
 
-impl How {
+impl Dependency {
     /// Connects the names of two transactions.
-    pub fn words(&self, history: &Transactions) -> String {
+    pub fn describe(&self, history: &Transactions) -> String {
         let key = |key: u32| history.key(key);
         let value = |value: i64| history.value(value);
         let both = |[one, other]: [Version; 2]| {
@@ -256,86 +272,105 @@ impl How {
             format!("{one}, which came before the {other} that was written by")
         };
         match *self {
-            How::Ended => "ended before the start of".into(),
-            How::SameProcess => "ran in the same process before".into(),
-            How::SameSession => "ran in the same session before".into(),
-            How::Appended { key: own, values: Some([x, y]), reader, is_read } => {
+            Dependency::Ended => "ended before the start of".into(),
+            Dependency::SameProcess => "ran in the same process before".into(),
+            Dependency::SameSession => "ran in the same session before".into(),
+            Dependency::Appended { key: key_id, values: Some([x, y]), reader, is_read } => {
                 let reader = transaction(history, reader);
-                let how = if is_read { "before" } else { "without" };
-                let (own, x, y) = (key(own), value(x), value(y));
-                format!("appended {x} to {own}, which {reader} read {how} the {y} appended by")
-            }
-            How::Appended { key: own, .. } => format!("appended to {} before", key(own)),
-            How::AppendRead { key: own, value: Some(x) } => {
-                format!("appended {} to {}, which was read by", value(x), key(own))
-            }
-            How::AppendRead { key: own, .. } => {
-                format!("appended to {} an element that was read by", key(own))
-            }
-            How::AppendMissed { key: own, value: Some(x) } => {
-                format!("read {} without the {} that was appended by", key(own), value(x))
-            }
-            How::AppendMissed { key: own, .. } => {
-                format!("read {} without an element that was appended by", key(own))
-            }
-            How::ByVersions { key: own } => format!("comes by {} before", key(own)),
-            How::WriteRead { key: own, version: Some(own_version) } => {
-                let own_version = version(history, &own_version);
-                format!("wrote {} = {own_version}, which was read by", key(own))
-            }
-            How::WriteRead { key: own, .. } => format!("wrote the {} that was read by", key(own)),
-            How::Wrote { key: own, versions } => format!("wrote {} = {}", key(own), both(versions)),
-            How::Read { key: own, versions } => format!("read {} = {}", key(own), both(versions)),
-            How::KnownTo { key: own, reader } => {
-                let reader = reader.map_or_else(String::new, |txn| transaction(history, txn));
-                format!("wrote {}, which {reader} knew when it read the later version by", key(own))
-            }
-            How::ReadOlder { key: own } => {
-                format!("read an older version of {} than the one by", key(own))
-            }
-            How::Replaced { key: own, is_initial: true } => {
-                format!("replaced the initial {}, and so wrote it before", key(own))
-            }
-            How::Replaced { key: own, .. } => {
+                let dependency = if is_read { "before" } else { "without" };
+                let (key_id, x, y) = (key(key_id), value(x), value(y));
                 format!(
-                    "replaced one of the first versions of {}, and so wrote it before",
-                    key(own)
+                    "appended {x} to {key_id}, which {reader} read {dependency} the {y} appended by"
                 )
             }
-            How::Assumed { key: own } => format!("wrote {} before", key(own)),
+            Dependency::Appended { key: key_id, .. } => {
+                format!("appended to {} before", key(key_id))
+            }
+            Dependency::AppendRead { key: key_id, value: Some(x) } => {
+                format!("appended {} to {}, which was read by", value(x), key(key_id))
+            }
+            Dependency::AppendRead { key: key_id, .. } => {
+                format!("appended to {} an element that was read by", key(key_id))
+            }
+            Dependency::AppendMissed { key: key_id, value: Some(x) } => {
+                format!("read {} without the {} that was appended by", key(key_id), value(x))
+            }
+            Dependency::AppendMissed { key: key_id, .. } => {
+                format!("read {} without an element that was appended by", key(key_id))
+            }
+            Dependency::ByVersions { key: key_id } => format!("comes by {} before", key(key_id)),
+            Dependency::WriteRead { key: key_id, version: Some(read_version) } => {
+                let read_version = version(history, &read_version);
+                format!("wrote {} = {read_version}, which was read by", key(key_id))
+            }
+            Dependency::WriteRead { key: key_id, .. } => {
+                format!("wrote the {} that was read by", key(key_id))
+            }
+            Dependency::Wrote { key: key_id, versions } => {
+                format!("wrote {} = {}", key(key_id), both(versions))
+            }
+            Dependency::Read { key: key_id, versions } => {
+                format!("read {} = {}", key(key_id), both(versions))
+            }
+            Dependency::KnownTo { key: key_id, reader } => {
+                let reader = reader.map_or_else(String::new, |txn| transaction(history, txn));
+                format!(
+                    "wrote {}, which {reader} knew when it read the later version by",
+                    key(key_id)
+                )
+            }
+            Dependency::ReadOlder { key: key_id } => {
+                format!("read an older version of {} than the one by", key(key_id))
+            }
+            Dependency::Replaced { key: key_id, is_initial: true } => {
+                format!("replaced the initial {}, and so wrote it before", key(key_id))
+            }
+            Dependency::Replaced { key: key_id, .. } => {
+                format!(
+                    "replaced one of the first versions of {}, and so wrote it before",
+                    key(key_id)
+                )
+            }
+            Dependency::Assumed { key: key_id } => format!("wrote {} before", key(key_id)),
         }
     }
 }
 
-impl Why {
+impl VerdictReason {
     /// Describes the reason.
-    pub fn words(&self, history: &Transactions) -> String {
+    pub fn describe(&self, history: &Transactions) -> String {
         match self {
-            Why::OtherOperation(line, workload) => {
+            VerdictReason::OtherOperation(line, workload) => {
                 let known = match workload {
                     Workload::ListAppend => "appends to lists and reads of lists",
                     Workload::RwRegister => "writes and reads of registers",
                 };
                 format!("line {line} has an operation other than {known}")
             }
-            Why::WrittenTwice(twice) => {
+            VerdictReason::WrittenTwice(twice) => {
                 let [a, b] = twice.txns.map(|txn| transaction(history, txn));
                 let (key, value) = (history.key(twice.key), history.value(twice.value));
                 format!("{a} and {b} both write {value} to {key}")
             }
-            Why::NoDependency => {
+            VerdictReason::NoDependency => {
                 "no transaction depends on another one, so nothing can be checked".into()
             }
-            Why::SearchEnded => "the search for cycles reached its limit".into(),
-            Why::TimeEnded => "the time limit passed before the analysis was complete".into(),
-            Why::ClocksTooLarge(sessions, most) => {
+            VerdictReason::SearchEnded => "the search for cycles reached its limit".into(),
+            VerdictReason::TimeEnded => {
+                "the time limit passed before the analysis was complete".into()
+            }
+            VerdictReason::ClocksTooLarge(sessions, most) => {
                 format!("the clocks of {sessions} sessions need over {most} MiB")
             }
-            Why::OrderUnknown { reached, open, keys } => {
+            VerdictReason::OrderUnknown { reached, open, keys } => {
                 format!("gave up {reached}: {open} of {keys} keys have no known order of versions")
             }
-            Why::OrderWrong => "the order that was found does not explain the reads".into(),
-            Why::Replayed => "and an order that explains them was found and replayed".into(),
+            VerdictReason::OrderWrong => {
+                "the order that was found does not explain the reads".into()
+            }
+            VerdictReason::Replayed => {
+                "and an order that explains them was found and replayed".into()
+            }
         }
     }
 }
@@ -358,8 +393,8 @@ pub fn readers(found: &Readers) -> String {
 pub fn fork(history: &Transactions, all: &[u32], pair: &[Reader; 2]) -> [String; 2] {
     pair.each_ref().map(|(txn, seen)| {
         let [seen, missed] = [true, false].map(|is_seen| {
-            let own = all.iter().zip(seen).filter(|(_, seen)| **seen == is_seen);
-            keys(history, &own.map(|(key, _)| *key).collect::<Vec<_>>())
+            let matching = all.iter().zip(seen).filter(|(_, seen)| **seen == is_seen);
+            keys(history, &matching.map(|(key, _)| *key).collect::<Vec<_>>())
         });
         let txn = transaction(history, *txn);
         match (seen.is_empty(), missed.is_empty()) {

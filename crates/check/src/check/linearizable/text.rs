@@ -1,12 +1,12 @@
 //! The sentences about registers.
 
-use super::reason::{Reason, Stale, TooOften, found_value};
+use super::reason::{ExcessSwaps, Reason, Stale, found_value};
 use crate::check::budget::Limit;
 use crate::check::{Names, describe};
 use crate::history::{FaultSpan, Key, Operation};
 
 impl Reason<'_> {
-    fn words(&self, o: &Operation, names: &Names) -> String {
+    fn describe(&self, o: &Operation, names: &Names) -> String {
         let read = format!("process {} found {}", o.process, found(o, names));
         match self {
             Reason::Early => format!("{read}, before it was written"),
@@ -15,23 +15,23 @@ impl Reason<'_> {
                 let why = describe::reported_as_failed(write, names).unwrap_or_default();
                 format!("{read}, {why}")
             }
-            Reason::Stale(stale) => format!("stale: {read}, {}", stale.words(names)),
-            Reason::TooOften(all) => all.words(names),
+            Reason::Stale(stale) => format!("stale: {read}, {}", stale.describe(names)),
+            Reason::ExcessSwaps(all) => all.describe(names),
             Reason::Unexplained => "no order of its operations explains their results".into(),
         }
     }
 }
 
 impl Stale<'_> {
-    fn words(&self, names: &Names) -> String {
+    fn describe(&self, names: &Names) -> String {
         let ago = describe::millis(self.ago as f64 / 1e6);
         let by = self.by.process;
         if self.by.call.is_read() {
-            return format!("{ago} after process {by} had read {}", shown(self.by, names));
+            return format!("{ago} after process {by} had read {}", read_value(self.by, names));
         }
         let call = describe::call(&self.by.call, names);
         let order = self.order.map(|[first, then]| {
-            let [old, new] = [first, then].map(|o| shown(o, names));
+            let [old, new] = [first, then].map(|o| read_value(o, names));
             let (first, then) = (first.process, then.process);
             let read = format!("process {first} had read {old} before process {then} read {new}");
             format!(", which is the newer value: {read}")
@@ -41,14 +41,14 @@ impl Stale<'_> {
     }
 }
 
-impl TooOften {
-    fn words(&self, names: &Names) -> String {
-        let TooOften { from, to, value, found, set } = self;
+impl ExcessSwaps {
+    fn describe(&self, names: &Names) -> String {
+        let ExcessSwaps { from, to, value, found, set } = self;
         let set = match set {
             0 => "no operation".to_string(),
             many => format!("at most {}", describe::count(*many, "operation")),
         };
-        let (replaced, made) = match (names.are_locks, value) {
+        let (replaced, restored) = match (names.are_locks, value) {
             (true, Some(0)) => ("operations took it".to_string(), "released it".to_string()),
             (true, Some(1)) => ("operations released it".to_string(), "took it".to_string()),
             _ => {
@@ -56,16 +56,16 @@ impl TooOften {
                 (format!("compare-and-sets found {value}"), format!("set {value}"))
             }
         };
-        format!("from {from} to {to}, {found} {replaced}, and {set} {made}")
+        format!("from {from} to {to}, {found} {replaced}, and {set} {restored}")
     }
 }
 
 /// Describes what an operation read.
-fn shown(o: &Operation, names: &Names) -> String {
+fn read_value(o: &Operation, names: &Names) -> String {
     found_value(o).map_or("nothing".into(), |value| names.value(value))
 }
 
-/// Like [`shown`], as the object of `found`.
+/// Like [`read_value`], as the object of `found`.
 fn found(o: &Operation, names: &Names) -> String {
     found_value(o).map_or("nothing".into(), |value| names.found(value))
 }
@@ -79,7 +79,7 @@ pub fn broken(
     names: &Names,
 ) -> String {
     let during = fault.map(|fault| format!(", during {}", describe::fault(fault)));
-    let (name, why) = (names.register(), reason.words(o, names));
+    let (name, why) = (names.register(), reason.describe(o, names));
     format!("{name} k{key}: {why}{}", during.unwrap_or_default())
 }
 
@@ -95,7 +95,7 @@ pub fn unexplained(operations: usize, all: usize) -> String {
 }
 
 /// Says that the proof assumes the effect of this compare-and-set.
-pub fn granted(o: &Operation, names: &Names) -> String {
+pub fn assumed_swap(o: &Operation, names: &Names) -> String {
     let call = describe::call(&o.call, names);
     format!("the proof assumes that `{call}` of process {} found the expected value", o.process)
 }
@@ -122,7 +122,7 @@ pub fn known(returned: usize, all: usize) -> String {
     format!("{returned} of its {all} had returned, and are linearizable, when this one returned:")
 }
 
-pub const EASIER: &str = "more keys, or fewer clients for each, make it easier";
+pub const EASIER_HINT: &str = "more keys, or fewer clients for each, make it easier";
 
 /// Says that there was no operation.
 pub fn not_used(names: &Names) -> String {

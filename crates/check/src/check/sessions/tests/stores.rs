@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::history;
-use super::random::{Plan, judged};
+use super::random::{Plan, check_history};
 use crate::check::invented::cases;
 use crate::check::sessions::{Guarantee, Outcome};
 use crate::history::{Call, Operation, Outcome as End, Reply};
@@ -17,7 +17,7 @@ type Write = (u32, u32, i64, Vec<usize>);
 #[derive(Default)]
 struct Replica {
     clock: u32,
-    seen: Vec<usize>,
+    clocks_at_read: Vec<usize>,
     values: BTreeMap<u32, (u32, u32, i64)>,
 }
 
@@ -25,37 +25,37 @@ impl Replica {
     fn apply(&mut self, from: u32, write: &Write) {
         let (stamp, key, value, _) = write;
         self.clock = self.clock.max(*stamp);
-        self.seen[from as usize] += 1;
-        let own = self.values.entry(*key).or_insert((0, 0, 0));
-        *own = (*own).max((*stamp, from, *value));
+        self.clocks_at_read[from as usize] += 1;
+        let entry = self.values.entry(*key).or_insert((0, 0, 0));
+        *entry = (*entry).max((*stamp, from, *value));
     }
 }
 
 /// Runs the plans on a causal store. Each plan writes, reads, or applies one write of another replica.
 pub fn causal(plans: &[Plan]) -> Vec<Operation> {
-    let replica = || Replica { seen: vec![0; 3], ..Replica::default() };
+    let replica = || Replica { clocks_at_read: vec![0; 3], ..Replica::default() };
     let mut replicas: Vec<Replica> = (0..3).map(|_| replica()).collect();
     let mut logs: Vec<Vec<Write>> = vec![vec![]; 3];
     let mut all = vec![];
     for (i, (process, what, key, which)) in plans.iter().enumerate() {
-        let own = &mut replicas[*process as usize];
+        let state = &mut replicas[*process as usize];
         match what % 3 {
             0 => {
                 let value = i as i64;
-                let write = (own.clock + 1, *key, value, own.seen.clone());
-                own.apply(*process, &write);
+                let write = (state.clock + 1, *key, value, state.clocks_at_read.clone());
+                state.apply(*process, &write);
                 logs[*process as usize].push(write);
                 all.push((*process, Call::Write { key: *key, value }, End::Ok(Reply::Done)));
             }
             1 => {
-                let value = own.values.get(key).map(|(.., value)| *value);
+                let value = state.values.get(key).map(|(.., value)| *value);
                 all.push((*process, Call::Read { key: *key }, End::Ok(Reply::Value(value))));
             }
             _ => {
                 let from = *which % 3;
-                let Some(write) = logs[from].get(own.seen[from]) else { continue };
-                if write.3.iter().zip(&own.seen).all(|(needs, has)| needs <= has) {
-                    own.apply(from as u32, write);
+                let Some(write) = logs[from].get(state.clocks_at_read[from]) else { continue };
+                if write.3.iter().zip(&state.clocks_at_read).all(|(needs, has)| needs <= has) {
+                    state.apply(from as u32, write);
                 }
             }
         }
@@ -89,14 +89,14 @@ proptest! {
     #[test]
     fn causal_store_keeps_all_guarantees(plans in long()) {
         for guarantee in Guarantee::ALL {
-            prop_assert_eq!(judged(&causal(&plans), guarantee), Outcome::Holds);
+            prop_assert_eq!(check_history(&causal(&plans), guarantee), Outcome::Holds);
         }
     }
 
     #[test]
     fn linearizable_store_keeps_all_guarantees(plans in long()) {
         for guarantee in Guarantee::ALL {
-            prop_assert_eq!(judged(&linearizable(&plans), guarantee), Outcome::Holds);
+            prop_assert_eq!(check_history(&linearizable(&plans), guarantee), Outcome::Holds);
         }
     }
 
@@ -117,7 +117,7 @@ proptest! {
         }
         for guarantee in Guarantee::ALL {
             let is = |outcome: Outcome| outcome == Outcome::Holds;
-            prop_assert_eq!(is(judged(&small, guarantee)), is(judged(&all, guarantee)));
+            prop_assert_eq!(is(check_history(&small, guarantee)), is(check_history(&all, guarantee)));
         }
     }
 }

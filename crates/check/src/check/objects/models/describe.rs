@@ -9,7 +9,7 @@ use super::{
 type Name<'a> = &'a dyn Fn(i64) -> String;
 
 /// A call that can be described.
-pub trait Said {
+pub trait Describe {
     /// A short description of the call and its answer.
     fn said(&self) -> String;
     /// Like `said`, with names for values and elements.
@@ -26,7 +26,7 @@ fn value(value: &Option<i64>, name: Name) -> String {
 }
 
 /// A call with a yes-or-no answer, if it is known.
-fn asked(what: &str, element: String, answer: Option<bool>) -> String {
+fn with_answer(what: &str, element: String, answer: Option<bool>) -> String {
     let answer = match answer {
         Some(true) => ": yes",
         Some(false) => ": no",
@@ -36,13 +36,13 @@ fn asked(what: &str, element: String, answer: Option<bool>) -> String {
 }
 
 /// Longer lists are shortened to their first and last values.
-const SAID: usize = 40;
+const LIST_LEN_MAX: usize = 40;
 
 fn list(values: &[i64], name: Name) -> String {
     let all =
         |values: &[i64]| values.iter().map(|value| name(*value)).collect::<Vec<_>>().join(" ");
-    let (first, rest) = values.split_at(values.len().min(SAID / 2));
-    match rest.len().checked_sub(SAID / 2).filter(|hidden| *hidden > 0) {
+    let (first, rest) = values.split_at(values.len().min(LIST_LEN_MAX / 2));
+    match rest.len().checked_sub(LIST_LEN_MAX / 2).filter(|hidden| *hidden > 0) {
         None => format!("[{}]", all(values)),
         Some(hidden) => {
             format!("[{} ... {hidden} more ... {}]", all(first), all(&rest[hidden..]))
@@ -54,7 +54,7 @@ fn all(values: &[i64], name: Name) -> String {
     format!("read all: {}", list(values, name))
 }
 
-impl Said for ContainerCall {
+impl Describe for ContainerCall {
     fn said(&self) -> String {
         self.describe(&|value| value.to_string())
     }
@@ -66,27 +66,29 @@ impl Said for ContainerCall {
         };
         match self {
             ContainerCall::Put(value) => format!("put {}", name(*value)),
-            ContainerCall::Take(own) => format!("take: {}", found(own)),
-            ContainerCall::Peek(own) => format!("look: {}", found(own)),
+            ContainerCall::Take(result) => format!("take: {}", found(result)),
+            ContainerCall::Peek(result) => format!("look: {}", found(result)),
         }
     }
 }
 
-impl Said for SetCall {
+impl Describe for SetCall {
     fn said(&self) -> String {
         self.describe(&|value| value.to_string())
     }
     fn describe(&self, name: Name) -> String {
         match self {
-            SetCall::Add(element, new) => asked("add", name(*element), *new),
-            SetCall::Remove(element, new) => asked("remove", name(*element), *new),
-            SetCall::Contains(element, is_in) => asked("contains", name(*element), Some(*is_in)),
+            SetCall::Add(element, new) => with_answer("add", name(*element), *new),
+            SetCall::Remove(element, new) => with_answer("remove", name(*element), *new),
+            SetCall::Contains(element, is_in) => {
+                with_answer("contains", name(*element), Some(*is_in))
+            }
             SetCall::All(elements) => all(elements, name),
         }
     }
 }
 
-impl Said for CounterCall {
+impl Describe for CounterCall {
     fn said(&self) -> String {
         match self {
             CounterCall::Add(by) => format!("add {by}"),
@@ -96,7 +98,7 @@ impl Said for CounterCall {
     }
 }
 
-impl Said for SemaphoreCall {
+impl Describe for SemaphoreCall {
     fn said(&self) -> String {
         match self {
             SemaphoreCall::Up => "give back a permit".into(),
@@ -107,7 +109,7 @@ impl Said for SemaphoreCall {
     }
 }
 
-impl Said for MutexCall {
+impl Describe for MutexCall {
     fn said(&self) -> String {
         match self {
             MutexCall::Acquire => "acquire".into(),
@@ -117,7 +119,7 @@ impl Said for MutexCall {
     }
 }
 
-impl Said for RmwCall {
+impl Describe for RmwCall {
     fn said(&self) -> String {
         self.describe(&|value| value.to_string())
     }
@@ -132,20 +134,20 @@ impl Said for RmwCall {
     }
 }
 
-impl Said for Vec<Access> {
+impl Describe for Vec<Access> {
     fn said(&self) -> String {
         self.describe(&|value| value.to_string())
     }
     fn describe(&self, name: Name) -> String {
         let one = |access: &Access| match access {
-            Access::Write(key, own) => format!("write {} = {}", name(*key), value(own, name)),
-            Access::Read(key, own) => format!("read {}: {}", name(*key), value(own, name)),
+            Access::Write(key, result) => format!("write {} = {}", name(*key), value(result, name)),
+            Access::Read(key, result) => format!("read {}: {}", name(*key), value(result, name)),
         };
         self.iter().map(one).collect::<Vec<_>>().join("; ")
     }
 }
 
-impl Said for TextCall {
+impl Describe for TextCall {
     fn said(&self) -> String {
         match self {
             TextCall::Get(text) => format!("get: {text:?}"),
@@ -155,7 +157,7 @@ impl Said for TextCall {
     }
 }
 
-impl Said for LogCall {
+impl Describe for LogCall {
     fn said(&self) -> String {
         self.describe(&|value| value.to_string())
     }

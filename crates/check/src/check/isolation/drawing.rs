@@ -2,36 +2,36 @@
 
 use super::graph::Label;
 use super::proof::{Evidence, Proof, Step};
-use super::words;
+use super::text;
 use crate::check::explanation::Explanation;
 use crate::check::explanation::cycle::{self, Edge};
 use crate::history::transactions::{Action, Transactions};
 
 /// The maximum length of a cycle in a drawing.
-const LONGEST: usize = 24;
+const CYCLE_LEN_MAX: usize = 24;
 
 /// The maximum number of steps shown for a transaction, and of values shown for a list.
 const STEPS: usize = 8;
 
 impl Evidence {
     /// Returns the explanation of a cycle, unless it is too long or refers to an unknown transaction.
-    pub fn drawn(&self, history: &Transactions) -> Option<Explanation> {
+    pub fn explanation(&self, history: &Transactions) -> Option<Explanation> {
         let Proof::Cycle { steps: cycle, .. } = &self.proof else { return None };
-        if cycle.len() > LONGEST {
+        if cycle.len() > CYCLE_LEN_MAX {
             return None;
         }
         let transactions = cycle.iter().map(|step| {
-            let own = history.all().get(step.txn as usize)?;
+            let transaction = history.all().get(step.txn as usize)?;
             Some(cycle::Transaction {
-                name: words::transaction(history, step.txn),
+                name: text::transaction(history, step.txn),
                 steps: steps(history, step.txn),
-                invoked: own.invoked,
-                returned: own.returned,
+                invoked: transaction.invoked,
+                returned: transaction.returned,
             })
         });
-        let edges = cycle.iter().enumerate().map(|(from, Step { txn, label, how })| {
+        let edges = cycle.iter().enumerate().map(|(from, Step { txn, label, dependency })| {
             let to = (from + 1) % cycle.len();
-            let reason = format!("T{txn} {} T{}", how.words(history), cycle[to].txn);
+            let reason = format!("T{txn} {} T{}", dependency.describe(history), cycle[to].txn);
             Edge { from, to, kind: kind(*label).into(), reason }
         });
         let transactions = transactions.collect::<Option<Vec<_>>>()?;
@@ -51,20 +51,20 @@ fn kind(label: Label) -> &'static str {
 }
 
 fn steps(history: &Transactions, txn: u32) -> Vec<String> {
-    let Some(own) = history.all().get(txn as usize) else { return vec![] };
+    let Some(item) = history.all().get(txn as usize) else { return vec![] };
     let all: Vec<String> = history
-        .steps(own)
+        .steps(item)
         .map(|(key, action)| {
             let (key, value) = (history.key(key), |value| history.value(value).to_string());
             match action {
-                Action::Append(own) => format!("append {key} {}", value(own)),
-                Action::Write(own) => format!("write {key} {}", value(own)),
+                Action::Append(item) => format!("append {key} {}", value(item)),
+                Action::Write(item) => format!("write {key} {}", value(item)),
                 Action::Asked => format!("read {key}: ?"),
                 Action::Nil => format!("read {key}: nothing"),
-                Action::Value(own) => format!("read {key}: {}", value(own)),
+                Action::Value(item) => format!("read {key}: {}", value(item)),
                 Action::List(all) => {
                     let from = all.len().saturating_sub(STEPS);
-                    let last: Vec<String> = all[from..].iter().map(|own| value(*own)).collect();
+                    let last: Vec<String> = all[from..].iter().map(|item| value(*item)).collect();
                     let more = if from > 0 { "... " } else { "" };
                     format!("read {key}: [{more}{}]", last.join(" "))
                 }

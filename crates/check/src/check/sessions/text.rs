@@ -1,6 +1,6 @@
 //! The sentences about session guarantees.
 
-use super::reason::{Did, Known, Reason, Undecided, Version};
+use super::reason::{Access, Reason, Undecided, Version, Visibility};
 use super::{Guarantee, Outcome};
 use crate::check::{Names, describe};
 use crate::history::FaultSpan;
@@ -34,7 +34,7 @@ pub fn heading(guarantee: Guarantee, reasons: &str) -> String {
 }
 
 /// Says that all guarantees hold.
-pub fn kept(guarantees: &[Guarantee], operations: usize) -> String {
+pub fn all_hold(guarantees: &[Guarantee], operations: usize) -> String {
     let hold = if guarantees.len() == 1 { "holds" } else { "hold" };
     format!("{} {hold} for {}", names(guarantees), describe::count(operations, "operation"))
 }
@@ -45,11 +45,11 @@ fn names(guarantees: &[Guarantee]) -> String {
 
 impl Outcome {
     /// Describes the reasons for a violation, or why there is no verdict. Empty if the guarantee holds.
-    pub fn words(&self, names: &Names) -> String {
+    pub fn describe(&self, names: &Names) -> String {
         match self {
             Outcome::Holds => String::new(),
             Outcome::Violated { reasons, .. } => {
-                reasons.iter().map(|own| reason(own, names)).collect::<Vec<_>>().join("; ")
+                reasons.iter().map(|item| reason(item, names)).collect::<Vec<_>>().join("; ")
             }
             Outcome::Undecided(why) => undecided(why, names),
         }
@@ -57,7 +57,7 @@ impl Outcome {
 }
 
 fn reason(reason: &Reason, names: &Names) -> String {
-    let version = |own: &Version| self::version(own, names);
+    let version = |item: &Version| self::version(item, names);
     match reason {
         Reason::Missed { process, key, known } => {
             let why = self::known(known, names);
@@ -69,8 +69,8 @@ fn reason(reason: &Reason, names: &Names) -> String {
         }
         Reason::Before(process, steps) => {
             let [first, then] = steps.each_ref().map(|step| match step {
-                Did::Read(own) => format!("read {}", version(own)),
-                Did::Wrote(own) => format!("wrote {}", version(own)),
+                Access::Read(item) => format!("read {}", version(item)),
+                Access::Wrote(item) => format!("wrote {}", version(item)),
             });
             format!("process {process} {first} before it {then}")
         }
@@ -98,20 +98,20 @@ fn version(version: &Version, names: &Names) -> String {
     }
 }
 
-fn known(known: &Known, names: &Names) -> String {
-    let version = |own: &Version| self::version(own, names);
+fn known(known: &Visibility, names: &Names) -> String {
+    let version = |item: &Version| self::version(item, names);
     match known {
-        Known::Wrote(own) => format!("it had written {} before", version(own)),
-        Known::Read { first, through, wrote } => {
-            let mut words = format!("it had read {} before", version(first));
+        Visibility::Wrote(item) => format!("it had written {} before", version(item)),
+        Visibility::Read { first, through, wrote } => {
+            let mut description = format!("it had read {} before", version(first));
             for (process, read) in through {
-                words +=
+                description +=
                     &format!(", which process {process} wrote after it read {}", version(read));
             }
-            if let Some((process, own)) = wrote {
-                words += &format!(", which process {process} wrote after {}", version(own));
+            if let Some((process, item)) = wrote {
+                description += &format!(", which process {process} wrote after {}", version(item));
             }
-            words
+            description
         }
     }
 }

@@ -5,25 +5,25 @@ use std::collections::VecDeque;
 
 use super::known::{Known, Link};
 use super::part::Part;
-use crate::check::isolation::cycles::{Hop, name_of};
+use crate::check::isolation::cycles::{Hop, classify};
 use crate::check::isolation::graph::Label;
-use crate::check::isolation::proof::{How, Order, Proof, Step, steps};
+use crate::check::isolation::proof::{Dependency, Order, Proof, Step, steps};
 use crate::check::isolation::writes::NONE;
 use crate::check::isolation::{Anomaly, Evidence};
 
 /// The maximum number of keys to list, and of transactions among which a cycle is searched.
-const MOST: usize = 64;
+const LISTED_MAX: usize = 64;
 
 /// Builds the evidence.
-pub fn told(part: &Part, known: &Known) -> Evidence {
-    let told = Told { part, known, out: ways(known) };
-    if part.txns.len() > MOST {
-        return told.no_order();
+pub fn explain(part: &Part, known: &Known) -> Evidence {
+    let explainer = Explainer { part, known, out: outgoing_links(known) };
+    if part.txns.len() > LISTED_MAX {
+        return explainer.no_order();
     }
-    let cycles = known.links.iter().filter_map(|link| told.cycle(link));
+    let cycles = known.links.iter().filter_map(|link| explainer.cycle(link));
     match cycles.min_by_key(Vec::len) {
-        Some(cycle) => told.known_cycle(&cycle, false),
-        None => told.either_order().unwrap_or_else(|| told.no_order()),
+        Some(cycle) => explainer.known_cycle(&cycle, false),
+        None => explainer.either_order().unwrap_or_else(|| explainer.no_order()),
     }
 }
 
@@ -45,20 +45,20 @@ impl Side {
     }
 }
 
-struct Told<'a> {
+struct Explainer<'a> {
     part: &'a Part,
     known: &'a Known,
     /// The edges that leave each instant.
     out: Vec<Vec<Link>>,
 }
 
-fn ways(known: &Known) -> Vec<Vec<Link>> {
+fn outgoing_links(known: &Known) -> Vec<Vec<Link>> {
     let mut out = vec![vec![]; known.nodes as usize];
     known.links.iter().for_each(|link| out[link.from as usize].push(*link));
     out
 }
 
-impl Told<'_> {
+impl Explainer<'_> {
     /// Returns the shortest cycle that ends with this edge.
     fn cycle(&self, first: &Link) -> Option<Vec<Hop>> {
         let mut by: Vec<Option<Link>> = vec![None; self.out.len()];
@@ -71,15 +71,15 @@ impl Told<'_> {
                 }
             }
         }
-        let (mut way, mut node) = (vec![*first], first.from);
+        let (mut path, mut node) = (vec![*first], first.from);
         while node != first.to {
             let link = by[node as usize]?;
-            way.push(link);
+            path.push(link);
             node = link.from;
         }
-        way.reverse();
+        path.reverse();
         // Edges within a transaction add no information.
-        let hops = way.iter().filter(|link| link.label != Label::Inner).filter_map(|link| {
+        let hops = path.iter().filter(|link| link.label != Label::Inner).filter_map(|link| {
             let txn = self.known.owner(link.from).ok()?;
             Some(Hop { txn, label: link.label, key: link.key })
         });
@@ -88,21 +88,21 @@ impl Told<'_> {
 
     /// Converts a cycle to steps of the whole history. `assumed`: its last edge is the assumed order of versions.
     fn steps(&self, hops: &[Hop], assumed: bool) -> Vec<Step> {
-        let own = |key: u32| self.part.keys[key as usize];
-        let how = |txn: u32, _, label, key: u32| match label {
-            Label::Process => How::SameSession,
-            Label::Wr => How::WriteRead { key: own(key), version: None },
-            Label::Rw => How::ReadOlder { key: own(key) },
+        let global_key = |key: u32| self.part.keys[key as usize];
+        let dependency = |txn: u32, _, label, key: u32| match label {
+            Label::Process => Dependency::SameSession,
+            Label::Wr => Dependency::WriteRead { key: global_key(key), version: None },
+            Label::Rw => Dependency::ReadOlder { key: global_key(key) },
             _ => {
-                let is_initial = self.part.reads.of(txn).contains(&(key, NONE));
-                How::Replaced { key: own(key), is_initial }
+                let is_initial = self.part.reads.row(txn).contains(&(key, NONE));
+                Dependency::Replaced { key: global_key(key), is_initial }
             }
         };
-        let mut steps = steps(hops, how);
-        if let Some(Step { how, .. }) = steps.last_mut().filter(|_| assumed)
-            && let How::Replaced { key, .. } = *how
+        let mut steps = steps(hops, dependency);
+        if let Some(Step { dependency, .. }) = steps.last_mut().filter(|_| assumed)
+            && let Dependency::Replaced { key, .. } = *dependency
         {
-            *how = How::Assumed { key };
+            *dependency = Dependency::Assumed { key };
         }
         steps.iter_mut().for_each(|step| step.txn = self.part.txns[step.txn as usize]);
         steps
@@ -114,7 +114,7 @@ impl Told<'_> {
 
     fn known_cycle(&self, hops: &[Hop], assumed: bool) -> Evidence {
         let steps = self.steps(hops, assumed);
-        self.evidence(name_of(hops), Proof::Cycle { steps, since: None })
+        self.evidence(classify(hops), Proof::Cycle { steps, since: None })
     }
 
     /// Finds two chains neither of which can come first. Returns the pair with the shortest explanation.
@@ -128,7 +128,7 @@ impl Told<'_> {
         Some(match (one.is_plain(), other.is_plain()) {
             (true, _) => self.known_order(&one, &other),
             (_, true) => self.known_order(&other, &one),
-            _ => self.no_first(&one, &other),
+            _ => self.neither_first(&one, &other),
         })
     }
 
@@ -153,15 +153,15 @@ impl Told<'_> {
 
     /// Explains a contradiction where sessions and reads determine the order of two versions, and a cycle contradicts
     /// that order.
-    fn known_order(&self, told: &Side, wrong: &Side) -> Evidence {
-        let Order { first, second, key, .. } = self.order(wrong);
-        let since = Some(Order { first, second, key, steps: self.order(told).steps });
-        let steps = self.steps(&wrong.hops, true);
-        self.evidence(name_of(&wrong.hops), Proof::Cycle { steps, since })
+    fn known_order(&self, known_side: &Side, contradicted: &Side) -> Evidence {
+        let Order { first, second, key, .. } = self.order(contradicted);
+        let since = Some(Order { first, second, key, steps: self.order(known_side).steps });
+        let steps = self.steps(&contradicted.hops, true);
+        self.evidence(classify(&contradicted.hops), Proof::Cycle { steps, since })
     }
 
-    fn no_first(&self, one: &Side, other: &Side) -> Evidence {
-        let names = [one, other].map(|side| name_of(&side.hops));
+    fn neither_first(&self, one: &Side, other: &Side) -> Evidence {
+        let names = [one, other].map(|side| classify(&side.hops));
         let anomaly = if names[0] == names[1] { names[0] } else { self.anomaly() };
         self.evidence(anomaly, Proof::NeitherFirst([self.order(one), self.order(other)]))
     }
@@ -180,7 +180,7 @@ impl Told<'_> {
     fn no_order(&self) -> Evidence {
         // Keys with a single chain have a known order.
         let open = self.known.key_of.chunk_by(|a, b| a == b).filter(|chains| chains.len() > 1);
-        let keys = open.take(MOST).map(|chains| self.part.keys[chains[0] as usize]);
+        let keys = open.take(LISTED_MAX).map(|chains| self.part.keys[chains[0] as usize]);
         self.evidence(self.anomaly(), Proof::NoOrder(keys.collect()))
     }
 }

@@ -6,7 +6,7 @@ use crate::check::Budget;
 
 /// The requirement for a history.
 #[derive(Debug, Clone)]
-pub enum Wanted {
+pub enum IsolationRequirement {
     /// These models hold, and these anomalies are absent, for lists or registers.
     Models(Workload, Options),
     /// This isolation level holds for registers, within the budget.

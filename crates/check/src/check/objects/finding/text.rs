@@ -19,7 +19,7 @@ fn name(one: &Recorded) -> String {
 /// Says which operation made the history illegal.
 pub fn broken(one: &Recorded, place: &Place) -> String {
     let why = "no order of its operations explains their results";
-    format!("{}: {why}, since the one {} returned", name(one), place.words())
+    format!("{}: {why}, since the one {} returned", name(one), place.describe())
 }
 
 /// Labels the description of a write whose value was found.
@@ -39,14 +39,14 @@ pub fn defect(one: &Recorded, why: &str) -> String {
 
 /// Says which limit the search reached, and how far the history is known to be linearizable.
 pub fn undecided(one: &Recorded, reached: &Limit, place: &Place) -> String {
-    let (name, reached, place) = (name(one), reached.words("steps"), place.words());
+    let (name, reached, place) = (name(one), reached.words("steps"), place.describe());
     let known = "all that returned before the operation";
     format!("{name}: gave up {reached}; {known} {place} is linearizable")
 }
 
 impl Place {
     /// Describes the place after the word `operation`.
-    fn words(&self) -> String {
+    fn describe(&self) -> String {
         match self {
             Place::Line(line) => format!("of line {line}"),
             Place::Return(process, end) => format!("of process {process} at {end}"),

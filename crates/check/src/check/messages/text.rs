@@ -7,10 +7,10 @@ use crate::check::describe;
 
 impl Report {
     /// Summarizes the report in one line.
-    pub fn words(&self, history: &Messages) -> String {
-        let (wrong, excused) = (names(self, false), names(self, true));
+    pub fn describe(&self, history: &Messages) -> String {
+        let (violations, excused) = (names(self, false), names(self, true));
         match &self.verdict {
-            Verdict::Violated => wrong,
+            Verdict::Violated => violations,
             Verdict::Undecided(why) => undecided(history, why),
             Verdict::Valid => {
                 let sent = describe::count(self.acknowledged, "acknowledged message");
@@ -49,20 +49,21 @@ fn undecided(history: &Messages, why: &Undecided) -> String {
 
 impl Found {
     /// Describes the first few cases, one line each, with the lines of the operations.
-    pub fn words(&self, history: &Messages) -> Vec<String> {
-        let words = Words(history);
-        let case = |case: &Case| format!("log {}: {}", history.key(case.key()), words.case(case));
+    pub fn describe(&self, history: &Messages) -> Vec<String> {
+        let describer = Describer(history);
+        let case =
+            |case: &Case| format!("log {}: {}", history.key(case.key()), describer.case(case));
         self.cases.iter().map(case).collect()
     }
 }
 
-struct Words<'a>(&'a Messages);
+struct Describer<'a>(&'a Messages);
 
-impl Words<'_> {
+impl Describer<'_> {
     fn case(&self, case: &Case) -> String {
         match case {
-            Case::Lost(own, other) => {
-                format!("{} was never read, though {} was", self.at(own), self.at(other))
+            Case::Lost(message_at, other) => {
+                format!("{} was never read, though {} was", self.at(message_at), self.at(other))
             }
             Case::Unseen(sent) => format!("{} was not read yet", self.message(sent, "")),
             Case::NeverSent(read) => format!("{}, and never sent", self.message(read, "was read ")),
@@ -71,7 +72,7 @@ impl Words<'_> {
                 format!("{read}, and failed to be sent ({})", self.line(*by))
             }
             Case::Both(one, other) => format!("{}, and {}", self.at(one), self.at(other)),
-            Case::Own(own) => self.message(own, "was sent and read "),
+            Case::Precommitted(message_at) => self.message(message_at, "was sent and read "),
             Case::Overtaken(early, late) => {
                 format!("{} was acknowledged before {} was sent", self.at(early), self.at(late))
             }

@@ -1,32 +1,32 @@
 //! The sentences about a log that is wrong.
 
-use super::{Message, Wrong};
+use super::{LogViolation, Message};
 
-impl Wrong {
+impl LogViolation {
     /// Describes the violation.
-    pub fn words(self) -> String {
+    pub fn describe(self) -> String {
         match self {
-            Wrong::Aborted(message) => {
+            LogViolation::Aborted(message) => {
                 format!("{} was read, and its append failed", name(message))
             }
-            Wrong::Invented(message) => {
+            LogViolation::Invented(message) => {
                 format!("{} was read, but never successfully sent", name(message))
             }
-            Wrong::Missing { message, last, end } => {
+            LogViolation::Missing { message, last, end } => {
                 let message = message.map_or("a message".to_string(), name);
                 format!("{message} is missing: acknowledged at {last}, and the read ends at {end}")
             }
-            Wrong::Differ(at, [one, other]) => {
+            LogViolation::Differ(at, [one, other]) => {
                 format!("offset {at} has {} and {}", name(one), name(other))
             }
-            Wrong::Twice(message, [first, second]) => {
+            LogViolation::Twice(message, [first, second]) => {
                 format!("{} is duplicated, at offsets {first} and {second}", name(message))
             }
-            Wrong::Reordered(message) => {
+            LogViolation::Reordered(message) => {
                 let sender = message.sender;
                 format!("messages of sender {sender} are reordered at {}", name(message))
             }
-            Wrong::Early { message, acknowledged } => {
+            LogViolation::Early { message, acknowledged } => {
                 let (message, other) =
                     (name(message), acknowledged.map_or("another".to_string(), name));
                 format!("{message} precedes {other}, which was acknowledged before it was sent")
