@@ -10,6 +10,33 @@ pub mod cli;
 #[doc(inline)]
 pub use firedrill_check::{catalogue, check, history, inventory, parallel, quantity};
 
+/// The runner: commands in, events out.
+#[doc(hidden)]
+pub use firedrill_runner as runner;
+
+/// Creates a runner with all targets of this build. `binary`: the path of the `firedrill` program.
+#[doc(hidden)]
+pub fn runner(binary: impl Into<std::path::PathBuf>) -> runner::Runner {
+    runner::Runner { binary: binary.into(), providers: providers() }
+}
+
+fn providers() -> runner::Providers {
+    let providers = runner::Providers::default().with(firedrill_local::LocalProvider);
+    #[cfg(feature = "docker")]
+    let providers = providers.with(firedrill_docker::DockerProvider);
+    #[cfg(feature = "kubernetes")]
+    let providers = providers.with(firedrill_kubernetes::KubernetesProvider);
+    providers
+}
+
+/// The former paths of the runner's modules.
+#[doc(hidden)]
+pub mod drill {
+    pub use firedrill_check::history::run::HISTORY_FILE;
+    pub use firedrill_core::event;
+    pub use firedrill_runner::{journal, watchdog};
+}
+
 // These modules are internal, and may change in any release.
 #[cfg(feature = "agents")]
 #[doc(hidden)]
@@ -26,7 +53,6 @@ pub use {
     firedrill_core::{condition, secret},
     firedrill_probe as probe,
     firedrill_report::{self as report, notify},
-    firedrill_runner::drill,
     firedrill_scenario::{self as scenario, fault, plan},
     firedrill_store as store, firedrill_workload as workload,
 };

@@ -1,6 +1,7 @@
 //! Types and helpers that all parts of firedrill share.
 
 pub mod condition;
+pub mod event;
 pub mod image_reference;
 pub mod model;
 pub mod notification;

@@ -33,6 +33,7 @@ mod moves;
 mod occupied;
 mod ports;
 mod prove;
+mod provider;
 mod ready;
 pub mod registry;
 mod resource_faults;
@@ -63,6 +64,7 @@ pub use kernel::kernel;
 pub use leftover::{PROJECT_PREFIX, sweep};
 pub use moves::Moves;
 pub use ports::PortNumber;
+pub use provider::{DockerProvider, project_of};
 pub use restore::revert;
 pub use survey::{Survey, survey};
 

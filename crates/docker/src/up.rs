@@ -60,7 +60,7 @@ impl RunningTarget {
             if known.is_done {
                 tracing::warn!("{} has exited with code 0 and is not a node", member.id);
                 member.told_dead.store(true, Ordering::Release);
-                return Ok(());
+                return Ok::<_, TargetError>(());
             }
             let agent = member.agent(&self.with, &mut known).await?;
             self.with.route.test(&agent, &mut known.now).await;

@@ -11,6 +11,7 @@ mod address;
 mod node;
 mod probe;
 mod prove;
+mod provider;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -31,6 +32,7 @@ use firedrill_scenario::{Part, Template, Variable};
 use firedrill_target::handle::Handle;
 use firedrill_target::{self as target, Notice, Proof, Target, TargetError};
 use node::LocalNode;
+pub use provider::LocalProvider;
 
 /// The nodes to run, and the settings for them.
 #[derive(Debug, Clone)]

@@ -1,3 +1,66 @@
-//! Runs drills.
+//! Runs drills: commands go in, and events come out.
+//!
+//! A [`Runner`] has the targets that its program was built with. [`Runner::prepare`] reads and plans a scenario, and
+//! [`Runner::run`] drills it and returns the report. Meanwhile, a [`Controller`] sends [`Command`]s to the drill, and
+//! each [`Subscriber`] gets its [`Event`]s. This crate never prints, and depends on no target.
+//!
+//! | module | content |
+//! |---|---|
+//! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
+//! | `assemble` | converts the scenario into the options of a drill; only this module knows both |
+//! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
+//! | [`drill`] | stages, schedule, reconciler, guards |
+//! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
+//! | [`journal`], [`watchdog`], [`takeover`] | heal when the runner cannot |
+//!
+//! # Nothing is left behind
+//!
+//! Three mechanisms, each sufficient for its part:
+//!
+//! 1. The kernel. firedrill starts each node and each command of the user through a guard that sets a parent-death
+//!    signal. If the runner dies, the kernel kills them.
+//! 2. The [`watchdog`] outlives the runner, and applies the [`journal`] when the runner is dead or silent.
+//! 3. `firedrill heal` applies the journal by hand.
+//!
+//! In the released binary and in `make drill`, a panic ends the process, and 1 and 2 apply as for any other death. In
+//! other builds, a client that panics is an unknown outcome.
 
+mod assemble;
+pub mod config;
+pub mod consent;
+mod control;
 pub mod drill;
+pub mod error;
+mod events;
+pub mod folder;
+pub mod journal;
+pub mod judge;
+pub mod metrics;
+pub mod notify;
+mod prepare;
+pub mod programs;
+mod providers;
+pub mod record;
+mod run;
+pub mod secrets;
+pub mod takeover;
+pub mod traffic;
+pub mod watchdog;
+
+pub use control::{Command, Commands, Controller, Injection, channel};
+pub use error::{Error, InvalidScenario, Rejection};
+pub use events::{Subscriber, subscribe};
+pub use firedrill_core::event::{Event, EventKind};
+pub use firedrill_target::provider::Prepared;
+pub use prepare::{Overrides, read_scenario, scenario_files};
+pub use providers::Providers;
+pub use run::{RunOptions, missing_program, not_run};
+
+/// Prepares and runs drills.
+#[derive(Debug, Clone)]
+pub struct Runner {
+    /// The firedrill binary. A drill starts it as its watchdog, guards, agents and demo store.
+    pub binary: std::path::PathBuf,
+    /// The targets.
+    pub providers: Providers,
+}

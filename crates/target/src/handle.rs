@@ -11,6 +11,7 @@ use firedrill_check::inventory::AddressBook;
 /// `Up` is the state of the target while its nodes run.
 #[derive(Debug)]
 pub struct Handle<Up> {
+    /// The sender of the nodes' events.
     pub notices: mpsc::UnboundedSender<Notice>,
     listener: Mutex<Option<mpsc::UnboundedReceiver<Notice>>>,
     book: Mutex<AddressBook>,
@@ -21,7 +22,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+impl<Up> Default for Handle<Up> {
+    fn default() -> Self {
+        Handle::new()
+    }
+}
+
 impl<Up> Handle<Up> {
+    /// Creates the handle of a target whose nodes do not run yet.
     pub fn new() -> Handle<Up> {
         let (notices, listener) = mpsc::unbounded_channel();
         let (book, up) = Default::default();
@@ -33,10 +41,12 @@ impl<Up> Handle<Up> {
         lock(&self.listener).take().unwrap_or_else(|| mpsc::unbounded_channel().1)
     }
 
+    /// Sets the clients' address book.
     pub fn keep_addresses(&self, book: AddressBook) {
         *lock(&self.book) = book;
     }
 
+    /// The clients' address book.
     pub fn book(&self) -> AddressBook {
         lock(&self.book).clone()
     }
@@ -47,10 +57,12 @@ impl<Up> Handle<Up> {
         up.ok_or_else(|| TargetError::Other("the nodes are not started".into()))
     }
 
+    /// Sets the state of the target, when its nodes run.
     pub fn begin(&self, up: Arc<Up>) {
         *lock(&self.up) = Some(up);
     }
 
+    /// Removes the state of the target, and returns it.
     pub fn end(&self) -> Option<Arc<Up>> {
         lock(&self.up).take()
     }

@@ -8,6 +8,7 @@ pub mod handle;
 #[cfg(feature = "agents")]
 pub mod managed;
 pub mod node_log;
+pub mod provider;
 mod refused;
 mod restore;
 pub mod restore_docker;
@@ -23,16 +24,11 @@ use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
+use firedrill_core::event::{Event, EventKind};
+use firedrill_scenario::TargetKind;
 
 pub use refused::Refused;
 pub use restore::{PlatformChange, Restore};
-
-/// Explains why the Docker target is missing, and how to get it.
-pub const WITHOUT_DOCKER: &str = "this firedrill was built without Docker: build it with \
-                                  `cargo build --release`, which includes all targets";
-/// Explains why the Kubernetes target is missing, and how to get it.
-pub const WITHOUT_KUBERNETES: &str = "this firedrill was built without Kubernetes: build it with \
-                                      `cargo build --release`, which includes all targets";
 
 /// The result of measuring whether a node's condition is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,12 +80,33 @@ pub enum TargetError {
         /// What happened, the end of the node's log, and the remedy.
         why: String,
     },
+    /// This build does not contain the target.
+    #[error(
+        "this firedrill was built without {}: build it with `cargo build --release`, which \
+         includes all targets",
+        platform_name(*.0)
+    )]
+    NotBuilt(TargetKind),
+    /// A secret was not read before the target was created.
+    #[error("the secret {0} was not resolved")]
+    UnresolvedSecret(String),
+    /// The drill cannot run.
+    #[error(transparent)]
+    Refused(#[from] Refused),
     /// An error of the target's own type.
     #[error(transparent)]
     Platform(Box<dyn std::error::Error + Send + Sync>),
     /// Any other error.
     #[error("{0}")]
     Other(String),
+}
+
+fn platform_name(kind: TargetKind) -> &'static str {
+    match kind {
+        TargetKind::Local => "local processes",
+        TargetKind::Docker => "Docker",
+        TargetKind::Kubernetes => "Kubernetes",
+    }
 }
 
 impl TargetError {
@@ -186,6 +203,23 @@ pub trait Target: Send + Sync {
     /// Informs users who watch the nodes on their own platform that a fault of the drill has begun or healed. Never
     /// waits, and the drill does not depend on it.
     fn announce(&self, _news: &News) {}
+    /// Receives the drill's events, except for its measurements. Never waits.
+    fn observe(&self, event: &Event) {
+        let (fault, conditions) = match &event.kind {
+            EventKind::Injected { fault, conditions: Some(conditions) } => {
+                (fault, Some(conditions))
+            }
+            EventKind::Healed(fault) => (fault, None),
+            _ => return,
+        };
+        self.announce(&News {
+            nodes: fault.nodes.clone(),
+            fault: fault.id,
+            what: fault.what.clone(),
+            healed: conditions.is_none(),
+            conditions: conditions.cloned().unwrap_or_default(),
+        });
+    }
     /// Heals all faults, and removes everything that `start` created. Returns the changes that could not be reverted,
     /// each with the command that reverts it.
     fn stop(&self) -> BoxFuture<'_, Vec<String>>;

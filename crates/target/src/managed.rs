@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::TargetError;
+use firedrill_agent::network::protocol::Shaping;
 use firedrill_check::inventory::{Inventory, Node, NodeId};
 
 /// How long to wait for a node to become ready while its links have faults. It may not be able to.
@@ -81,5 +82,20 @@ pub fn gap(why: &str, held: Vec<String>) -> impl Iterator<Item = String> {
 pub fn note(lapses: &mut Vec<String>, why: String) {
     if !lapses.contains(&why) {
         lapses.push(why);
+    }
+}
+
+/// How an agent can shape links, or why this could not be determined.
+pub type ShapingSupport = Result<Shaping, String>;
+
+/// Describes the mechanism that will shape links.
+pub fn describe_shaping(support: &ShapingSupport) -> String {
+    match support {
+        Ok(Shaping::Netem) => "the kernel's netem".into(),
+        Ok(Shaping::Tap(no_netem)) => {
+            format!("the agent's own traffic shaper, through a TAP device: {no_netem}")
+        }
+        Ok(Shaping::Nothing(why) | Shaping::Unfiltered(why)) => format!("not available: {why}"),
+        Err(why) => format!("not known yet: {why}"),
     }
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{restore_docker, restore_kubernetes};
+use firedrill_scenario::TargetKind;
 
 /// A step that reverts a change after the runner has died, with no other information. The step must succeed even if
 /// the change was never made.
@@ -37,6 +38,14 @@ impl From<restore_kubernetes::Restore> for Restore {
 }
 
 impl PlatformChange {
+    /// The kind of target that can revert it.
+    pub fn kind(&self) -> TargetKind {
+        match self {
+            PlatformChange::Docker(_) => TargetKind::Docker,
+            PlatformChange::Kubernetes(_) => TargetKind::Kubernetes,
+        }
+    }
+
     /// The shell command that reverts the change by hand.
     pub fn by_hand(&self) -> String {
         match self {

@@ -197,6 +197,11 @@ impl Writer {
     /// Records the start of an operation and returns its ID.
     pub fn invoked(&self, start: Invocation) -> u64 {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
+        self.invoked_as(id, start);
+        id
+    }
+    /// Records the start of an operation with the caller's ID. Do not mix this with [`Writer::invoked`].
+    pub fn invoked_as(&self, id: u64, start: Invocation) {
         let Invocation { process, node, intended, invoked, stage, call } = start;
         self.put(&Line::Invoke(Invoke {
             id,
@@ -207,7 +212,6 @@ impl Writer {
             t: invoked,
             c: call,
         }));
-        id
     }
     /// Records the outcome of an operation. The line is in the file when this function returns.
     pub fn returned(&self, id: u64, at: Time, outcome: Outcome) {
@@ -244,7 +248,7 @@ impl Writer {
 }
 
 /// The start of an operation.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Invocation {
     /// The process that invokes it.
     pub process: Process,

@@ -12,6 +12,7 @@ mod noticed;
 mod operation;
 mod packed;
 mod record;
+pub mod run;
 mod sample;
 mod time;
 mod told;

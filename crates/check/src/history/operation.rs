@@ -168,7 +168,8 @@ impl Outcome {
 }
 
 /// The purpose of an operation.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Stage {
     /// Load during the drill. Only this stage counts for recovery, availability and latency.
     #[default]

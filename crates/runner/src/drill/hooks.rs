@@ -6,36 +6,36 @@
 
 use tokio_util::sync::CancellationToken;
 
-use super::event::Event;
-use super::journal::Undo;
-use super::stages::INTERRUPTED;
-use super::{Command, Drill};
-use firedrill_agent::command::{self, CommandError};
-
-/// The journal IDs of the teardown commands, in their order.
-pub(super) type Journaled = Vec<Option<u32>>;
+use super::{Drill, Hook};
+use crate::error::Abort;
+use crate::journal::Undo;
+use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_check::history::run::{Stage, Step};
+use firedrill_core::event::EventKind;
 
 impl Drill {
     /// Adds the teardown commands to the journal in reverse order, because a replay starts with the latest entry.
-    pub(super) fn journal_teardown(&self) -> Result<Journaled, String> {
-        let before = |Command { argv, limit }: &Command| {
-            let how = Undo::Teardown { argv: argv.clone(), limit: *limit };
-            let journal = self.safety.journal.as_ref();
-            journal.map(|journal| journal.before(how)).transpose().map_err(|e| e.to_string())
+    /// Returns their IDs in the order of the commands.
+    pub(super) fn journal_teardown(&self) -> Result<Vec<u32>, Abort> {
+        let before = |Hook { argv, limit }: &Hook| {
+            let undo = Undo::Teardown { argv: argv.clone(), limit: *limit };
+            self.safety.journal.before(undo).map_err(Abort::failed)
         };
-        let mut ids: Journaled =
+        let mut ids: Vec<u32> =
             self.options.teardown.iter().rev().map(before).collect::<Result<_, _>>()?;
         ids.reverse();
         Ok(ids)
     }
 
     /// Runs the setup commands in order, until one fails or the user interrupts.
-    pub(super) async fn set_up(&self) -> Result<(), String> {
-        for command in &self.options.setup {
-            let ran = self.hook("setup", command, &self.stop.soft).await;
-            ran.map_err(|e| match e {
-                CommandError::Cancelled { .. } => INTERRUPTED.into(),
-                e => format!("setup: {e}"),
+    pub(super) async fn set_up(&self) -> Result<(), Abort> {
+        if !self.options.setup.is_empty() {
+            self.emit(EventKind::Stage(Stage::Setup));
+        }
+        for hook in &self.options.setup {
+            self.run_hook(Stage::Setup, hook, &self.stop.soft).await.map_err(|e| match e {
+                CommandError::Cancelled { .. } => Abort::Interrupted,
+                e => Abort::Setup(e.into()),
             })?;
         }
         Ok(())
@@ -43,41 +43,46 @@ impl Drill {
 
     /// Runs all teardown commands, even after a failure or the first Ctrl-C. After the second Ctrl-C, the remaining
     /// ones stay in the journal.
-    pub(super) async fn tear_down(&self, ids: &Journaled) -> Result<(), String> {
-        let mut failures = vec![];
-        for (command, id) in self.options.teardown.iter().zip(ids) {
-            let journaled = self.safety.journal.as_ref().zip(*id);
-            match self.hook("teardown", command, &self.stop.hard).await {
+    pub(super) async fn tear_down(&self, ids: &[u32]) -> Result<(), Abort> {
+        if !ids.is_empty() {
+            self.emit(EventKind::Stage(Stage::Teardown));
+        }
+        let (journal, mut failures) = (&self.safety.journal, vec![]);
+        for (hook, id) in self.options.teardown.iter().zip(ids) {
+            match self.run_hook(Stage::Teardown, hook, &self.stop.hard).await {
                 Ok(()) => {
-                    if let Some(Err(e)) = journaled.map(|(journal, id)| journal.done(id)) {
+                    if let Err(e) = journal.done(*id) {
                         tracing::warn!("{e}"); // the teardown itself succeeded
                     }
                 }
-                Err(CommandError::Cancelled { .. }) => return Err(INTERRUPTED.into()),
+                Err(CommandError::Cancelled { .. }) => return Err(Abort::Interrupted),
                 Err(e) => {
-                    if let Some((journal, id)) = journaled {
-                        journal.failed(id, e.reason());
-                    }
-                    failures.push(format!("teardown: {e}"));
+                    journal.failed(*id, e.reason());
+                    failures.push(e.into());
                 }
             }
         }
-        if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
+        if failures.is_empty() { Ok(()) } else { Err(Abort::Teardown(failures)) }
     }
 
     /// Runs a command, and kills it when `stop` is cancelled.
-    async fn hook(
+    async fn run_hook(
         &self,
-        stage: &'static str,
-        Command { argv, limit }: &Command,
+        stage: Stage,
+        Hook { argv, limit }: &Hook,
         stop: &CancellationToken,
     ) -> Result<(), CommandError> {
-        self.tell(Event::Command { stage, command: command::quote(argv) });
-        let around = command::CommandEnv { guard: self.safety.guard.clone(), ..Default::default() };
-        tokio::select! {
+        let mut step = Step::new(stage, command::quote(argv), self.clock.now());
+        self.emit(EventKind::Step(step.clone()));
+        let env = CommandEnv { guard: Some(self.safety.guard.clone()), ..Default::default() };
+        let result = tokio::select! {
             biased;
-            () = stop.cancelled() => Err(CommandError::Cancelled { command: command::quote(argv) }),
-            ran = command::run(argv.clone(), *limit, around) => ran,
-        }
+            () = stop.cancelled() => Err(CommandError::Cancelled { command: step.command.clone() }),
+            result = command::run(argv.clone(), *limit, env) => result,
+        };
+        step.ended_at = Some(self.clock.now());
+        step.error = result.as_ref().err().map(CommandError::reason);
+        self.emit(EventKind::Step(step));
+        result
     }
 }

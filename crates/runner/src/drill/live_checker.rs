@@ -24,36 +24,36 @@ pub trait LiveChecker: Send + Sync + std::fmt::Debug {
 }
 
 /// How long events are buffered for sorting. Events reported later than this may be processed out of order.
-const SLACK: Duration = Duration::from_millis(200);
+const REORDER_WINDOW: Duration = Duration::from_millis(200);
 
 /// How often buffered events are processed.
 const PERIOD: Duration = Duration::from_millis(50);
 
 /// The start or the end of an operation.
 #[derive(Debug)]
-enum Seen {
+enum OperationEvent {
     Invoked(Process, Call),
     Returned(Outcome),
 }
 
 /// Sends operations to the checker.
 #[derive(Debug, Clone)]
-pub(super) struct Sender(UnboundedSender<(Time, u64, Seen)>);
+pub(super) struct Sender(UnboundedSender<(Time, u64, OperationEvent)>);
 
 impl Sender {
     pub fn invoked(&self, id: u64, process: Process, at: Time, call: Call) {
         // Fails if the checker has already ended.
-        let _ = self.0.send((at, id, Seen::Invoked(process, call)));
+        let _ = self.0.send((at, id, OperationEvent::Invoked(process, call)));
     }
     pub fn returned(&self, id: u64, at: Time, outcome: Outcome) {
-        let _ = self.0.send((at, id, Seen::Returned(outcome)));
+        let _ = self.0.send((at, id, OperationEvent::Returned(outcome)));
     }
 }
 
 /// Signals that the checker found a violation.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Alarm {
-    words: Arc<OnceLock<String>>,
+    violation: Arc<OnceLock<String>>,
     raised: CancellationToken,
 }
 
@@ -61,47 +61,47 @@ impl Alarm {
     /// Waits for a violation and returns its description.
     pub async fn raised(&self) -> String {
         self.raised.cancelled().await;
-        self.words.get().cloned().unwrap_or_default()
+        self.violation.get().cloned().unwrap_or_default()
     }
 }
 
 /// Starts the checker. It runs until it finds a violation or the last sender is dropped.
-pub(super) fn post(live_checker: Box<dyn LiveChecker>, clock: Clock) -> (Sender, Alarm) {
-    let (sender, seen) = unbounded_channel();
+pub(super) fn start(live_checker: Box<dyn LiveChecker>, clock: Clock) -> (Sender, Alarm) {
+    let (sender, events) = unbounded_channel();
     let alarm = Alarm::default();
-    runtime::spawn(look(live_checker, clock, seen, alarm.clone()));
+    runtime::spawn(check_in_order(live_checker, clock, events, alarm.clone()));
     (Sender(sender), alarm)
 }
 
-async fn look(
+async fn check_in_order(
     mut live_checker: Box<dyn LiveChecker>,
     clock: Clock,
-    mut seen: UnboundedReceiver<(Time, u64, Seen)>,
+    mut events: UnboundedReceiver<(Time, u64, OperationEvent)>,
     alarm: Alarm,
 ) {
     let mut tick = tokio::time::interval(PERIOD);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut held = Held::default();
+    let mut buffer = ReorderBuffer::default();
     let mut open = true;
     while open {
         let until = tokio::select! {
-            next = seen.recv() => {
+            next = events.recv() => {
                 open = next.is_some();
-                held.extend(next);
+                buffer.extend(next);
                 if open { continue } else { Time(u64::MAX) }
             }
-            _ = tick.tick() => clock.now() - SLACK,
+            _ = tick.tick() => clock.now() - REORDER_WINDOW,
         };
-        while let Some((at, id, what)) = held.next(until) {
-            let wrong = match what {
-                Seen::Invoked(process, call) => {
+        while let Some((at, id, event)) = buffer.next(until) {
+            let found = match event {
+                OperationEvent::Invoked(process, call) => {
                     live_checker.invoked(id, process, at, &call);
                     None
                 }
-                Seen::Returned(outcome) => live_checker.returned(id, at, &outcome),
+                OperationEvent::Returned(outcome) => live_checker.returned(id, at, &outcome),
             };
-            if let Some(words) = wrong {
-                let _ = alarm.words.set(format!("fail fast, at {at}: {words}"));
+            if let Some(violation) = found {
+                let _ = alarm.violation.set(format!("fail fast, at {at}: {violation}"));
                 alarm.raised.cancel();
                 return;
             }
@@ -111,21 +111,21 @@ async fn look(
 
 /// Buffered events in chronological order. At equal times, starts come before returns.
 #[derive(Debug, Default)]
-struct Held {
+struct ReorderBuffer {
     order: BinaryHeap<Reverse<(Time, bool, u64)>>,
-    all: BTreeMap<(u64, bool), Seen>,
+    all: BTreeMap<(u64, bool), OperationEvent>,
 }
 
-impl Held {
-    fn extend(&mut self, more: Option<(Time, u64, Seen)>) {
-        let Some((at, id, what)) = more else { return };
-        let returns = matches!(what, Seen::Returned(_));
+impl ReorderBuffer {
+    fn extend(&mut self, more: Option<(Time, u64, OperationEvent)>) {
+        let Some((at, id, event)) = more else { return };
+        let returns = matches!(event, OperationEvent::Returned(_));
         self.order.push(Reverse((at, returns, id)));
-        self.all.insert((id, returns), what);
+        self.all.insert((id, returns), event);
     }
 
     /// Removes and returns the first event, if it is not later than `until`.
-    fn next(&mut self, until: Time) -> Option<(Time, u64, Seen)> {
+    fn next(&mut self, until: Time) -> Option<(Time, u64, OperationEvent)> {
         let Reverse((at, returns, id)) = *self.order.peek().filter(|first| first.0.0 <= until)?;
         self.order.pop();
         Some((at, id, self.all.remove(&(id, returns))?))
@@ -157,7 +157,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn operations_are_sorted_and_first_violation_is_reported() {
         let scribe = Scribe::default();
-        let (sender, alarm) = post(Box::new(scribe.clone()), Clock::start());
+        let (sender, alarm) = start(Box::new(scribe.clone()), Clock::start());
         let read = || Call::Read { key: 0 };
         let found = |value| Outcome::Ok(Reply::Value(Some(value)));
         sender.returned(0, Time(20), found(1));
@@ -165,8 +165,8 @@ mod tests {
         sender.invoked(0, 5, Time(10), read());
         sender.returned(1, Time(30), found(9));
         sender.returned(2, Time(40), found(9));
-        let words = tokio::time::timeout(Duration::from_secs(1), alarm.raised()).await.unwrap();
-        assert_eq!(words, "fail fast, at 0.000 s: operation 1 found 9");
+        let violation = tokio::time::timeout(Duration::from_secs(1), alarm.raised()).await.unwrap();
+        assert_eq!(violation, "fail fast, at 0.000 s: operation 1 found 9");
         let told = scribe.0.lock().unwrap().join(", ");
         assert_eq!(told, "10: 5 invokes 0, 20: 6 invokes 1, 20: 0 returns, 30: 1 returns");
     }
@@ -175,12 +175,12 @@ mod tests {
     async fn recent_events_are_buffered() {
         let scribe = Scribe::default();
         let clock = Clock::start();
-        let (sender, _alarm) = post(Box::new(scribe.clone()), clock);
-        tokio::time::sleep(SLACK).await;
+        let (sender, _alarm) = start(Box::new(scribe.clone()), clock);
+        tokio::time::sleep(REORDER_WINDOW).await;
         sender.invoked(0, 5, clock.now(), Call::Read { key: 0 });
-        tokio::time::sleep(SLACK / 2).await;
+        tokio::time::sleep(REORDER_WINDOW / 2).await;
         assert!(scribe.0.lock().unwrap().is_empty());
-        tokio::time::sleep(SLACK).await;
+        tokio::time::sleep(REORDER_WINDOW).await;
         assert_eq!(scribe.0.lock().unwrap().len(), 1);
     }
 }

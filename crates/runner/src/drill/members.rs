@@ -1,5 +1,7 @@
 //! Polls the replication state of each member, if a check needs it, and records the changes.
 //!
+//! The drill waits for the members without load, so that no other figure depends on them.
+//!
 //! Invariant: between two records of a member, every poll returned the state in the first one. [`Watch::end`] records
 //! all members again, so that the record shows when polling ended.
 
@@ -9,18 +11,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::event::{Event, Stamped};
-use firedrill_check::history::file::Writer;
+use crate::events::Bus;
 use firedrill_check::history::{Membership, NodeEvent, NodeEventKind, Standing, Time};
 use firedrill_check::inventory::NodeId;
+use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
-use firedrill_workload::Clock;
 use firedrill_workload::client::{Driver, MEMBER_STATUS_TIMEOUT};
 pub(super) use roster::Roster;
 
@@ -28,52 +28,45 @@ pub(super) use roster::Roster;
 const PAUSE: Duration = Duration::from_millis(500);
 /// How long all members must be caught up before they count as recovered. A member in a crash loop may look healthy
 /// for a moment.
-const STAYS: Duration = Duration::from_secs(1);
-
-/// Where to report the results.
-pub(super) struct Told {
-    pub(super) writer: Arc<Writer>,
-    pub(super) events: UnboundedSender<Stamped>,
-    pub(super) clock: Clock,
-}
+const STABLE_FOR: Duration = Duration::from_secs(1);
 
 /// Summary of the polls so far.
 #[derive(Debug, Clone, Default)]
-struct Seen {
+struct PollSummary {
     /// Start of the latest poll.
-    asked: Time,
+    polled_at: Time,
     /// Start of the first poll since which all members were always caught up. `None`: some member is not.
     full_since: Option<Time>,
     /// The client does not support this query, so polling is pointless.
-    untold: bool,
+    is_unsupported: bool,
 }
 
 /// Polls until [`Watch::end`]. Dropping it stops polling without recording anything.
 pub(super) struct Watch {
     stop: CancellationToken,
-    seen: watch::Receiver<Seen>,
+    summary: watch::Receiver<PollSummary>,
     task: JoinHandle<Vec<NodeId>>,
 }
 
 impl Watch {
     /// Starts to poll these nodes, except for those that are known not to be members.
-    pub(super) fn begin(
+    pub(super) fn start(
         nodes: Vec<NodeId>,
         roster: Arc<Roster>,
         driver: Arc<dyn Driver>,
-        told: Told,
+        bus: Arc<Bus>,
     ) -> Watch {
-        let (sender, seen) = watch::channel(Seen::default());
+        let (sender, summary) = watch::channel(PollSummary::default());
         let stop = CancellationToken::new();
-        let mut asking = Asking { nodes, roster, driver, told, known: BTreeMap::new(), last: None };
+        let mut poller = Poller { nodes, roster, driver, bus, known: BTreeMap::new(), last: None };
         let until = stop.clone();
         let task = runtime::spawn(async move {
             while !until.is_cancelled() {
                 let before = sender.borrow().full_since;
-                let seen = asking.ask(before).await;
-                let untold = seen.untold;
-                sender.send_replace(seen);
-                if untold {
+                let summary = poller.poll(before).await;
+                let is_unsupported = summary.is_unsupported;
+                sender.send_replace(summary);
+                if is_unsupported {
                     until.cancelled().await;
                     break;
                 }
@@ -82,29 +75,29 @@ impl Watch {
                     () = tokio::time::sleep(PAUSE) => {}
                 }
             }
-            asking.sign_off()
+            poller.record_last_states()
         });
-        Watch { stop, seen, task }
+        Watch { stop, summary, task }
     }
 
     /// Returns when all members have recovered after `healed`, when `limit` has passed, or when the client does not
     /// support the query.
-    pub(super) async fn back(&mut self, healed: Time, limit: Time) {
-        let over = |seen: &Seen| {
-            let back = seen
-                .full_since
-                .is_some_and(|since| seen.asked >= healed && seen.asked.since(since) >= STAYS);
+    pub(super) async fn wait_for_recovery(&mut self, healed: Time, limit: Time) {
+        let over = |summary: &PollSummary| {
+            let recovered = summary.full_since.is_some_and(|since| {
+                summary.polled_at >= healed && summary.polled_at.since(since) >= STABLE_FOR
+            });
             // Wait for a poll that begins after the limit: it proves that the members were late.
-            back || seen.untold || seen.asked > limit
+            recovered || summary.is_unsupported || summary.polled_at > limit
         };
         // Fails if polling has ended.
-        let _ = self.seen.wait_for(over).await;
+        let _ = self.summary.wait_for(over).await;
     }
 
     /// Whether all members have recovered, or their state is unavailable.
-    pub(super) fn is_back(&self, healed: Time) -> bool {
-        let seen = self.seen.borrow();
-        seen.untold || (seen.full_since.is_some() && seen.asked >= healed)
+    pub(super) fn has_recovered(&self, healed: Time) -> bool {
+        let summary = self.summary.borrow();
+        summary.is_unsupported || (summary.full_since.is_some() && summary.polled_at >= healed)
     }
 
     /// Stops polling, and records the current state of each member. Returns the absent ones.
@@ -123,36 +116,36 @@ impl Drop for Watch {
 
 /// The time of a poll.
 #[derive(Debug, Clone, Copy)]
-struct Ask {
-    began: Time,
-    ended: Time,
+struct PollTime {
+    started_at: Time,
+    ended_at: Time,
     /// Start of the previous poll. For the first poll, its own start.
     before: Time,
 }
 
-struct Asking {
+struct Poller {
     nodes: Vec<NodeId>,
     roster: Arc<Roster>,
     driver: Arc<dyn Driver>,
-    told: Told,
+    bus: Arc<Bus>,
     /// Each member's state in the latest poll.
     known: BTreeMap<NodeId, Standing>,
-    last: Option<Ask>,
+    last: Option<PollTime>,
 }
 
-impl Asking {
-    async fn ask(&mut self, full_before: Option<Time>) -> Seen {
-        let began = self.told.clock.now();
+impl Poller {
+    async fn poll(&mut self, full_before: Option<Time>) -> PollSummary {
+        let started_at = self.bus.clock.now();
         let answer = timeout(MEMBER_STATUS_TIMEOUT, self.driver.member_statuses()).await;
-        let before_this = self.last.map_or(began, |last| last.began);
-        let ask = Ask { began, ended: self.told.clock.now(), before: before_this };
-        let untold = matches!(answer, Ok(None));
+        let before_this = self.last.map_or(started_at, |last| last.started_at);
+        let poll = PollTime { started_at, ended_at: self.bus.clock.now(), before: before_this };
+        let is_unsupported = matches!(answer, Ok(None));
         let why = match answer {
             Ok(None) => "the client does not support member states",
             Ok(Some(_)) => "the client did not report its state",
             Err(_) => "the client did not answer in time",
         };
-        let mut said: BTreeMap<NodeId, Standing> =
+        let mut states: BTreeMap<NodeId, Standing> =
             answer.ok().flatten().into_iter().flatten().collect();
         let mut full = true;
         for node in self.nodes.clone() {
@@ -160,43 +153,44 @@ impl Asking {
                 self.known.remove(&node);
                 continue;
             }
-            let standing = said.remove(&node).unwrap_or_else(|| Standing::Unknown(why.into()));
-            full &= standing == Standing::Full;
-            self.note(node, standing, ask);
+            let state = states.remove(&node).unwrap_or_else(|| Standing::Unknown(why.into()));
+            full &= state == Standing::Full;
+            self.record_change(node, state, poll);
         }
-        self.last = Some(ask);
-        let full_since = full.then(|| full_before.unwrap_or(began));
-        Seen { asked: began, full_since, untold }
+        self.last = Some(poll);
+        let full_since = full.then(|| full_before.unwrap_or(started_at));
+        PollSummary { polled_at: started_at, full_since, is_unsupported }
     }
 
     /// Records the state of a node if it changed.
-    fn note(&mut self, node: NodeId, standing: Standing, ask: Ask) {
-        let before = self.known.insert(node.clone(), standing.clone());
-        if before.as_ref().is_some_and(|before| before.says_as(&standing)) {
+    fn record_change(&mut self, node: NodeId, state: Standing, poll: PollTime) {
+        let before = self.known.insert(node.clone(), state.clone());
+        if before.as_ref().is_some_and(|before| before.says_as(&state)) {
             return;
         }
-        let as_ever = before.is_none() && standing == Standing::Full;
-        let event = stands(node, standing, ask);
-        self.told.writer.node(&event);
-        if !as_ever {
-            let told = Stamped { at: event.at, event: Event::Node(event) };
-            let _ = self.told.events.send(told); // nobody may be watching
-        }
+        let is_expected = before.is_none() && state == Standing::Full;
+        let event = state_event(node, state, poll);
+        let kind = if is_expected { EventKind::MemberState } else { EventKind::Node };
+        self.bus.emit_at(event.at, kind(event));
     }
 
     /// Records each member's latest state again. Returns the absent ones.
-    fn sign_off(&self) -> Vec<NodeId> {
+    fn record_last_states(&self) -> Vec<NodeId> {
         let Some(last) = self.last else { return vec![] };
-        for (node, standing) in &self.known {
-            self.told.writer.node(&stands(node.clone(), standing.clone(), last));
+        for (node, state) in &self.known {
+            self.bus.emit(EventKind::MemberState(state_event(node.clone(), state.clone(), last)));
         }
         let absent = self.known.iter().filter(|(_, s)| matches!(s, Standing::Absent(_)));
         absent.map(|(node, _)| node.clone()).collect()
     }
 }
 
-fn stands(node: NodeId, standing: Standing, ask: Ask) -> NodeEvent {
-    NodeEvent { at: ask.ended, node, kind: NodeEventKind::Stands { standing, after: ask.before } }
+fn state_event(node: NodeId, state: Standing, poll: PollTime) -> NodeEvent {
+    NodeEvent {
+        at: poll.ended_at,
+        node,
+        kind: NodeEventKind::Stands { standing: state, after: poll.before },
+    }
 }
 
 #[cfg(test)]

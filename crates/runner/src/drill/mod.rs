@@ -1,21 +1,24 @@
 //! Runs a drill: starts the system and the workload, injects and heals the planned faults, measures their effects,
 //! and writes the record. It does not check the results.
 //!
-//! Invariant: every injected fault is healed before [`run`] returns, or listed in [`Ended::left_behind`]. If the
-//! runner is killed (SIGKILL), the watchdog heals instead.
+//! Invariant: every injected fault is healed before the drill ends, or listed in [`End::left_behind`]. If the runner is
+//! killed (SIGKILL), the watchdog heals instead.
+//!
+//! A sample shows the past, and says nothing about the time until the next one. So the drill continues until the checks
+//! of probes have their samples (`observation`). Guards and the steady state decide before each fault whether it may
+//! start (`readiness`).
 
-pub mod cleanup;
-pub mod event;
-pub mod guard;
+mod admission;
+mod cleanup;
+pub(crate) mod guard;
 mod hooks;
-pub mod journal;
-pub mod live_checker;
+pub(crate) mod live_checker;
 mod members;
 mod monitor;
-pub mod observation;
-pub mod origin;
-pub mod probe_guard;
-pub mod probing;
+mod nodes;
+pub(crate) mod observation;
+pub(crate) mod probe_guard;
+pub(crate) mod probing;
 mod readiness;
 mod reconcile;
 mod recovery;
@@ -23,47 +26,52 @@ mod samples;
 mod schedule;
 mod stages;
 mod timeline;
-pub mod watchdog;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc::UnboundedSender;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use event::{Event, Stamped};
-use firedrill_check::check::spec;
-use firedrill_check::history::file::{HistoryError, Writer};
+use crate::control::{Commands, Stop};
+use crate::error::Abort;
+use crate::events::{Bus, Subscriber};
+use crate::journal::Journal;
+use crate::providers::Providers;
+use crate::record::Recorder;
+use crate::watchdog::Watchdog;
+use firedrill_check::check::{Spec, spec};
+use firedrill_check::history::file::HistoryError;
 use firedrill_check::history::{End, Header, Time};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_check::quantity::Ratio;
-use firedrill_core::secret::scrub_bytes;
-use firedrill_scenario::plan::Plan;
+use firedrill_core::event::{EventKind, Start};
 use firedrill_target::Target;
+use firedrill_target::provider::Prepared;
 use firedrill_workload::client::{ClientError, Driver};
 use firedrill_workload::{Clock, engine};
 use guard::Guard;
-use journal::Journal;
 use live_checker::{Alarm, LiveChecker};
 use monitor::Monitor;
 use observation::Awaited;
 use probe_guard::ProbeGuard;
 use probing::Probing;
-use reconcile::Commanded;
+use reconcile::CommandTargets;
 use samples::Samples;
-use watchdog::Watchdog;
 
 /// The options of a drill.
 #[derive(Debug)]
-pub struct Options {
+pub(crate) struct Options {
     /// The run's folder, for the history.
     pub folder: PathBuf,
     /// The header of the record. The drill sets `began` when its clock starts.
     pub header: Header,
-    /// The planned faults.
-    pub plan: Plan,
+    /// The scenario with its plan and its platform.
+    pub prepared: Arc<Prepared>,
+    /// Remarks for the record.
+    pub notes: Vec<String>,
     /// The steady state that the system must reach before the first fault.
     pub steady: SteadyState,
     /// The conditions that abort the drill.
@@ -79,9 +87,9 @@ pub struct Options {
     /// The checks of probes and alerts that the load waits for, like those of `recovery`.
     pub awaited: Vec<Awaited>,
     /// Commands to run before the nodes start.
-    pub setup: Vec<Command>,
+    pub setup: Vec<Hook>,
     /// Commands to run after the nodes are shut down, even if the setup failed or never ran.
-    pub teardown: Vec<Command>,
+    pub teardown: Vec<Hook>,
     /// The clients' workload. `None`: the users are the load, and only probes observe the system.
     pub workload: Option<engine::Options>,
     /// Pause before the final reads, in which the healed system settles.
@@ -93,13 +101,13 @@ pub struct Options {
     pub recovery: Vec<spec::Recovery>,
     /// A checker that aborts the drill when it finds a violation.
     pub live_checker: Option<Box<dyn LiveChecker>>,
-    /// Decides whether to remove the clients' data at the end. `None`: it is not removed.
-    pub cleanup: Option<cleanup::Cleanup>,
+    /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
+    pub cleanup: Option<Vec<(Spec, Option<u32>)>>,
 }
 
 /// A command of the scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Command {
+pub(crate) struct Hook {
     /// Program and arguments.
     pub argv: Vec<String>,
     /// Timeout.
@@ -108,7 +116,7 @@ pub struct Command {
 
 /// The steady state that the system must reach before the first fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SteadyState {
+pub(crate) struct SteadyState {
     /// The time window before the first fault in which operations are measured.
     pub window: Duration,
     /// The minimum ratio of successful operations to all operations.
@@ -121,103 +129,81 @@ pub struct SteadyState {
     pub before_each: bool,
 }
 
-/// Mechanisms that heal even if the drill cannot. All of them are only absent in tests.
-#[derive(Debug, Default)]
-pub struct Safety {
+/// Mechanisms that heal even if the drill cannot.
+#[derive(Debug)]
+pub(crate) struct Safety {
     /// Records how to revert each change.
-    pub journal: Option<Arc<Journal>>,
+    pub journal: Arc<Journal>,
     /// Reverts the changes when the runner dies.
-    pub watchdog: Option<Watchdog>,
+    pub watchdog: Watchdog,
     /// The firedrill binary, which starts the user's commands and kills them when the runner dies.
-    pub guard: Option<PathBuf>,
-}
-
-/// Signals for ending a drill early.
-#[derive(Debug, Clone, Default)]
-pub struct Stop {
-    /// Inject no more faults, heal, and report.
-    pub soft: CancellationToken,
-    /// Stop waiting for anything. Implies `soft`.
-    pub hard: CancellationToken,
-}
-
-/// The outcome of a drill.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ended {
-    /// Why the drill ended before its plan was complete. `None`: it was complete.
-    pub aborted: Option<String>,
-    /// What could not be restored, each with the command that restores it.
-    pub left_behind: Vec<String>,
+    pub guard: PathBuf,
+    /// They revert the changes that remain in the journal.
+    pub providers: Providers,
 }
 
 /// Creates the driver when the nodes' addresses are known. Clients look up addresses in the book for every new
 /// connection.
-pub type MakeDriver = Box<dyn FnOnce(&AddressBook) -> Result<Arc<dyn Driver>, ClientError> + Send>;
+pub(crate) type MakeDriver =
+    Box<dyn FnOnce(&AddressBook) -> Result<Arc<dyn Driver>, ClientError> + Send>;
 
-/// Runs a drill. Fails only if the history cannot be created; later errors are in [`Ended`].
-pub async fn run(
+/// Runs a drill. Fails only if the record cannot be created; later errors are in [`End`].
+pub(crate) async fn run(
     mut options: Options,
     target: Arc<dyn Target>,
     make_driver: MakeDriver,
     safety: Safety,
-    stop: Stop,
-    events: UnboundedSender<Stamped>,
-) -> Result<Ended, HistoryError> {
+    commands: &mut Commands,
+    subscribers: Vec<Subscriber>,
+) -> Result<End, HistoryError> {
     let clock = Clock::start();
     options.header.began = jiff::Timestamp::now().to_string();
-    let path = options.folder.join(HISTORY_FILE);
-    let writer = Arc::new(Writer::create_filtered(&path, &options.header, scrub_bytes)?);
-    let posted =
-        options.live_checker.take().map(|live_checker| live_checker::post(live_checker, clock));
-    let (looking, alarm) = posted.map_or((None, Alarm::default()), |(s, a)| (Some(s), a));
-    let monitor = Arc::new(Monitor::new(writer.clone(), clock, looking));
-    let hard = stop.hard.clone();
-    let (dead, healed) = Default::default();
+    let plan = &options.prepared.plan;
+    let start = Start {
+        header: options.header.clone(),
+        load: plan.load,
+        faults: plan.faults.iter().map(timeline::planned_span).collect(),
+        notes: options.notes.clone(),
+    };
+    let bus = Arc::new(Bus::new(clock, Recorder::create(&options.folder, &start)?, subscribers));
+    bus.emit(EventKind::Started(Box::new(start)));
+    let checker = options.live_checker.take().map(|checker| live_checker::start(checker, clock));
+    let (checker, alarm) = checker.unzip();
     let drill = Drill {
         options,
         target,
         clock,
-        writer,
-        monitor,
+        monitor: Arc::new(Monitor::new(bus.clone(), checker)),
+        bus,
         safety,
-        stop,
-        events,
-        dead,
-        healed,
-        commanded: Default::default(),
+        stop: commands.stop.clone(),
+        dead: Arc::default(),
+        healed: Mutex::default(),
+        command_targets: Arc::default(),
         roster: Arc::default(),
-        alarm,
+        alarm: alarm.unwrap_or_default(),
         samples: Arc::default(),
     };
-    let (aborted, mut left_behind) = drill.go(make_driver).await;
-    let Drill { safety, writer, clock, events, .. } = drill;
-    left_behind.extend(close(safety, &hard));
-    let end = End { at: clock.now(), aborted: aborted.clone(), left_behind: left_behind.clone() };
-    writer.end(&end);
-    let ended = Event::Ended { left_behind: left_behind.clone() };
-    let _ = events.send(Stamped { at: clock.now(), event: ended }); // nobody may be watching
-    Ok(Ended { aborted, left_behind })
+    let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
+    left_behind.extend(close(drill.safety, &drill.stop.hard));
+    let end = End { at: clock.now(), aborted: aborted.map(|abort| abort.to_string()), left_behind };
+    drill.bus.emit_at(end.at, EventKind::Ended(end.clone()));
+    Ok(end)
 }
-
-/// The history's file name in a run's folder during the drill.
-pub const HISTORY_FILE: &str = "history.jsonl";
 
 /// Reverts the remaining changes in the journal, and stops the watchdog. Returns what could not be reverted. The
 /// watchdog keeps running to retry if a cluster was unavailable, or if a second Ctrl-C interrupted the user's
 /// commands.
 fn close(safety: Safety, hard: &CancellationToken) -> Vec<String> {
-    let guard = safety.guard;
-    let finish = |journal: Arc<Journal>| journal.finish(guard, &|| hard.is_cancelled());
-    let finished = safety.journal.map(finish).unwrap_or_default();
-    let later = hard.is_cancelled() || finished.may_come();
-    let mut left = finished.left;
-    match safety.watchdog {
-        Some(sidecar) if !left.is_empty() && later && !sidecar.lost() => {
-            sidecar.leave_to_it();
-            left.iter_mut().for_each(|left| left.push_str("; the watchdog tries again"));
-        }
-        Some(watchdog) => watchdog.dismiss(),
-        None => {}
+    let Safety { journal, watchdog, guard, providers } = safety;
+    let replayed = journal.finish(&providers, Some(guard), &|| hard.is_cancelled());
+    let retries = hard.is_cancelled() || replayed.is_worth_retrying();
+    let mut left = replayed.left;
+    if !left.is_empty() && retries && !watchdog.is_lost() {
+        watchdog.hand_over();
+        left.iter_mut().for_each(|left| left.push_str("; the watchdog tries again"));
+    } else {
+        watchdog.dismiss();
     }
     left
 }
@@ -227,17 +213,16 @@ struct Drill {
     options: Options,
     target: Arc<dyn Target>,
     clock: Clock,
-    writer: Arc<Writer>,
+    bus: Arc<Bus>,
     monitor: Arc<Monitor>,
     safety: Safety,
     stop: Stop,
-    events: UnboundedSender<Stamped>,
     /// Nodes that crashed by themselves and have not been restarted.
     dead: Arc<Mutex<BTreeSet<NodeId>>>,
     /// Completion time of the latest heal.
     healed: Mutex<Option<Time>>,
     /// Nodes that a custom fault may stop.
-    commanded: Commanded,
+    command_targets: CommandTargets,
     /// Which nodes are members of the system.
     roster: Arc<members::Roster>,
     /// Signals a violation found by the checker.
@@ -247,20 +232,29 @@ struct Drill {
 }
 
 impl Drill {
-    fn tell(&self, event: Event) {
-        let _ = self.events.send(Stamped { at: self.clock.now(), event }); // nobody may be watching
+    fn emit(&self, kind: EventKind) {
+        self.bus.emit(kind);
     }
 
-    /// Why the drill cannot continue, if so.
-    fn broken(&self) -> Option<String> {
-        if self.safety.watchdog.as_ref().is_some_and(Watchdog::lost) {
-            return Some("the watchdog died, and may already have reverted the faults".into());
+    /// Fails if the drill cannot continue.
+    fn check_health(&self) -> Result<(), Abort> {
+        if self.safety.watchdog.is_lost() {
+            return Err(Abort::WatchdogLost);
         }
-        if let Some(why) = self.target.stop_request() {
+        if let Some(reason) = self.target.stop_request() {
             self.stop.soft.cancel(); // also skips the remaining drills, as Ctrl-C does
-            return Some(why);
+            return Err(Abort::Requested(reason));
         }
-        self.writer.failure().map(|e| format!("cannot write the history: {e}"))
+        self.bus.record_failure().map_or(Ok(()), |reason| Err(Abort::RecordIncomplete(reason)))
+    }
+
+    /// Runs a future until it is done or the drill is stopped.
+    async fn unless_stopped<T>(&self, future: impl Future<Output = T>) -> Result<T, Abort> {
+        tokio::select! {
+            biased;
+            () = self.stop.soft.cancelled() => Err(Abort::Interrupted),
+            output = future => Ok(output),
+        }
     }
 }
 
@@ -277,10 +271,7 @@ mod tests {
         let path = |name: &str| folder.path().join(name);
         std::fs::write(path("watchdog"), "#!/bin/sh\nexec cat\n").unwrap();
         std::fs::set_permissions(path("watchdog"), PermissionsExt::from_mode(0o700)).unwrap();
-        let nobody = "{clusters: [{name: c, cluster: {server: 'http://127.0.0.1:1'}}], users: [{name: u, user: {}}], \
-                      contexts: [{name: x, context: {cluster: c, user: u}}], current-context: x}";
-        std::fs::write(path("kubeconfig"), nobody).unwrap();
-        let cluster = Which { kubeconfig: Some(path("kubeconfig")), ..Which::default() };
+        let cluster = Which::default();
         let what = What::Machine("n1".into());
         let journal = Journal::create(folder.path(), "r").unwrap();
         let restore = Restore { cluster, run: "r".into(), runner: 0, what };
@@ -288,8 +279,9 @@ mod tests {
         // If another test forks at this moment, the script is temporarily busy (ETXTBSY).
         let start = || Watchdog::start(&path("watchdog"), folder.path(), Duration::from_secs(9));
         let watchdog = std::iter::repeat_with(start).take(10_000).find_map(Result::ok);
-        assert!(watchdog.is_some());
-        let safety = Safety { journal: Some(Arc::new(journal)), watchdog, guard: None };
+        let (journal, watchdog) = (Arc::new(journal), watchdog.unwrap());
+        let (guard, providers) = (path("guard"), Providers::default());
+        let safety = Safety { journal, watchdog, guard, providers };
         let left = close(safety, &CancellationToken::new());
         assert!(left[0].contains("uncordon n1") && left[0].ends_with("tries again"), "{left:?}");
     }

@@ -1,15 +1,17 @@
-//! Writes each operation to the history, and keeps the statistics for the live view, the steady state and the guards.
+//! Emits each operation, and keeps the statistics for the live view, the steady state and the guards.
 //! Memory use depends on the length of the time windows, not on the length of the drill.
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::event::Progress;
 use super::live_checker::Sender;
-use firedrill_check::history::file::{Invocation, Writer};
+use crate::events::Bus;
+use firedrill_check::history::file::Invocation;
 use firedrill_check::history::{Outcome, Sample, SampleValue, Stage, Steady, Time};
 use firedrill_check::quantity::Ratio;
+use firedrill_core::event::{EventKind, Progress};
 use firedrill_workload::{Clock, Sink};
 
 /// Resolution of the time windows.
@@ -25,9 +27,9 @@ const KIND_OUTAGE: Duration = Duration::from_millis(500);
 /// Records operations and keeps statistics of the load.
 #[derive(Debug)]
 pub struct Monitor {
-    writer: std::sync::Arc<Writer>,
+    bus: Arc<Bus>,
     clock: Clock,
-    looking: Option<Sender>,
+    checker: Option<Sender>,
     figures: Mutex<Figures>,
 }
 
@@ -47,16 +49,16 @@ struct KindStatus {
     success: Time,
     failure: Time,
     /// The latest success that ended an outage of this kind.
-    back: Time,
+    recovered_at: Time,
 }
 
 impl KindStatus {
-    fn note(&mut self, due: Time, is_ok: bool) {
+    fn add_outcome(&mut self, due: Time, is_ok: bool) {
         if !is_ok {
             self.failure = self.failure.max(due);
         } else if due > self.success {
             if self.failure > self.success && due.since(self.success) > KIND_OUTAGE {
-                self.back = due;
+                self.recovered_at = due;
             }
             self.success = due;
         }
@@ -94,17 +96,13 @@ impl Counts {
 }
 
 impl Monitor {
-    /// Creates a monitor that writes to this history, and forwards the load's operations to `looking`.
-    pub(super) fn new(
-        writer: std::sync::Arc<Writer>,
-        clock: Clock,
-        looking: Option<Sender>,
-    ) -> Monitor {
-        Monitor { writer, clock, looking, figures: Mutex::default() }
+    /// Creates a monitor that also passes the load's operations to the live checker.
+    pub(super) fn new(bus: Arc<Bus>, checker: Option<Sender>) -> Monitor {
+        Monitor { clock: bus.clock, bus, checker, figures: Mutex::default() }
     }
 
-    fn figures(&self) -> std::sync::MutexGuard<'_, Figures> {
-        self.figures.lock().unwrap_or_else(|p| p.into_inner())
+    fn figures(&self) -> parking_lot::MutexGuard<'_, Figures> {
+        self.figures.lock()
     }
 
     /// Counts the operations that ended during `window` before `now`, with a resolution of 100 ms.
@@ -132,11 +130,12 @@ impl Monitor {
 
     /// Whether each kind of operation has succeeded after `origin` and after its last failure, and has had no outage
     /// after `stable`.
-    pub fn is_each_kind_back(&self, origin: Time, stable: Time) -> bool {
-        let is_back =
-            |kind: &KindStatus| kind.success >= origin.max(kind.failure) && kind.back <= stable;
+    pub fn has_each_kind_recovered(&self, origin: Time, stable: Time) -> bool {
+        let has_recovered = |kind: &KindStatus| {
+            kind.success >= origin.max(kind.failure) && kind.recovered_at <= stable
+        };
         let kinds = &self.figures().kinds;
-        kinds.len() < 2 || kinds.values().all(is_back)
+        kinds.len() < 2 || kinds.values().all(has_recovered)
     }
 
     /// The current statistics.
@@ -144,7 +143,7 @@ impl Monitor {
         let now = self.clock.now();
         let last = self.over_last(now, Duration::from_secs(1));
         let mut figures = self.figures();
-        figures.forget_latencies(now);
+        figures.drop_old_latencies(now);
         let mut latencies: Vec<Duration> = figures.latencies.iter().map(|(_, l)| *l).collect();
         latencies.sort_unstable();
         let quantile = |q: f64| {
@@ -181,13 +180,13 @@ impl Monitor {
         }
         if let Some(latency) = latency {
             figures.latencies.push_back((at, latency));
-            figures.forget_latencies(at);
+            figures.drop_old_latencies(at);
         }
     }
 }
 
 impl Figures {
-    fn forget_latencies(&mut self, now: Time) {
+    fn drop_old_latencies(&mut self, now: Time) {
         while self.latencies.front().is_some_and(|(at, _)| now.since(*at) > LATENCY_WINDOW) {
             self.latencies.pop_front();
         }
@@ -201,13 +200,13 @@ fn bucket_of(at: Time) -> u64 {
 impl Sink for Monitor {
     fn invoked(&self, start: Invocation) -> u64 {
         let load = start.stage == Stage::Load;
-        let shown = self.looking.as_ref().filter(|_| load).map(|sender| {
+        let copy = self.checker.as_ref().filter(|_| load).map(|sender| {
             let Invocation { process, invoked, call, .. } = &start;
             (sender, *process, *invoked, call.clone())
         });
         let kind = start.call.kind();
-        let id = self.writer.invoked(start);
-        if let Some((sender, process, at, call)) = shown {
+        let id = self.bus.emit_invocation(start);
+        if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
         }
         if load {
@@ -224,62 +223,40 @@ impl Sink for Monitor {
         };
         let is_ok = outcome.is_ok();
         let latency = is_ok.then(|| at.since(intended));
-        let shown = self.looking.as_ref().map(|sender| (sender, outcome.clone()));
-        self.writer.returned(id, at, outcome);
-        if let Some((sender, outcome)) = shown {
+        let copy = self.checker.as_ref().map(|sender| (sender, outcome.clone()));
+        self.bus.emit_at(at, EventKind::Returned { id, outcome });
+        if let Some((sender, outcome)) = copy {
             sender.returned(id, at, outcome);
         }
         let mut figures = self.figures();
         // Final reads do not count as load.
         let Some(kind) = figures.in_flight.remove(&id) else { return };
-        figures.kinds.entry(kind).or_default().note(intended, is_ok);
+        figures.kinds.entry(kind).or_default().add_outcome(intended, is_ok);
         drop(figures);
         self.count(at, counts, latency);
     }
 
     fn dropped(&self, intended: Time) {
-        self.writer.dropped(intended);
+        self.bus.emit_at(intended, EventKind::Dropped);
         self.count(self.clock.now(), Counts { dropped: 1, ..Counts::default() }, None);
     }
 
     fn saturated(&self, at: Time, returned: Time, delay: Duration) {
         let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(delay.as_secs_f64()));
-        self.writer.sample(&Sample { probe, at, returned, value });
+        self.bus.emit(EventKind::Sample(Sample { probe, at, returned, value }));
     }
 }
 
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use firedrill_check::history::{Call, Header, Reply, WorkloadFacts};
-    use firedrill_check::inventory::Inventory;
+    use firedrill_check::history::{Call, Reply};
 
     /// A monitor that writes to a temporary folder.
     pub(in crate::drill) fn monitor() -> (tempfile::TempDir, Monitor) {
         let folder = tempfile::tempdir().unwrap();
-        let header = Header {
-            run: "run".into(),
-            scenario: "s".into(),
-            file: "s.yaml".into(),
-            config: None,
-            labels: BTreeMap::new(),
-            seed: 1,
-            plan_digest: String::new(),
-            target: "local".into(),
-            version: "0".into(),
-            began: "2026-11-23T00:00:00Z".into(),
-            inventory: Inventory::default(),
-            workload: WorkloadFacts {
-                client: "store".into(),
-                model: "register".into(),
-                workers: 1,
-                rate: "10/s".parse().unwrap(),
-                keys: 1,
-                timeout: "1s".parse().unwrap(),
-            },
-        };
-        let writer = Writer::create(&folder.path().join("history.jsonl"), &header).unwrap();
-        (folder, Monitor::new(writer.into(), Clock::start(), None))
+        let bus = crate::events::tests::bus(folder.path(), vec![]);
+        (folder, Monitor::new(bus.into(), None))
     }
 
     /// Reports an operation that was due at this time and returned 1 ms later.
@@ -334,14 +311,14 @@ pub(super) mod tests {
             let start = Invocation { process, node, intended: due, invoked: due, stage, call };
             monitor.returned(monitor.invoked(start), due, due, outcome);
         };
-        let is_back = |stable| monitor.is_each_kind_back(second(2), second(stable));
+        let has_recovered = |stable| monitor.has_each_kind_recovered(second(2), second(stable));
         send(1, 1, Outcome::Ok(Reply::Done));
         send(0, 3, Outcome::Ok(Reply::Done));
-        assert!(!is_back(3), "request 1 was not sent after the origin");
+        assert!(!has_recovered(3), "request 1 was not sent after the origin");
         send(1, 4, Outcome::Fail("refused".into()));
-        assert!(!is_back(4));
+        assert!(!has_recovered(4));
         send(1, 6, Outcome::Ok(Reply::Done));
-        assert_eq!([is_back(5), is_back(6)], [false, true]);
+        assert_eq!([has_recovered(5), has_recovered(6)], [false, true]);
     }
 
     #[tokio::test(start_paused = true)]

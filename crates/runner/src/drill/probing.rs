@@ -9,8 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::samples::Samples;
 use super::{Drill, Options};
-use firedrill_check::history::file::Writer;
+use crate::error::Abort;
+use crate::events::Bus;
 use firedrill_check::history::{Detail, Sample, SampleValue, Time, Timing};
+use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_probe::instances::{Instances, Selector};
 use firedrill_probe::{Probe, Reading};
@@ -40,19 +42,20 @@ pub struct Receiver {
 
 /// Passes samples to the record and to the drill.
 #[derive(Clone)]
-struct Recorder {
+struct Sampler {
     samples: Arc<Samples>,
-    writer: Arc<Writer>,
+    bus: Arc<Bus>,
     clock: Clock,
 }
 
-impl Recorder {
+impl Sampler {
     fn reading(&self, probe: &str, at: Time, returned: Time, reading: Reading) {
         if let Some(age) = reading.age {
-            self.writer.sample(&Sample { returned, ..Detail::Age.sample(probe, at, age) });
+            self.bus
+                .emit(EventKind::Sample(Sample { returned, ..Detail::Age.sample(probe, at, age) }));
         }
         for value in reading.values.iter().cloned() {
-            self.writer.sample(&Sample { probe: probe.into(), at, returned, value });
+            self.bus.emit(EventKind::Sample(Sample { probe: probe.into(), at, returned, value }));
         }
         self.samples.with(probe, |series| {
             series.readings.push((at, reading.values));
@@ -67,7 +70,9 @@ impl Recorder {
         let name = &probing.name;
         if self.samples.with(name, |series| std::mem::replace(&mut series.timing, timing)) != timing
         {
-            timing.samples(name, self.clock.now()).iter().for_each(|s| self.writer.sample(s));
+            for sample in timing.samples(name, self.clock.now()) {
+                self.bus.emit(EventKind::Sample(sample));
+            }
         }
     }
 
@@ -104,11 +109,11 @@ impl Recorder {
     }
 
     /// Records the notifications until `end`.
-    async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), String> {
+    async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), Abort> {
         let (sender, mut notifications) = tokio::sync::mpsc::unbounded_channel();
         firedrill_probe::receiver::listen(&receiver.address, sender)
             .await
-            .map_err(|e| e.to_string())?;
+            .map_err(Abort::failed)?;
         let alerts = receiver.alerts.iter().cloned().map(|alert| (alert, Instances::default()));
         let mut alerts: Vec<_> = alerts.collect();
         runtime::spawn(end.run_until_cancelled_owned(async move {
@@ -125,9 +130,12 @@ impl Recorder {
 }
 
 /// Takes one sample of each probe, to find those that can never have a result.
-async fn try_all(options: &Options) -> Result<(), String> {
-    let tried = join_all(options.probes.iter().map(|Probing { name, probe, .. }| async move {
-        let reading = probe.sample().await.map_err(|why| format!("probe {name}: {why}"))?;
+async fn try_all(options: &Options) -> Result<(), Abort> {
+    let results = join_all(options.probes.iter().map(|Probing { name, probe, .. }| async move {
+        let reading = probe
+            .sample()
+            .await
+            .map_err(|e| Abort::Probe { name: name.clone(), source: e.into() })?;
         let guards =
             options.probe_guards.iter().map(|g| (&g.limits, "`above` or `below` to its guard"));
         let steady = options.steady_probes.iter();
@@ -135,25 +143,23 @@ async fn try_all(options: &Options) -> Result<(), String> {
         let mut uses = guards.chain(steady).filter(|(limits, _)| limits.name == *name);
         match uses.find(|(limits, _)| reading.values.iter().any(|value| limits.lacks_limit(value)))
         {
-            Some((_, fields)) => {
-                Err(format!("probe {name} returns a number, which needs a limit: add {fields}"))
-            }
+            Some((_, fields)) => Err(Abort::ProbeWithoutLimit { name: name.clone(), fields }),
             None => Ok(()),
         }
     }));
-    tried.await.into_iter().collect()
+    results.await.into_iter().collect()
 }
 
 impl Drill {
-    fn recorder(&self) -> Recorder {
-        Recorder { samples: self.samples.clone(), writer: self.writer.clone(), clock: self.clock }
+    fn sampler(&self) -> Sampler {
+        Sampler { samples: self.samples.clone(), bus: self.bus.clone(), clock: self.clock }
     }
 
     /// Tries each probe, and listens for notifications until `end`.
-    pub(super) async fn prepare_probes(&self, end: &CancellationToken) -> Result<(), String> {
+    pub(super) async fn prepare_probes(&self, end: &CancellationToken) -> Result<(), Abort> {
         try_all(&self.options).await?;
         for receiver in &self.options.receivers {
-            self.recorder().receive(receiver, end.clone()).await?;
+            self.sampler().receive(receiver, end.clone()).await?;
         }
         Ok(())
     }
@@ -161,23 +167,24 @@ impl Drill {
     /// Samples all probes until `end`.
     pub(super) fn start_probes(&self, end: &CancellationToken) {
         for probing in self.options.probes.iter().cloned() {
-            let recorder = self.recorder();
-            recorder.timing(&probing, probing.probe.estimated_timing());
-            let sample = async move { recorder.sample(&probing).await };
+            let sampler = self.sampler();
+            sampler.timing(&probing, probing.probe.estimated_timing());
+            let sample = async move { sampler.sample(&probing).await };
             runtime::spawn(end.clone().run_until_cancelled_owned(sample));
         }
     }
 
-    /// Records for how long each guard had no result since `began`.
-    pub(super) fn record_guards(&self, began: Time) {
+    /// Records for how long each guard had no result since `counts_from`.
+    pub(super) fn record_guards(&self, counts_from: Time) {
         let now = self.clock.now();
         let mut guards: Vec<_> = self.options.probe_guards.iter().collect();
         guards.sort_by_key(|guard| &guard.limits.name);
         guards.dedup_by_key(|guard| &guard.limits.name);
         for guard in guards {
             let name = &guard.limits.name;
-            let unguarded = self.samples.with(name, |series| guard.unguarded(series, began, now));
-            self.writer.sample(&Detail::Unguarded.sample(name, now, unguarded));
+            let unguarded =
+                self.samples.with(name, |series| guard.unguarded(series, counts_from, now));
+            self.bus.emit(EventKind::Sample(Detail::Unguarded.sample(name, now, unguarded)));
         }
     }
 }

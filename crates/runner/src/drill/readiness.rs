@@ -73,9 +73,9 @@ impl Drill {
         })
     }
 
-    /// Returns why a guard aborts the drill, if one does. `began`: the time from which the load counts.
-    pub(super) fn tripped_guard(&self, began: Time, now: Time) -> Option<String> {
-        guard::tripped(&self.options.guards, &self.monitor, began, now).or_else(|| {
+    /// Returns why a guard aborts the drill, if one does. `counts_from`: the time from which the load counts.
+    pub(super) fn tripped_guard(&self, counts_from: Time, now: Time) -> Option<String> {
+        guard::tripped(&self.options.guards, &self.monitor, counts_from, now).or_else(|| {
             let startup = self.options.steady.wait;
             let mut guards = self.options.probe_guards.iter();
             guards.find_map(|g| self.samples.with(&g.limits.name, |s| g.tripped(s, now, startup)))

@@ -5,19 +5,25 @@
 //! always with the latest condition. Changes may therefore overlap in any order; a change that had to wait may find
 //! its work already done.
 //!
+//! Applying and proving are two steps: a link is cut at both ends, and can be measured only after both have changed. The
+//! fault starts when the last node has changed. The record has the whole interval from `issued` to `effective`, and
+//! reports give its length as the resolution of their figures. If another change interferes with a proof, the reconciler
+//! measures again. It also runs the user's own fault commands, because they are the same on every target.
+//!
 //! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::journal::{Journal, Undo};
+use crate::error::{ApplyError, JournalError};
+use crate::journal::{Journal, Undo};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_check::history::{Change, Evidence};
 use firedrill_check::inventory::{Inventory, NodeId};
@@ -31,15 +37,15 @@ const PROOFS_MAX: u32 = 5;
 /// Timeout of a measurement, so that an unresponsive target does not block the drill.
 const PROOF_LIMIT: Duration = Duration::from_secs(60);
 /// How long a node may take to accept connections again after a custom fault is healed.
-const LISTENS_AGAIN: Duration = Duration::from_secs(10);
+const RESTART_LIMIT: Duration = Duration::from_secs(10);
 /// Pause between two measurements during this time.
-const PROVE_AGAIN: Duration = Duration::from_millis(100);
+const PROOF_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a custom fault's heal waits for the `prove` command to report whether the fault is still active.
-const LAST_PROOF: Duration = Duration::from_secs(5);
+const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
 
 /// The nodes on which custom faults are active or being healed, by the faults' IDs. Their commands may stop the
 /// nodes. An empty list stands for all nodes.
-pub type Commanded = Arc<Mutex<BTreeMap<u32, Vec<NodeId>>>>;
+pub type CommandTargets = Arc<Mutex<BTreeMap<u32, Vec<NodeId>>>>;
 
 /// Applies conditions to nodes.
 pub struct Reconciler {
@@ -51,7 +57,7 @@ pub struct Reconciler {
     /// Environment of the `prove` and `heal` commands: their processes are not marked.
     unmarked: CommandEnv,
     active: Mutex<BTreeMap<u32, Effect>>,
-    pub commanded: Commanded,
+    pub command_targets: CommandTargets,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
     /// change meanwhile.
     generation: AtomicU64,
@@ -93,7 +99,7 @@ impl Reconciler {
         let (active, generation) = (Mutex::default(), AtomicU64::new(0));
         let unmarked = CommandEnv { guard, ..Default::default() };
         let marked = CommandEnv { run: Some(run), ..unmarked.clone() };
-        let commanded = Commanded::default();
+        let command_targets = CommandTargets::default();
         Reconciler {
             target,
             clock,
@@ -101,33 +107,33 @@ impl Reconciler {
             marked,
             unmarked,
             active,
-            commanded,
+            command_targets,
             generation,
             nodes,
         }
     }
 
-    fn commanded(&self) -> std::sync::MutexGuard<'_, BTreeMap<u32, Vec<NodeId>>> {
-        self.commanded.lock().unwrap_or_else(|p| p.into_inner())
+    fn command_targets(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Vec<NodeId>>> {
+        self.command_targets.lock()
     }
 
-    fn active(&self) -> std::sync::MutexGuard<'_, BTreeMap<u32, Effect>> {
-        self.active.lock().unwrap_or_else(|p| p.into_inner())
+    fn active(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Effect>> {
+        self.active.lock()
     }
 
     /// The combined condition of all active faults on a node, except for those that it `refused`.
     fn condition(&self, node: &NodeId, refused: &BTreeSet<u32>) -> Condition {
         let active = self.active();
         let accepted = active.iter().filter(|(id, _)| !refused.contains(id));
-        let mine = accepted.filter_map(|(_, e)| e.conditions.get(node)).cloned();
-        mine.fold(Condition::default(), Condition::join)
+        let conditions = accepted.filter_map(|(_, e)| e.conditions.get(node)).cloned();
+        conditions.fold(Condition::default(), Condition::join)
     }
 
     /// Injects a fault and measures its effect.
     pub async fn inject(&self, id: u32, effect: Effect) -> Change {
         let nodes: Vec<NodeId> = effect.conditions.keys().cloned().collect();
         if effect.conditions.values().any(|condition| !condition.commands.is_empty()) {
-            self.commanded().insert(id, effect.victims.clone());
+            self.command_targets().insert(id, effect.victims.clone());
         }
         self.active().insert(id, effect);
         self.change(&nodes, Some(id)).await
@@ -152,12 +158,12 @@ impl Reconciler {
         let effect = self.active().remove(&id);
         let nodes: Vec<NodeId> = effect.iter().flat_map(|e| e.conditions.keys().cloned()).collect();
         let change = self.change(&nodes, None).await;
-        self.commanded().remove(&id);
+        self.command_targets().remove(&id);
         change
     }
 
     /// The IDs of the active faults.
-    pub fn in_effect(&self) -> BTreeSet<u32> {
+    pub fn active_faults(&self) -> BTreeSet<u32> {
         self.active().keys().copied().collect()
     }
 
@@ -168,7 +174,8 @@ impl Reconciler {
         let applied = join_all(nodes.iter().map(|node| self.apply(node, injected))).await;
         let effective = self.clock.now();
         self.generation.fetch_add(1, Ordering::SeqCst);
-        let failed: Vec<String> = applied.into_iter().filter_map(Result::err).collect();
+        let failed: Vec<String> =
+            applied.into_iter().filter_map(Result::err).map(|e| e.to_string()).collect();
         let (mut evidence, mut unproven, mut lapses) = (vec![], None, vec![]);
         for _ in 0..PROOFS_MAX {
             let before = self.generation.load(Ordering::SeqCst);
@@ -185,21 +192,21 @@ impl Reconciler {
         Change { issued, effective, measured: self.clock.now(), evidence, unproven }
     }
 
-    async fn apply(&self, node: &NodeId, injected: Option<u32>) -> Result<(), String> {
+    async fn apply(&self, node: &NodeId, injected: Option<u32>) -> Result<(), ApplyError> {
         let Some(state) = self.nodes.get(node) else {
-            return Err(format!("unknown node {node}"));
+            return Err(ApplyError::UnknownNode(node.clone()));
         };
         let mut applied = state.lock().await;
-        let wanted = self.condition(node, &applied.refused);
-        if applied.condition == wanted && !applied.failed {
+        let desired = self.condition(node, &applied.refused);
+        if applied.condition == desired && !applied.failed {
             return Ok(());
         }
-        let commands = self.apply_commands(&mut applied, &wanted).await;
-        let target = self.apply_target(node, &mut applied, &wanted).await;
+        let commands = self.apply_commands(&mut applied, &desired).await;
+        let target = self.apply_target(node, &mut applied, &desired).await;
         applied.failed = target.is_err() || commands.is_err();
         match applied.failed {
             true => applied.refused.extend(injected),
-            false => applied.condition = wanted,
+            false => applied.condition = desired,
         }
         target.and(commands)
     }
@@ -209,23 +216,23 @@ impl Reconciler {
     async fn apply_target(
         &self,
         node: &NodeId,
-        at: &mut Applied,
-        wanted: &Condition,
-    ) -> Result<(), String> {
-        let restores = self.target.restores(node, wanted).await;
+        applied: &mut Applied,
+        desired: &Condition,
+    ) -> Result<(), ApplyError> {
+        let restores = self.target.restores(node, desired).await;
         for new in &restores {
-            if !at.restores.contains_key(new) {
+            if !applied.restores.contains_key(new) {
                 let id = self.journaled(|j| j.before(new.clone().into()))?;
-                at.restores.insert(new.clone(), id);
+                applied.restores.insert(new.clone(), id);
             }
         }
-        self.target.apply(node, wanted).await.map_err(|e| e.to_string())?;
-        let (open, gone) = std::mem::take(&mut at.restores)
+        self.target.apply(node, desired).await?;
+        let (open, removed) = std::mem::take(&mut applied.restores)
             .into_iter()
             .partition(|(restore, _)| restores.contains(restore));
-        at.restores = open;
-        let gone: BTreeMap<Restore, Option<u32>> = gone;
-        for id in gone.into_values().flatten() {
+        applied.restores = open;
+        let removed: BTreeMap<Restore, Option<u32>> = removed;
+        for id in removed.into_values().flatten() {
             self.journaled(|j| j.done(id).map(|()| 0))?;
         }
         Ok(())
@@ -233,38 +240,45 @@ impl Reconciler {
 
     /// Runs the `inject` commands of new custom faults and the `heal` commands of removed ones. The journal contains
     /// a fault's `heal` command before `inject` runs.
-    async fn apply_commands(&self, at: &mut Applied, wanted: &Condition) -> Result<(), String> {
+    async fn apply_commands(
+        &self,
+        applied: &mut Applied,
+        desired: &Condition,
+    ) -> Result<(), ApplyError> {
         let mut failures = vec![];
-        let gone: Vec<UserCommand> =
-            at.commands.keys().filter(|c| !wanted.commands.contains(*c)).cloned().collect();
-        for gone in gone {
-            if at.proven.remove(&gone) {
-                let last = command::run(gone.prove.clone(), LAST_PROOF, self.unmarked.clone());
+        let removed: Vec<UserCommand> =
+            applied.commands.keys().filter(|c| !desired.commands.contains(*c)).cloned().collect();
+        for removed in removed {
+            if applied.proven.remove(&removed) {
+                let last =
+                    command::run(removed.prove.clone(), LAST_PROOF_LIMIT, self.unmarked.clone());
                 if let Err(e @ CommandError::Failed { .. }) = last.await {
-                    at.ended_early.push(format!("the fault ended early: before its heal, {e}"));
+                    applied
+                        .ended_early
+                        .push(format!("the fault ended early: before its heal, {e}"));
                 }
             }
-            match self.unmarked(&gone.heal).await {
+            match self.unmarked(&removed.heal).await {
                 Ok(()) => {
-                    if let Some(id) = at.commands.remove(&gone).flatten() {
+                    if let Some(id) = applied.commands.remove(&removed).flatten() {
                         self.journaled(|j| j.done(id).map(|()| 0))?;
                     }
-                    at.healed.push(gone);
+                    applied.healed.push(removed);
                 }
-                Err(e) => failures.push(e.to_string()), // its journal entry is retried later
+                Err(e) => failures.push(e.into()), // its journal entry is retried later
             }
         }
-        for new in &wanted.commands {
-            if at.commands.contains_key(new) {
+        for new in &desired.commands {
+            if applied.commands.contains_key(new) {
                 continue;
             }
             let id = self.journaled(|j| j.before(Undo::Command(new.heal.clone())))?;
-            at.commands.insert(new.clone(), id);
+            applied.commands.insert(new.clone(), id);
             let inject = new.inject.clone();
-            let ran = command::run(inject, command::HEAL_LIMIT, self.marked.clone()).await;
-            failures.extend(ran.err().map(|e| e.to_string()));
+            let result = command::run(inject, command::HEAL_LIMIT, self.marked.clone()).await;
+            failures.extend(result.err().map(Into::into));
         }
-        if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
+        if failures.is_empty() { Ok(()) } else { Err(ApplyError::Commands(failures)) }
     }
 
     async fn unmarked(&self, argv: &[String]) -> Result<(), CommandError> {
@@ -273,9 +287,9 @@ impl Reconciler {
 
     fn journaled(
         &self,
-        write: impl FnOnce(&Journal) -> Result<u32, super::journal::JournalError>,
-    ) -> Result<Option<u32>, String> {
-        self.journal.as_deref().map(write).transpose().map_err(|e| e.to_string())
+        write: impl FnOnce(&Journal) -> Result<u32, JournalError>,
+    ) -> Result<Option<u32>, ApplyError> {
+        Ok(self.journal.as_deref().map(write).transpose()?)
     }
 
     /// `lapses`: the lapses of earlier measurements. New ones are appended.
@@ -286,8 +300,10 @@ impl Reconciler {
     ) -> (Vec<Evidence>, Option<String>) {
         let proofs = join_all(nodes.iter().map(|node| self.prove_one(node))).await;
         let (mut evidence, mut unproven) = (vec![], vec![]);
-        for (node, Proof { measured, unproven: why, lapses: told }) in nodes.iter().zip(proofs) {
-            lapses.extend(told.into_iter().map(|lapse| format!("{node}: {lapse}")));
+        for (node, Proof { measured, unproven: why, lapses: new_lapses }) in
+            nodes.iter().zip(proofs)
+        {
+            lapses.extend(new_lapses.into_iter().map(|lapse| format!("{node}: {lapse}")));
             let of_node = |measured| Evidence { node: node.clone(), measured };
             evidence.extend(measured.into_iter().map(of_node));
             unproven.extend(why.map(|why| format!("{node}: {why}")));
@@ -296,52 +312,53 @@ impl Reconciler {
     }
 
     async fn prove_target(&self, node: &NodeId) -> Proof {
-        let late = || Proof {
+        let timed_out = || Proof {
             measured: vec![],
             lapses: vec![],
             unproven: Some(format!("the measurement did not end within {PROOF_LIMIT:?}")),
         };
-        timeout(PROOF_LIMIT, self.target.prove(node)).await.unwrap_or_else(|_| late())
+        timeout(PROOF_LIMIT, self.target.prove(node)).await.unwrap_or_else(|_| timed_out())
     }
 
     async fn prove_one(&self, node: &NodeId) -> Proof {
         let mut proof = self.prove_target(node).await;
         let Some(state) = self.nodes.get(node) else { return proof };
-        let (condition, in_effect, healed, ended_early) = {
+        let (condition, active, healed, ended_early) = {
             let mut state = state.lock().await;
-            let in_effect: Vec<UserCommand> = state.commands.keys().cloned().collect();
+            let active: Vec<UserCommand> = state.commands.keys().cloned().collect();
             let healed = std::mem::take(&mut state.healed);
-            (state.condition.clone(), in_effect, healed, std::mem::take(&mut state.ended_early))
+            (state.condition.clone(), active, healed, std::mem::take(&mut state.ended_early))
         };
         // A service that the command had stopped may need time to accept connections again.
-        let until = Instant::now() + LISTENS_AGAIN;
+        let until = Instant::now() + RESTART_LIMIT;
         while !healed.is_empty() && proof.unproven.is_some() && Instant::now() < until {
-            sleep(PROVE_AGAIN).await;
+            sleep(PROOF_INTERVAL).await;
             proof = self.prove_target(node).await;
         }
         let Proof { mut measured, unproven: mut why, lapses } = proof;
         measured.extend(ended_early);
-        for own in healed {
-            let shown = command::quote(&own.prove);
-            match self.unmarked(&own.prove).await {
+        for custom in healed {
+            let line = command::quote(&custom.prove);
+            match self.unmarked(&custom.prove).await {
                 Ok(()) => {
-                    why = why.or(Some(format!("`{shown}` reports that the fault is still active")))
+                    why = why.or(Some(format!("`{line}` reports that the fault is still active")))
                 }
-                Err(_) => measured.insert(0, format!("`{shown}` reports that the fault has ended")),
+                Err(_) => measured.insert(0, format!("`{line}` reports that the fault has ended")),
             }
         }
         let nothing_else = Condition { commands: BTreeSet::new(), ..condition }.is_healthy();
-        if !in_effect.is_empty() && nothing_else {
+        if !active.is_empty() && nothing_else {
             // The custom fault may be the reason why the node does not respond. Only its `prove` command decides.
-            let told = why.take();
-            measured.extend(told.filter(|told| !measured.iter().any(|own| told.contains(own))));
+            let reason = why.take();
+            measured
+                .extend(reason.filter(|reason| !measured.iter().any(|text| reason.contains(text))));
         }
-        for own in in_effect {
-            match self.unmarked(&own.prove).await {
+        for custom in active {
+            match self.unmarked(&custom.prove).await {
                 Ok(()) => {
-                    let shown = command::quote(&own.prove);
-                    measured.insert(0, format!("`{shown}` reports that the fault is active"));
-                    state.lock().await.proven.insert(own);
+                    let line = command::quote(&custom.prove);
+                    measured.insert(0, format!("`{line}` reports that the fault is active"));
+                    state.lock().await.proven.insert(custom);
                 }
                 Err(e) => why = why.or(Some(e.to_string())),
             }

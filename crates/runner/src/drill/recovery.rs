@@ -27,9 +27,9 @@ pub(super) fn remaining(
     let open = checks.iter().filter_map(|check| {
         let deadline = deadline(check.from, check.within, spans)?;
         let (origin, left) = (deadline - check.within.0 - MARGIN, deadline.since(now));
-        let is_back = is_back(check, monitor, steady, rate, now)
-            && monitor.is_each_kind_back(origin, now - check.window.0);
-        (!left.is_zero() && !is_back).then_some(left)
+        let has_recovered = has_recovered(check, monitor, steady, rate, now)
+            && monitor.has_each_kind_recovered(origin, now - check.window.0);
+        (!left.is_zero() && !has_recovered).then_some(left)
     });
     open.max()
 }
@@ -43,7 +43,7 @@ fn deadline(from: spec::Since, within: Span, spans: &[&FaultSpan]) -> Option<Tim
     origins.max().map(|origin| origin + within.0 + MARGIN)
 }
 
-fn is_back(
+fn has_recovered(
     check: &spec::Recovery,
     monitor: &Monitor,
     steady: &SteadyState,

@@ -1,7 +1,8 @@
 //! Keeps the samples of the probes during the drill, for guards, the steady state and the end of the observation.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -64,7 +65,7 @@ impl Series {
 
 impl Samples {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Series>> {
-        self.0.lock().unwrap_or_else(|p| p.into_inner())
+        self.0.lock()
     }
 
     /// Reads or changes the samples of a probe.

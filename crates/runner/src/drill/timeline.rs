@@ -9,7 +9,7 @@ use firedrill_scenario::plan::{Binding, Plan, PlannedFault};
 /// The remaining part of the plan.
 pub(super) struct Timeline {
     /// The start of the plan's time. This is when the load began, plus the time that faults have waited.
-    pub began: Time,
+    pub origin: Time,
     /// The time from which the load counts: only the wait before the first fault moves it.
     pub counts_from: Time,
     /// How long the next fault has waited for the system to get ready.
@@ -19,6 +19,14 @@ pub(super) struct Timeline {
     /// Whether the steady state did not hold at the last check.
     pub unsteady: bool,
     pub end: Time,
+    /// All faults by their IDs, including the unplanned ones.
+    pub faults: Vec<PlannedFault>,
+    /// The number of faults in the plan. Higher IDs are those of unplanned faults.
+    planned: usize,
+    /// Whether any injection has started.
+    pub has_injected: bool,
+    /// The faults that are healed, or that could not be injected.
+    pub finished: BTreeSet<u32>,
     pub pending: VecDeque<PlannedFault>,
     /// Faults that are due, but wait for another fault to heal.
     pub waiting: Vec<PlannedFault>,
@@ -33,15 +41,19 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    pub fn new(plan: &Plan, began: Time) -> Timeline {
+    pub fn new(plan: &Plan, origin: Time) -> Timeline {
         let last = plan.faults.iter().map(PlannedFault::end).max().unwrap_or_default();
         Timeline {
-            began,
-            counts_from: began,
+            origin,
+            counts_from: origin,
             waited: Duration::ZERO,
             postponed: None,
             unsteady: false,
-            end: began + plan.load,
+            end: origin + plan.load,
+            faults: plan.faults.clone(),
+            planned: plan.faults.len(),
+            has_injected: false,
+            finished: BTreeSet::new(),
             pending: plan.faults.iter().cloned().collect(),
             waiting: vec![],
             heals: BTreeSet::new(),
@@ -59,14 +71,14 @@ impl Timeline {
     }
 
     pub fn next(&self) -> Option<Time> {
-        let injection = self.pending.front().map(|f| self.began + f.at);
+        let injection = self.pending.front().map(|f| self.origin + f.at);
         let heal = self.heals.first().map(|(at, _)| *at);
         injection.into_iter().chain(heal).min()
     }
 
     /// When the fault may be injected, if it follows another one. `None`: the other one is not healed yet.
     pub fn turn(&self, fault: &PlannedFault) -> Option<Time> {
-        let planned = self.began + fault.at;
+        let planned = self.origin + fault.at;
         let Some(before) = fault.after.and_then(|id| self.spans.get(&id)) else {
             return Some(planned);
         };
@@ -97,18 +109,67 @@ impl Timeline {
             None => self.waiting.push(fault),
             Some(at) => {
                 // The fault no longer depends on another one.
-                (fault.at, fault.after) = (at.since(self.began), None);
+                (fault.at, fault.after) = (at.since(self.origin), None);
                 let place = self.pending.partition_point(|other| other.at <= fault.at);
                 self.pending.insert(place, fault);
             }
         }
     }
 
-    /// Moves all faults that have not started, and the end.
-    pub fn put_off(&mut self, by: Duration) {
+    /// Moves all faults that have not started, and the end, because the system is not ready.
+    pub fn postpone(&mut self, by: Duration) {
         self.waited += by;
-        self.began = self.began + by;
+        self.shift(by);
+    }
+
+    /// Moves all faults that have not started, and the end.
+    pub fn shift(&mut self, by: Duration) {
+        self.origin = self.origin + by;
         self.end = self.end + by;
+    }
+
+    /// The faults that are active or still to come, with the times in the plan that are expected now.
+    pub fn remaining(&self, now: Time) -> Vec<PlannedFault> {
+        let now = now.since(self.origin);
+        let expected = |fault: &PlannedFault| {
+            let mut queued = self.pending.iter().chain(&self.waiting);
+            if let Some(queued) = queued.find(|queued| queued.id == fault.id) {
+                return PlannedFault { at: queued.at.max(now), ..queued.clone() };
+            }
+            let injected = self.spans.get(&fault.id).and_then(|span| span.injected.as_ref());
+            let start = injected.map_or(now, |change| change.effective.since(self.origin));
+            // A fault whose heal is late or in progress is still active.
+            let length = (start + fault.length).saturating_sub(now).max(Duration::from_nanos(1));
+            PlannedFault { at: now, length, ..fault.clone() }
+        };
+        self.faults
+            .iter()
+            .filter(|fault| !self.finished.contains(&fault.id))
+            .map(expected)
+            .collect()
+    }
+
+    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. `recover`: that
+    /// time, if the plan has no faults.
+    pub fn add_unplanned(&mut self, fault: PlannedFault, recover: Duration) {
+        if self.faults.is_empty() {
+            self.rest = recover;
+        }
+        self.end = self.end.max(self.origin + fault.end() + self.rest);
+        self.spans.insert(fault.id, planned_span(&fault));
+        self.faults.push(fault.clone());
+        let place = self.pending.partition_point(|other| other.at <= fault.at);
+        self.pending.insert(place, fault);
+    }
+
+    /// Whether an unplanned fault should have ended before this one, but has not. The blast radius was not checked for
+    /// both together.
+    pub fn waits_for_unplanned(&self, fault: &PlannedFault) -> bool {
+        let is_queued = |id| self.pending.iter().chain(&self.waiting).any(|other| other.id == id);
+        let mut unplanned = self.faults.iter().skip(self.planned);
+        unplanned.any(|other| {
+            other.end() <= fault.at && !self.finished.contains(&other.id) && !is_queued(other.id)
+        })
     }
 }
 
@@ -173,6 +234,36 @@ mod tests {
         // Once rescheduled, the fault is not postponed again.
         let fault = timeline.pending.pop_front().unwrap();
         assert_eq!(timeline.turn(&fault), Some(second(133)));
+    }
+
+    #[test]
+    fn fault_with_a_late_heal_counts_as_active() {
+        let mut timeline = timeline();
+        timeline.spans.get_mut(&0).unwrap().injected = Some(changed(106));
+        let times = |timeline: &Timeline, now| -> Vec<(u128, u128)> {
+            let faults = timeline.remaining(second(now));
+            faults.iter().map(|fault| (fault.at.as_nanos(), fault.end().as_nanos())).collect()
+        };
+        let s = 1_000_000_000;
+        assert_eq!(times(&timeline, 107), [(7 * s, 8 * s), (10 * s, 12 * s)]);
+        assert_eq!(times(&timeline, 111), [(11 * s, 11 * s + 1), (11 * s, 13 * s)]);
+        timeline.finished.insert(0);
+        assert_eq!(times(&timeline, 111), [(11 * s, 13 * s)]);
+    }
+
+    #[test]
+    fn unplanned_fault_holds_later_ones_back_and_extends_the_load() {
+        let mut timeline = timeline();
+        let unplanned =
+            |id, at| PlannedFault { id, at: Duration::from_secs(at), ..timeline.faults[0].clone() };
+        let (early, late) = (unplanned(2, 7), unplanned(3, 19));
+        timeline.add_unplanned(early, Duration::ZERO);
+        assert_eq!((timeline.pending.pop_front().unwrap().id, timeline.end), (2, second(120)));
+        assert!(timeline.waits_for_unplanned(&timeline.pending[0]));
+        timeline.finished.insert(2);
+        assert!(!timeline.waits_for_unplanned(&timeline.pending[0]));
+        timeline.add_unplanned(late, Duration::ZERO);
+        assert_eq!(timeline.end, second(129));
     }
 
     #[test]

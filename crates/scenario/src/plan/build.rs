@@ -63,6 +63,41 @@ pub fn build(
     })
 }
 
+/// Plans one more fault, which has no line in the scenario, next to `others`.
+pub(super) fn add_fault(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    seed: u64,
+    cannot: &Cannot,
+    others: &[PlannedFault],
+    (spec, id, at, length): (&Spec, u32, Duration, Duration),
+) -> Result<Vec<PlannedFault>, Diagnostic> {
+    let mut builder = Builder::new(scenario, inventory, seed, cannot);
+    for other in others {
+        let effects = other.possible_effects(inventory);
+        builder.footprints.push(footprint(other, &effects));
+        let (fault, conditions) = (other.clone(), joined(&effects));
+        builder.planned.push(Planned { order: (0, 0), fault, is_turn: false, conditions });
+    }
+    let (spec, order) = (&At::nowhere(spec.clone()), (scenario.faults.len(), id as usize));
+    builder.occurrence(Occurrence { order, at, length, spec, line: 0, drawn: false });
+    match builder.found.into_iter().next() {
+        Some((_, error)) => Err(error),
+        None => Ok(builder.planned.drain(others.len()..).map(|planned| planned.fault).collect()),
+    }
+}
+
+fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
+    // Leaders that lead to the same nodes count once.
+    let victims: BTreeSet<BTreeSet<_>> =
+        effects.iter().map(|effect| effect.victims.iter().cloned().collect()).collect();
+    let what = match fault.line {
+        0 => format!("{} (unplanned)", fault.what()),
+        line => format!("{} (line {line})", fault.what()),
+    };
+    Footprint { at: fault.at, end: fault.end(), victims: victims.into_iter().collect(), what }
+}
+
 /// The combined condition of each node over all possible effects.
 fn joined(effects: &[Effect]) -> BTreeMap<NodeId, Condition> {
     let mut all: BTreeMap<NodeId, Condition> = BTreeMap::new();
@@ -319,12 +354,7 @@ impl<'a> Builder<'a> {
             Err(error) => return self.refuse_fault(spec, error),
         };
         let conditions = joined(&effects);
-        // Leaders that lead to the same nodes count once.
-        let victims: BTreeSet<BTreeSet<_>> =
-            effects.into_iter().map(|effect| effect.victims.into_iter().collect()).collect();
-        let victims = victims.into_iter().collect();
-        let what = format!("{} (line {line})", planned.what());
-        let footprint = Footprint { at, end: planned.end(), victims, what };
+        let footprint = footprint(&planned, &effects);
         let limits = &self.scenario.blast_radius;
         if let Some(excess) = excess(&footprint, &self.footprints, limits, self.inventory) {
             if occurrence.drawn {

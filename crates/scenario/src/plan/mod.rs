@@ -4,6 +4,7 @@
 //! adding a step to the end does not change the others. Choices that depend on the leader stay open as
 //! [`Binding::Late`] until [`PlannedFault::bind`] resolves them during the drill.
 
+mod admit;
 mod blast;
 mod build;
 mod conceivable;
@@ -17,6 +18,7 @@ use crate::fault::{Draw, Effect, Scene, Spec};
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::Condition;
 
+pub use admit::{NotAdmitted, Unplanned, admit};
 pub use build::{Cannot, FAULTS_MAX, build};
 pub use conceivable::{Conceivable, conceivable};
 
@@ -47,7 +49,7 @@ pub struct PlannedFault {
     pub id: u32,
     /// The fault's name in the catalogue.
     pub fault: String,
-    /// Its line in the scenario, from 1.
+    /// Its line in the scenario, from 1. 0 if it was admitted during the drill.
     pub line: u32,
     /// Injection time, relative to the beginning of the load.
     pub at: Duration,
@@ -124,6 +126,16 @@ impl Written {
 pub struct BindError(pub String);
 
 impl PlannedFault {
+    /// Its effect, or one for each node that may be the leader.
+    fn possible_effects(&self, inventory: &Inventory) -> Vec<Effect> {
+        match &self.effect {
+            Binding::Known(effect) => vec![effect.clone()],
+            Binding::Late { .. } => {
+                inventory.ids().flat_map(|leader| self.bind(inventory, Some(leader))).collect()
+            }
+        }
+    }
+
     /// Determines the effect with the current leader and zones. Deterministic: the same plan, inventory and leader
     /// always give the same effect.
     pub fn bind(
@@ -187,20 +199,10 @@ impl Plan {
     /// The combined condition of each node over the whole drill and all possible leaders. Targets use it to prepare.
     pub fn upcoming(&self) -> BTreeMap<NodeId, Condition> {
         let mut all: BTreeMap<NodeId, Condition> = BTreeMap::new();
-        let mut add = |effect: Effect| {
+        for effect in self.faults.iter().flat_map(|fault| fault.possible_effects(&self.inventory)) {
             for (node, condition) in effect.conditions {
                 let known = all.remove(&node).unwrap_or_default();
                 all.insert(node, known.join(condition));
-            }
-        };
-        for fault in &self.faults {
-            match &fault.effect {
-                Binding::Known(effect) => add(effect.clone()),
-                Binding::Late { .. } => {
-                    let leaders = self.inventory.ids();
-                    let bound = leaders.map(|leader| fault.bind(&self.inventory, Some(leader)));
-                    bound.flatten().for_each(&mut add);
-                }
             }
         }
         all

@@ -1,16 +1,19 @@
 //! Finds out which nodes are members of the system.
+//! Only a node that identifies itself is a member, so a proxy is never the leader.
 //!
 //! Invariant: the result does not change after the first fault has begun. A member that a fault removes stays a member.
 
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use firedrill_check::history::file::Writer;
-use firedrill_check::history::{Members, Membership, NodeEvent, Time};
+use crate::events::Bus;
+use firedrill_check::history::{Members, Membership, NodeEvent};
 use firedrill_check::inventory::NodeId;
+use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_workload::client::Driver;
 
@@ -27,7 +30,7 @@ pub(in crate::drill) struct Roster {
 
 impl Roster {
     fn members(&self) -> MutexGuard<'_, Option<Members>> {
-        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+        self.members.lock()
     }
 
     /// Asks the nodes once, and returns a task that continues to ask them until [`Roster::freeze`].
@@ -71,15 +74,21 @@ impl Roster {
     /// Returns the nodes that have identified themselves as replicas. `None`: the client cannot tell.
     pub fn replicas(&self) -> Option<Vec<NodeId>> {
         let members = self.members().clone()?.into_iter();
-        Some(members.filter(|(_, own)| *own == Membership::Replica).map(|(node, _)| node).collect())
+        Some(
+            members
+                .filter(|(_, membership)| *membership == Membership::Replica)
+                .map(|(node, _)| node)
+                .collect(),
+        )
     }
 
     /// Records the nodes that are not replicas.
-    pub fn record(&self, writer: &Writer, at: Time) {
+    pub fn record(&self, bus: &Bus) {
+        let at = bus.clock.now();
         self.freeze();
         for (node, membership) in self.members().iter().flatten() {
             if let Some(kind) = membership.event(at) {
-                writer.node(&NodeEvent { at, node: node.clone(), kind });
+                bus.emit_at(at, EventKind::MemberState(NodeEvent { at, node: node.clone(), kind }));
             }
         }
     }

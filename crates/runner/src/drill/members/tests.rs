@@ -3,23 +3,20 @@
 use std::sync::Mutex;
 
 use futures::future::BoxFuture;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::*;
 use firedrill_check::history::file;
-use firedrill_check::history::{Call, Header, Outcome, Process, WorkloadFacts};
-use firedrill_check::inventory::{Inventory, Node};
-use firedrill_check::quantity::{Rate, Span};
+use firedrill_check::history::{Call, Outcome, Process};
 use firedrill_workload::client::{Client, ClientError};
 
 /// The state of all members, each starting at a time in milliseconds. `None`: the client does not support the query.
 type Script = Vec<(u64, Option<Vec<(NodeId, Standing)>>)>;
 
 struct Scripted {
-    began: Instant,
+    started_at: Instant,
     script: Mutex<Script>,
-    asked: Mutex<u32>,
+    polls: Mutex<u32>,
 }
 
 impl Driver for Scripted {
@@ -37,42 +34,16 @@ impl Driver for Scripted {
     }
     fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
         Box::pin(async {
-            *self.asked.lock().unwrap() += 1;
+            *self.polls.lock().unwrap() += 1;
             sleep(Duration::from_millis(100)).await;
-            let now = self.began.elapsed().as_millis() as u64;
+            let now = self.started_at.elapsed().as_millis() as u64;
             let script = self.script.lock().unwrap();
-            script.iter().rfind(|(from, _)| *from <= now).and_then(|(_, said)| said.clone())
+            script.iter().rfind(|(from, _)| *from <= now).and_then(|(_, states)| states.clone())
         })
     }
 }
 
-fn header() -> Header {
-    let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Default::default() };
-    let workload = WorkloadFacts {
-        client: "scripted".into(),
-        model: "register".into(),
-        workers: 1,
-        rate: Rate::per_second_of(1.0).unwrap(),
-        keys: 1,
-        timeout: Span::secs(1),
-    };
-    Header {
-        run: "watch".into(),
-        scenario: "watch".into(),
-        file: "watch.yaml".into(),
-        config: None,
-        labels: Default::default(),
-        seed: 1,
-        plan_digest: "0".into(),
-        target: "local".into(),
-        version: "0".into(),
-        began: "2026-11-23T00:00:00Z".into(),
-        inventory: Inventory::new(["n1", "n2"].map(node).to_vec()),
-        workload,
-    }
-}
-
-fn says(n1: Standing, n2: Standing) -> Option<Vec<(NodeId, Standing)>> {
+fn states_of(n1: Standing, n2: Standing) -> Option<Vec<(NodeId, Standing)>> {
     Some(vec![("n1".into(), n1), ("n2".into(), n2)])
 }
 
@@ -82,20 +53,19 @@ fn behind(entries: u32) -> Standing {
 
 /// Polls until the members have recovered after `healed`, or until `limit` (both in ms). Returns the records, the
 /// time waited in ms, and the number of polls.
-async fn watched(script: Script, healed: u64, limit: u64) -> (Vec<String>, u64, u32) {
+async fn watch_members(script: Script, healed: u64, limit: u64) -> (Vec<String>, u64, u32) {
     let ms = |ms: u64| Time(ms * 1_000_000);
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.jsonl");
-    let writer = Arc::new(Writer::create(&path, &header()).unwrap());
-    let (events, _) = mpsc::unbounded_channel();
-    let (clock, began) = (Clock::start(), Instant::now());
-    let driver = Arc::new(Scripted { began, script: script.into(), asked: Mutex::new(0) });
+    let bus = Arc::new(crate::events::tests::bus(folder.path(), vec![]));
+    let started_at = Instant::now();
+    let driver = Arc::new(Scripted { started_at, script: script.into(), polls: Mutex::new(0) });
     let nodes = vec!["n1".into(), "n2".into(), "proxy".into()];
     let roster = Arc::new(Roster::default());
     roster.update(Some([("proxy".into(), Membership::Outsider)].into()));
-    let mut watch = Watch::begin(nodes, roster, driver.clone(), Told { writer, events, clock });
-    watch.back(ms(healed), ms(limit)).await;
-    let waited = began.elapsed().as_millis() as u64;
+    let mut watch = Watch::start(nodes, roster, driver.clone(), bus);
+    watch.wait_for_recovery(ms(healed), ms(limit)).await;
+    let waited = started_at.elapsed().as_millis() as u64;
     watch.end().await;
     let written = file::read(&path).unwrap().nodes.into_iter().map(|event| match event.kind {
         NodeEventKind::Stands { standing, after } => {
@@ -104,20 +74,20 @@ async fn watched(script: Script, healed: u64, limit: u64) -> (Vec<String>, u64, 
         }
         other => panic!("{other:?}"),
     });
-    let asked = *driver.asked.lock().unwrap();
-    (written.collect(), waited, asked)
+    let polls = *driver.polls.lock().unwrap();
+    (written.collect(), waited, polls)
 }
 
 #[tokio::test(start_paused = true)]
 async fn changes_and_final_states_are_recorded() {
     let full = || Standing::Full;
     let script = vec![
-        (0, says(full(), full())),
-        (1_000, says(behind(9), full())),
-        (1_500, says(behind(4), full())),
-        (2_000, says(full(), full())),
+        (0, states_of(full(), full())),
+        (1_000, states_of(behind(9), full())),
+        (1_500, states_of(behind(4), full())),
+        (2_000, states_of(full(), full())),
     ];
-    let (written, waited, _) = watched(script, 1_200, 60_000).await;
+    let (written, waited, _) = watch_members(script, 1_200, 60_000).await;
     let expected = [
         "0..100 n1 full",
         "0..100 n2 full",
@@ -134,22 +104,22 @@ async fn changes_and_final_states_are_recorded() {
 async fn absent_member_is_polled_until_after_the_limit() {
     let gone = Standing::Absent("no connection".into());
     let (written, waited, _) =
-        watched(vec![(0, says(Standing::Full, gone.clone()))], 0, 2_000).await;
+        watch_members(vec![(0, states_of(Standing::Full, gone.clone()))], 0, 2_000).await;
     assert_eq!(waited, 2_500);
     assert_eq!(written.last().unwrap(), "1800..2500 n2 absent: no connection");
 }
 
 #[tokio::test(start_paused = true)]
 async fn recovery_requires_a_poll_after_the_heal() {
-    let full = || says(Standing::Full, Standing::Full);
-    let (_, waited, _) = watched(vec![(0, full())], 5_000, 60_000).await;
+    let full = || states_of(Standing::Full, Standing::Full);
+    let (_, waited, _) = watch_members(vec![(0, full())], 5_000, 60_000).await;
     assert_eq!(waited, 5_500, "the first ask that began after the heal");
 }
 
 #[tokio::test(start_paused = true)]
 async fn unsupported_query_is_not_repeated() {
-    let (written, waited, asked) = watched(vec![(0, None)], 60_000, 120_000).await;
-    assert_eq!((waited, asked), (100, 1));
+    let (written, waited, polls) = watch_members(vec![(0, None)], 60_000, 120_000).await;
+    assert_eq!((waited, polls), (100, 1));
     let words = "unknown: the client does not support member states";
     let both = ["n1", "n2"].map(|node| format!("0..100 {node} {words}"));
     assert_eq!(written, [both.clone(), both].concat());
@@ -158,7 +128,7 @@ async fn unsupported_query_is_not_repeated() {
 #[tokio::test(start_paused = true)]
 async fn omitted_member_is_unknown() {
     let script = vec![(0, Some(vec![("n1".into(), Standing::Full)]))];
-    let (written, ..) = watched(script, 0, 300).await;
+    let (written, ..) = watch_members(script, 0, 300).await;
     assert!(written.contains(&"0..100 n2 unknown: the client did not report its state".into()));
 }
 

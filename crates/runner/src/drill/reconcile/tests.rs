@@ -34,7 +34,7 @@ impl Target for Partial {
         _: &'a NodeId,
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
-        self.applied.lock().unwrap().push(condition.life);
+        self.applied.lock().push(condition.life);
         let failed = || Err(TargetError::Other("the second half failed".into()));
         let done = if condition.life == Life::Running { Ok(()) } else { failed() };
         async move { done }.boxed()
@@ -68,7 +68,7 @@ async fn partly_injected_fault_is_healed() {
     let injected = own.inject(0, effect(|c| c.life = Life::Paused)).await;
     assert_eq!(injected.unproven.unwrap(), "the second half failed");
     assert_eq!(own.heal(0).await.unproven, None);
-    assert_eq!(*target.applied.lock().unwrap(), [Life::Paused, Life::Running]);
+    assert_eq!(*target.applied.lock(), [Life::Paused, Life::Running]);
 }
 
 #[tokio::test]
@@ -77,7 +77,7 @@ async fn heal_of_another_fault_does_not_apply_a_refused_one() {
     own.inject(0, effect(|c| c.machine.closed = Closed::Machine)).await;
     assert!(own.inject(1, effect(|c| c.life = Life::Paused)).await.unproven.is_some());
     assert_eq!(own.heal(0).await.unproven, None);
-    assert_eq!(*target.applied.lock().unwrap(), [Life::Running, Life::Paused, Life::Running]);
+    assert_eq!(*target.applied.lock(), [Life::Running, Life::Paused, Life::Running]);
 }
 
 #[tokio::test]

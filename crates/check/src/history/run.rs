@@ -1,0 +1,210 @@
+//! A whole run: its [`Record`], and all facts for which the record has no place.
+//!
+//! Programs build and match the record's types, and read `history.jsonl` line by line, so neither can grow. New kinds
+//! of facts go here instead: as a field of [`Run`], and as a line of `run.jsonl`. Readers skip lines that they do not
+//! know.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::file::{self, Filter, HistoryError};
+use super::{Record, Time};
+
+/// The name of the history in a run's folder. After the drill, it ends in `.zst`.
+pub const HISTORY_FILE: &str = "history.jsonl";
+/// The name of the file with the other facts.
+pub const RUN_FILE: &str = "run.jsonl";
+/// The notes of runs that have no [`RUN_FILE`].
+const NOTES_FILE: &str = "notes.json";
+
+/// All that firedrill recorded about a run.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct Run {
+    /// The operations, faults, node events and samples.
+    pub record: Record,
+    /// The stages that the drill reached, each with its start, in order.
+    pub stages: Vec<(Time, Stage)>,
+    /// The commands of `setup` and `teardown`, in order.
+    pub steps: Vec<Step>,
+    /// Remarks that limit what the figures mean.
+    pub notes: Vec<String>,
+}
+
+/// A stage of a drill. It lasts until the next one starts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Stage {
+    /// The commands of `setup` run.
+    Setup,
+    /// The nodes, agents and clients start.
+    Startup,
+    /// The clients work, and faults are injected and healed.
+    Load,
+    /// The drill waits for the members to catch up.
+    CatchUp,
+    /// The clients read all data.
+    FinalReads,
+    /// The clients' data is removed.
+    Cleanup,
+    /// The target is restored.
+    Restore,
+    /// The commands of `teardown` run.
+    Teardown,
+}
+
+/// A command of the scenario.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Step {
+    /// The stage to which it belongs.
+    pub stage: Stage,
+    /// The command line.
+    pub command: String,
+    /// Its start.
+    pub started_at: Time,
+    /// Its end. `None`: it still runs, or the runner died first.
+    pub ended_at: Option<Time>,
+    /// Why it failed, if it did.
+    pub error: Option<String>,
+}
+
+impl Step {
+    /// Creates a step that has just started.
+    pub fn new(stage: Stage, command: String, started_at: Time) -> Step {
+        Step { stage, command, started_at, ended_at: None, error: None }
+    }
+}
+
+/// A line of [`RUN_FILE`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Entry {
+    /// A stage starts.
+    Stage {
+        /// Its start.
+        at: Time,
+        /// The stage.
+        name: Stage,
+    },
+    /// A step starts or ends. The line for its end replaces the one for its start.
+    Step(Step),
+    /// A note.
+    Note(String),
+}
+
+impl From<Record> for Run {
+    fn from(record: Record) -> Run {
+        Run { record, stages: vec![], steps: vec![], notes: vec![] }
+    }
+}
+
+impl Run {
+    /// Reads a history, and the other facts from the same folder. Runs of earlier releases have only the history.
+    pub fn read(history: &Path) -> Result<Run, HistoryError> {
+        let mut run = Run::from(file::read(history)?);
+        let path = history.with_file_name(RUN_FILE);
+        match fs::read(&path) {
+            Ok(text) => {
+                let lines = text.split(|byte| *byte == b'\n');
+                lines.filter_map(|line| serde_json::from_slice(line).ok()).for_each(|e| run.add(e));
+            }
+            Err(e) if e.kind() == io::ErrorKind::NotFound => {
+                let notes = fs::read(history.with_file_name(NOTES_FILE)).unwrap_or_default();
+                run.notes = serde_json::from_slice(&notes).unwrap_or_default();
+            }
+            Err(source) => return Err(HistoryError::Io { path, source }),
+        }
+        Ok(run)
+    }
+
+    fn add(&mut self, entry: Entry) {
+        match entry {
+            Entry::Stage { at, name } => self.stages.push((at, name)),
+            Entry::Step(step) => {
+                self.steps.pop_if(|last| last.started_at == step.started_at);
+                self.steps.push(step);
+            }
+            Entry::Note(note) => self.notes.push(note),
+        }
+    }
+}
+
+/// Returns the history in a run's folder. It is compressed, unless the runner died first.
+pub fn find_history(folder: &Path) -> Option<PathBuf> {
+    let compressed = folder.join(format!("{HISTORY_FILE}.zst"));
+    [compressed, folder.join(HISTORY_FILE)].into_iter().find(|path| path.exists())
+}
+
+/// Appends to [`RUN_FILE`], each line with one system call.
+#[derive(Debug)]
+pub struct Writer {
+    path: PathBuf,
+    file: File,
+    filter: Filter,
+}
+
+impl Writer {
+    /// Creates the file in a run's folder, readable only by its owner. Fails if it exists.
+    pub fn create(folder: &Path, filter: Filter) -> Result<Writer, HistoryError> {
+        let path = folder.join(RUN_FILE);
+        match File::options().append(true).create_new(true).mode(0o600).open(&path) {
+            Ok(file) => Ok(Writer { path, file, filter }),
+            Err(source) => Err(HistoryError::Io { path, source }),
+        }
+    }
+
+    /// Appends a line.
+    pub fn write(&mut self, entry: &Entry) -> Result<(), HistoryError> {
+        let written = serde_json::to_vec(entry).map_err(io::Error::from).and_then(|mut line| {
+            line.push(b'\n');
+            self.file.write_all(&(self.filter)(&line))
+        });
+        written.map_err(|source| HistoryError::Io { path: self.path.clone(), source })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn history(folder: &Path) -> PathBuf {
+        let path = folder.join(HISTORY_FILE);
+        let record = Record::of_operations("register", vec![]);
+        file::write_lines(&record, &mut File::create(&path).unwrap()).unwrap();
+        path
+    }
+
+    #[test]
+    fn unknown_and_incomplete_lines_are_skipped() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut writer = Writer::create(folder.path(), |line| line.into()).unwrap();
+        let first = Step::new(Stage::Setup, "a".into(), Time(1));
+        let ended = Step { ended_at: Some(Time(2)), ..first.clone() };
+        let running = Step::new(Stage::Setup, "b".into(), Time(3));
+        writer.write(&Entry::Stage { at: Time(0), name: Stage::Setup }).unwrap();
+        writer.file.write_all(b"{\"delivery\": 1}\n").unwrap();
+        for step in [&first, &ended, &running] {
+            writer.write(&Entry::Step(step.clone())).unwrap();
+        }
+        writer.file.write_all(b"{\"note\": \"cut o").unwrap();
+        let run = Run::read(&history(folder.path())).unwrap();
+        assert_eq!(run.stages, [(Time(0), Stage::Setup)]);
+        assert_eq!((run.steps, run.notes), (vec![ended, running], vec![]));
+    }
+
+    #[test]
+    fn older_runs_keep_their_notes() {
+        let folder = tempfile::tempdir().unwrap();
+        let history = history(folder.path());
+        assert_eq!(Run::read(&history).unwrap().notes, [""; 0]);
+        fs::write(folder.path().join(NOTES_FILE), r#"["a"]"#).unwrap();
+        assert_eq!(Run::read(&history).unwrap().notes, ["a"]);
+    }
+}

@@ -1,0 +1,195 @@
+//! The events of a drill: the only thing that it emits. The record, the terminal, notifications and Kubernetes Events
+//! are all derived from them.
+//!
+//! Texts in events may contain secrets. Pass them through [`crate::secret::scrub`] before they leave the process.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::condition::Condition;
+use firedrill_check::history::file::Invocation;
+use firedrill_check::history::run::{Stage, Step};
+use firedrill_check::history::{
+    End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
+};
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_check::quantity::Ratio;
+
+/// Something that happened during a drill.
+///
+/// [`EventKind::Started`] is the first event and [`EventKind::Ended`] the last. All subscribers see the events in the
+/// same order. That is not always the order of their times, because clients and targets report from many threads.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Event {
+    /// When it happened, on the drill's clock.
+    pub at: Time,
+    /// What happened.
+    pub kind: EventKind,
+}
+
+/// The kinds of events, with their facts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EventKind {
+    /// The drill starts, before its setup.
+    Started(Box<Start>),
+    /// A stage starts.
+    Stage(Stage),
+    /// A command of `setup` or `teardown` starts or ends.
+    Step(Step),
+    /// The nodes are ready. Contains the endpoints for clients.
+    NodesReady(Inventory),
+    /// The load starts. The plan's times count from here.
+    LoadStarted(LoadSpan),
+    /// The load counts from a later time, because the first fault waits for the steady state.
+    LoadMoved(LoadSpan),
+    /// No further operations start. Those in flight may complete.
+    LoadEnded(LoadSpan),
+    /// An operation starts.
+    Invoked {
+        /// Its number, from 0.
+        id: u64,
+        /// The client and its call.
+        invocation: Invocation,
+    },
+    /// An operation returns.
+    Returned {
+        /// Its number.
+        id: u64,
+        /// Its outcome.
+        outcome: Outcome,
+    },
+    /// An operation was due, but no worker was free.
+    Dropped,
+    /// A sample of a probe, or a fact about the probe.
+    Sample(Sample),
+    /// The system is not in its steady state when the first fault is due. The faults wait for it.
+    NotSteadyYet {
+        /// The measurements.
+        steady: Steady,
+        /// The probe that does not meet its limits, if any, and its value.
+        missed: Option<String>,
+        /// Maximum time to wait.
+        wait: Duration,
+    },
+    /// The result of measuring the steady state before the first fault.
+    Steady(Steady),
+    /// A fault that is not in the plan was admitted. It continues like a planned one.
+    Admitted(Box<FaultSpan>),
+    /// A fault is due, but the system is not ready for it. This fault and all later ones wait.
+    Postponed {
+        /// The fault's ID.
+        id: u32,
+        /// The guard or the steady state that it waits for.
+        why: String,
+    },
+    /// A fault is being injected.
+    Injecting {
+        /// The fault's ID.
+        id: u32,
+        /// Description, with the nodes selected at injection time.
+        what: String,
+    },
+    /// A fault was injected, and its effect measured.
+    Injected {
+        /// The fault, with the measurements.
+        fault: Box<FaultSpan>,
+        /// What it requests for each node. `None`: its nodes could not be selected, so nothing was changed.
+        conditions: Option<BTreeMap<NodeId, Condition>>,
+    },
+    /// A fault was healed, and its absence measured.
+    Healed(Box<FaultSpan>),
+    /// The state of a node has changed.
+    Node(NodeEvent),
+    /// The state of a member at the start or the end of the observation. It is evidence, but no change.
+    MemberState(NodeEvent),
+    /// Statistics of the clients' operations, several times per second during the load.
+    Progress(Progress),
+    /// The latest sample of each probe, instead of `Progress` if there is no workload.
+    ProbeProgress {
+        /// Time since the load started.
+        elapsed: Duration,
+        /// The names of the probes, with their samples.
+        latest: Vec<(String, SampleValue)>,
+    },
+    /// The plan is complete, but the system has not recovered yet. The load continues.
+    NotRecoveredYet {
+        /// Maximum time that the `recovery` checks still allow.
+        remaining: Duration,
+    },
+    /// The plan is complete, but checks of probes or alerts need further samples. The load continues.
+    Observing {
+        /// Maximum time that the checks need.
+        remaining: Duration,
+    },
+    /// The drill ends before its plan is complete. Contains the reason.
+    Aborting(String),
+    /// Some members have not recovered yet. The drill waits for them.
+    WaitingForMembers {
+        /// Maximum time to wait.
+        limit: Duration,
+    },
+    /// All faults are healed, and the final reads start.
+    FinalReads {
+        /// The number of reads.
+        reads: usize,
+    },
+    /// The clients' data was removed from a system that outlives the drill, or was not.
+    CleanedUp {
+        /// Where the data is.
+        data: String,
+        /// Why it stays. `None`: it was removed.
+        kept: Option<String>,
+    },
+    /// The drill has ended.
+    Ended(End),
+}
+
+impl EventKind {
+    /// Whether this is an operation or a sample. A drill can have many thousands of them per second.
+    pub fn is_measurement(&self) -> bool {
+        use EventKind::{Dropped, Invoked, Returned, Sample};
+        matches!(self, Invoked { .. } | Returned { .. } | Dropped | Sample(_))
+    }
+}
+
+/// The identity of a drill and its plan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Start {
+    /// The run, its nodes and its workload.
+    pub header: Header,
+    /// Planned duration of the load.
+    pub load: Duration,
+    /// The planned faults in chronological order.
+    pub faults: Vec<FaultSpan>,
+    /// Remarks that limit what the figures mean.
+    pub notes: Vec<String>,
+}
+
+/// Statistics of the clients' operations.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Progress {
+    /// Time since the load started.
+    pub elapsed: Duration,
+    /// Total number of successful operations.
+    pub ok: u64,
+    /// Total number of operations that certainly failed.
+    pub failed: u64,
+    /// Total number of operations with an unknown outcome.
+    pub unknown: u64,
+    /// Total number of operations that were dropped because no worker was free.
+    pub dropped: u64,
+    /// Number of operations currently in flight.
+    pub in_flight: u64,
+    /// Operations that returned during the last second.
+    pub rate: f64,
+    /// Successful operations during the last second, divided by all that ended or were dropped. `None`: there were
+    /// none.
+    pub success: Option<Ratio>,
+    /// Median latency of successful operations during the last second.
+    pub p50: Option<Duration>,
+    /// 99th percentile of the latency during the last second.
+    pub p99: Option<Duration>,
+}

@@ -1,0 +1,305 @@
+//! Creates the Docker target from a scenario.
+
+mod moved_ports;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use crate::{
+    self as docker, Compose, Docker, Moves, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
+};
+use firedrill_agent::control;
+use firedrill_check::inventory::{Inventory, Node, NodeId};
+use firedrill_core::condition::Condition;
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
+use firedrill_target::managed::{ShapingSupport, describe_shaping};
+use firedrill_target::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, display_path, undefined_port,
+};
+use firedrill_target::{PlatformChange, Refused, Target, TargetError, api};
+
+/// Provides the target `docker`.
+#[derive(Debug, Clone, Copy)]
+pub struct DockerProvider;
+
+impl Provider for DockerProvider {
+    fn kind(&self) -> TargetKind {
+        TargetKind::Docker
+    }
+
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
+        };
+        let (file, binary) = (request.file, request.binary);
+        block_on(|| inspect(spec, file, binary))?
+    }
+
+    fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
+        let revert = |change: &&PlatformChange| match change {
+            PlatformChange::Docker(restore) => docker::revert(restore).map_err(TargetError::Other),
+            other => Err(TargetError::NotBuilt(other.kind())),
+        };
+        changes.iter().map(revert).collect()
+    }
+}
+
+/// Works in async code, too: a drill asks the platform when it admits a fault.
+fn block_on<T: Send, F: Future<Output = T>>(
+    work: impl FnOnce() -> F + Send,
+) -> Result<T, TargetError> {
+    api::block_on(work).map_err(TargetError::Other)
+}
+
+/// Finds the nodes of a scenario's containers, including those that Compose has yet to create, and warnings for the
+/// user. Only reads from Compose or the engine.
+async fn inspect(
+    spec: &scenario::Docker,
+    file: &Path,
+    binary: &Path,
+) -> Result<Inspection, Refused> {
+    let compose = compose(spec, file)?;
+    let (which, zones) = (which(spec, compose.as_ref(), "")?, zones(spec));
+    let answer = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &which, &zones);
+    let (nodes, mut notes) = answer.await?;
+    // These notes may explain why a service with a port is not a node.
+    let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
+    let mut keeps_data = true;
+    if let Some(compose) = &compose {
+        notes.extend(compose.notes().await?);
+        keeps_data = compose.writes_to_host().await?;
+    }
+    let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
+    let inventory = Inventory::new(nodes.into_iter().map(node).collect());
+    docker::check_ports(&ports(spec), &inventory)
+        .map_err(|e| Refused { why: e.to_string(), help })?;
+    let platform = Arc::new(DockerPlatform {
+        spec: spec.clone(),
+        file: file.to_path_buf(),
+        binary: binary.to_path_buf(),
+        engine: OnceLock::new(),
+        old: OnceLock::new(),
+        containers: OnceLock::new(),
+    });
+    Ok(Inspection { inventory, platform, notes, keeps_data })
+}
+
+/// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the
+/// file has. The secrets must be resolved.
+fn follow_moved_ports(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+    let scenario::Target::Docker(spec) = prepared.scenario.target.value.clone() else {
+        return Ok(());
+    };
+    if spec.compose.is_none() || !moved_ports::has_addresses(prepared) {
+        return Ok(());
+    }
+    let moves = || {
+        let compose = compose(&spec, Path::new(&prepared.file))?;
+        compose.map_or_else(|| Ok(Moves::default()), |compose| block_on(|| compose.moves())?)
+    };
+    let moves = moves().map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
+    moved_ports::follow(prepared, moves)
+}
+
+/// Queries the engine for the containers that the scenario names.
+fn survey(spec: &scenario::Docker) -> Result<docker::Survey, TargetError> {
+    let which = which(spec, None, "")?;
+    let zones = zones(spec);
+    block_on(|| docker::survey(spec.engine.as_deref(), &which, &zones))?
+}
+
+/// Creates the target of a run, without starting anything.
+fn target(
+    spec: &scenario::Docker,
+    prepared: &Prepared,
+    paths: &RunPaths,
+) -> Result<Arc<dyn Target>, TargetError> {
+    let compose = compose(spec, Path::new(&prepared.file))?;
+    let which = which(spec, compose.as_ref(), &paths.run)?;
+    let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
+    Ok(Arc::new(Docker::new(docker::Options {
+        run: paths.run.clone(),
+        folder: paths.folder.clone(),
+        engine: spec.engine.clone(),
+        compose: compose.map(|compose| (compose, spec.keep)),
+        which,
+        zones: zones(spec),
+        nodes: nodes.collect(),
+        ports: ports(spec),
+        ready_port: spec.ready.port.value.clone(),
+        ready_timeout: spec.ready.timeout.0,
+        stop_timeout: spec.stop_timeout.map(|timeout| timeout.0),
+        lease: prepared.scenario.lease.0,
+        binary: paths.binary.clone(),
+    })))
+}
+
+fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, TargetError> {
+    let Some(files) = compose_files(spec, file) else { return Ok(None) };
+    let mut compose = Compose::of(&files, spec.engine.clone(), spec.services.is_empty())?;
+    compose.profiles = spec.profiles.value.clone();
+    compose.pinned = spec.pinned_ports.clone();
+    Ok(Some(compose))
+}
+
+/// The paths of the Compose files of the scenario in `file`.
+fn compose_files(spec: &scenario::Docker, file: &Path) -> Option<Vec<PathBuf>> {
+    let folder = file.parent().unwrap_or(Path::new(""));
+    Some(spec.compose.as_ref()?.0.iter().map(|name| folder.join(name)).collect())
+}
+
+/// Which containers are nodes. `compose`: the project to create for this run.
+fn which(
+    spec: &scenario::Docker,
+    compose: Option<&Compose>,
+    run: &str,
+) -> Result<Which, TargetError> {
+    let services = spec.services.clone();
+    Ok(match (&spec.selector, &spec.containers, &spec.project, compose) {
+        (Some(labels), ..) => Which::Labels(labels.value.clone()),
+        (_, Some(names), ..) => Which::Names(names.value.clone()),
+        (_, _, Some(project), _) => Which::Project { project: project.value.clone(), services },
+        (.., Some(compose)) if services.is_empty() => {
+            Which::Project { project: project_of(run), services: compose.lasting()? }
+        }
+        _ => Which::Project { project: project_of(run), services },
+    })
+}
+
+/// A valid Compose project name for a run: lower-case letters, digits, `-` and `_`.
+pub fn project_of(run: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+    format!("{PROJECT_PREFIX}{}", run.to_ascii_lowercase().chars().map(plain).collect::<String>())
+}
+
+fn ports(spec: &scenario::Docker) -> BTreeMap<String, PortNumber> {
+    let number = |port: &scenario::ContainerPort| match port {
+        scenario::ContainerPort::Same(number) => PortNumber::Same(*number),
+        scenario::ContainerPort::Of(numbers) => PortNumber::Of(numbers.clone()),
+    };
+    spec.ports.iter().map(|(name, port)| (name.clone(), number(port))).collect()
+}
+
+fn zones(spec: &scenario::Docker) -> Zones {
+    Zones { label: spec.zone_label.clone(), of: spec.zones.clone() }
+}
+
+/// Describes the scenario's engine, and the containers to create there, for the user.
+fn describe(spec: &scenario::Docker, file: &Path) -> String {
+    let engine = block_on(|| docker::described(spec.engine.as_deref()));
+    let engine = engine.unwrap_or_else(|e| format!("({e})"));
+    let compose = compose_files(spec, file).map(|files| {
+        let files: Vec<String> = files.iter().map(|file| display_path(file)).collect();
+        format!("; new containers from {}", files.join(", "))
+    });
+    format!("Docker engine {engine}{}", compose.unwrap_or_default())
+}
+
+/// The faults that containers support. The engine is queried only if a condition requires it, and only once.
+#[derive(Debug)]
+struct DockerPlatform {
+    spec: scenario::Docker,
+    file: PathBuf,
+    binary: PathBuf,
+    /// How the engine's containers can shape links.
+    engine: OnceLock<ShapingSupport>,
+    /// Whether the engine's kernel is old.
+    old: OnceLock<bool>,
+    /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
+    /// containers.
+    containers: OnceLock<Option<Survey>>,
+}
+
+impl DockerPlatform {
+    fn cannot_shape(&self, condition: &Condition) -> Option<String> {
+        // An old kernel may lack more than shaping.
+        let may_lack = || control::is_networked(condition) && self.is_old();
+        if !control::is_shaped(condition) && !may_lack() {
+            return None;
+        }
+        let support =
+            self.engine.get_or_init(|| query_shaping(self.spec.engine.as_deref(), &self.binary));
+        control::cannot_shape(condition, support.as_ref().ok()?)
+    }
+
+    /// Whether the engine's kernel may not support all network faults.
+    fn is_old(&self) -> bool {
+        let ask = || {
+            let kernel = block_on(|| docker::kernel(self.spec.engine.as_deref())).ok()?;
+            Some(control::is_old_kernel(&kernel?))
+        };
+        *self.old.get_or_init(|| ask().unwrap_or_default())
+    }
+
+    /// Surveys the running containers. Containers that a drill creates need no survey.
+    fn survey(&self) -> Option<&Survey> {
+        let ask = || match self.spec.compose {
+            Some(_) => None,
+            None => survey(&self.spec).ok(),
+        };
+        self.containers.get_or_init(ask).as_ref()
+    }
+}
+
+impl Platform for DockerPlatform {
+    fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        undefined_port(self.spec.ports.keys(), condition)
+            .or_else(|| docker::cannot(condition))
+            .or_else(|| self.survey()?.cannot(node, condition))
+            .or_else(|| self.cannot_shape(condition))
+    }
+
+    fn describe(&self) -> String {
+        describe(&self.spec, &self.file)
+    }
+
+    fn create(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+    ) -> Result<Arc<dyn Target>, TargetError> {
+        // Only the prepared scenario has the pinned ports.
+        match &prepared.scenario.target.value {
+            scenario::Target::Docker(spec) => target(spec, prepared, paths),
+            _ => target(&self.spec, prepared, paths),
+        }
+    }
+
+    fn accept(&self, prepared: &mut Prepared, _: bool) -> Result<(), Vec<Diagnostic>> {
+        follow_moved_ports(prepared)
+    }
+
+    fn accept_unplanned(
+        &self,
+        _: &Prepared,
+        conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        if self.spec.compose.is_some() && conditions.values().any(|c| !c.commands.is_empty()) {
+            let why =
+                "a `command` fault may name ports or containers of the running Compose project";
+            return Err(Refused::for_want(why, "add it to `faults`, where planning checks that"));
+        }
+        Ok(())
+    }
+
+    fn notes(&self, plan: &Plan) -> Vec<String> {
+        let upcoming = plan.upcoming();
+        self.survey().map_or_else(Vec::new, |survey| survey.notes(upcoming.iter()))
+    }
+
+    fn shaping(&self) -> Option<String> {
+        self.engine.get().map(describe_shaping)
+    }
+}
+
+/// Cached answers by engine, because each repetition of a scenario is planned separately.
+static SHAPING: Mutex<BTreeMap<Option<String>, ShapingSupport>> = Mutex::new(BTreeMap::new());
+
+fn query_shaping(engine: Option<&str>, binary: &Path) -> ShapingSupport {
+    let query =
+        || block_on(|| docker::shaping(engine, binary)).flatten().map_err(|e| e.to_string());
+    let mut answers = SHAPING.lock().unwrap_or_else(PoisonError::into_inner);
+    answers.entry(engine.map(String::from)).or_insert_with(query).clone()
+}

@@ -1,0 +1,425 @@
+//! Creates the Kubernetes target from a scenario.
+
+mod clients;
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{
+    self as kubernetes, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Survey,
+    Which,
+};
+use clients::ready_port;
+use firedrill_agent::control::{self, is_networked, is_shaped};
+use firedrill_check::inventory::{Inventory, Node, NodeId};
+use firedrill_core::condition::{Closed, Condition, Power};
+use firedrill_core::runtime::Runtime;
+use firedrill_scenario::fault::Argv;
+use firedrill_scenario::{
+    self as scenario, Diagnostic, PodClients, PullPolicy, Scenario, TargetKind, plan,
+};
+use firedrill_target::managed::{ShapingSupport, describe_shaping};
+use firedrill_target::provider::{
+    Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, undefined_port,
+};
+use firedrill_target::restore_kubernetes::RunningDrills;
+use firedrill_target::{PlatformChange, Refused, Target, TargetError};
+
+/// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
+const OBJECT_NAME_MAX: usize = 42;
+
+/// Provides the target `kubernetes`.
+#[derive(Debug, Clone, Copy)]
+pub struct KubernetesProvider;
+
+impl Provider for KubernetesProvider {
+    fn kind(&self) -> TargetKind {
+        TargetKind::Kubernetes
+    }
+
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
+        let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
+            return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
+        };
+        let survey = survey(spec, request.file, request.login)?;
+        let inventory = inventory(&survey);
+        let (spec, file, shaping) = (spec.clone(), request.file.to_path_buf(), BTreeMap::new());
+        let platform = Arc::new(KubernetesPlatform { spec, file, survey, shaping });
+        Ok(Inspection { inventory, platform, notes: vec![], keeps_data: true })
+    }
+
+    fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
+        let restores = changes.iter().map_while(|change| match change {
+            PlatformChange::Kubernetes(restore) => Some(restore),
+            PlatformChange::Docker(_) => None,
+        });
+        let reverted = kubernetes::revert_all(&restores.collect::<Vec<_>>());
+        reverted.into_iter().map(|result| result.map_err(TargetError::Other)).collect()
+    }
+}
+
+/// The survey of a scenario's pods. `None`: it has another target.
+pub fn survey_of(prepared: &Prepared) -> Option<&Survey> {
+    let platform: &dyn Any = prepared.platform.as_ref();
+    platform.downcast_ref::<KubernetesPlatform>().map(|platform| &platform.survey)
+}
+
+/// Checks that the cluster permits the planned faults. With `first`, also checks the permissions for all faults that
+/// any seed could draw.
+fn allow(
+    platform: &KubernetesPlatform,
+    prepared: &mut Prepared,
+    first: bool,
+) -> Result<(), Refused> {
+    let KubernetesPlatform { spec, survey, .. } = platform;
+    survey.cannot_suffer(&prepared.plan.upcoming()).map_or(Ok(()), Err)?;
+    prepared.scenario.client().map_or(Ok(()), |client| clients::has_port(client, spec))?;
+    survey.cannot_start(spec.ready.timeout.0).map_or(Ok(()), Err)?;
+    if first {
+        prepared.notes = ask(&prepared.scenario, spec, survey)?;
+    }
+    Ok(())
+}
+
+/// Runs throwaway pods to find out how the links of the planned nodes can be shaped, and plans again with the result.
+/// Only `firedrill plan` needs this: in a drill, the agents report it before the load starts.
+fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+    prepared.notes.extend(clients::note(prepared));
+    let KubernetesPlatform { spec: pods, survey, .. } = platform;
+    let Prepared { scenario, plan, .. } = &*prepared;
+    if let Some(refused) = survey.cannot_start(Duration::ZERO) {
+        return Err(refused.diagnose(scenario));
+    }
+    let upcoming = plan.upcoming();
+    let old = match upcoming.values().any(is_networked) {
+        true => runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_old_kernels()),
+        false => BTreeSet::new(),
+    };
+    let is_asked = |node: &NodeId, condition: &Condition| {
+        is_shaped(condition) || is_networked(condition) && old.contains(node)
+    };
+    let shaped = upcoming.into_iter().filter(|(node, condition)| is_asked(node, condition));
+    let shaped: BTreeSet<NodeId> = shaped.map(|(node, _)| node).collect();
+    if shaped.is_empty() {
+        return Ok(());
+    }
+    let support = shaping(scenario, pods, survey, &shaped).map_err(|r| r.diagnose(scenario))?;
+    let abilities = KubernetesPlatform { shaping: support, ..platform.clone() };
+    let cannot = |node: &NodeId, condition: &Condition| abilities.cannot(node, condition);
+    let plan = plan::build(scenario, &plan.inventory, plan.seed, &cannot)?;
+    let shaping = abilities.shaping();
+    (prepared.plan, prepared.shaping) = (plan, shaping);
+    Ok(())
+}
+
+fn survey(
+    spec: &scenario::Kubernetes,
+    file: &Path,
+    programs: &dyn LoginPolicy,
+) -> Result<Survey, Refused> {
+    let (which, pods) = (may_log_in(spec, file, programs)?, pods(spec));
+    let (clients, ports) = (clients(spec), spec.ports.values().copied().collect());
+    runtime()?.block_on(kubernetes::survey(&which, &pods, clients, ports))
+}
+
+/// The nodes, without endpoints.
+fn inventory(survey: &Survey) -> Inventory {
+    let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
+    Inventory::new(survey.nodes().map(node).collect())
+}
+
+/// Checks the permissions for all faults that any seed could draw. Returns remarks for the plan.
+fn ask(
+    scenario: &Scenario,
+    spec: &scenario::Kubernetes,
+    survey: &Survey,
+) -> Result<Vec<String>, Refused> {
+    let image = image(scenario, spec);
+    let faults = faults(scenario, survey);
+    runtime()?.block_on(survey.ask(&faults, &object_name(&scenario.name), image.as_ref()))
+}
+
+/// Runs throwaway pods to find out how the links of these nodes can be shaped.
+fn shaping(
+    scenario: &Scenario,
+    spec: &scenario::Kubernetes,
+    survey: &Survey,
+    nodes: &BTreeSet<NodeId>,
+) -> Result<BTreeMap<NodeId, ShapingSupport>, Refused> {
+    let Some(image) = image(scenario, spec) else { return Ok(BTreeMap::new()) };
+    runtime()?.block_on(survey.shaping(nodes, &image))
+}
+
+fn image(scenario: &Scenario, spec: &scenario::Kubernetes) -> Option<AgentImage> {
+    Some(AgentImage {
+        name: spec.agent_image.clone()?,
+        pull_policy: pull_policy(spec).into(),
+        lease: scenario.lease.0,
+    })
+}
+
+/// The conditions that the scenario's faults can cause, each with a description.
+pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<(String, Condition)> {
+    let conceivable = plan::conceivable(scenario, &inventory(survey)).into_iter();
+    conceivable.map(|c| (format!("{} (line {})", c.fault, c.line), c.condition)).collect()
+}
+
+/// Restores what runs changed in the scenario's cluster. `lives` returns whether a run is still in progress; its
+/// changes are kept.
+pub fn sweep(
+    spec: &scenario::Kubernetes,
+    file: &Path,
+    programs: &dyn LoginPolicy,
+    lives: &dyn Fn(&str) -> bool,
+) -> Result<kubernetes::Swept, Refused> {
+    let which = may_log_in(spec, file, programs)?;
+    runtime()?.block_on(kubernetes::sweep(&which, lives))
+}
+
+/// Finds the drills that have agents in the scenario's namespace, or `only` that of one run. `stop`: asks them to stop.
+pub fn running_drills(
+    spec: &scenario::Kubernetes,
+    file: &Path,
+    programs: &dyn LoginPolicy,
+    only: Option<&str>,
+    lease: Duration,
+    stop: bool,
+) -> Result<RunningDrills, Refused> {
+    let which = may_log_in(spec, file, programs)?;
+    runtime()?.block_on(kubernetes::running_drills(&which, only, lease, stop))
+}
+
+/// The scenario's cluster, if firedrill may log in to it.
+fn may_log_in(
+    spec: &scenario::Kubernetes,
+    file: &Path,
+    programs: &dyn LoginPolicy,
+) -> Result<Which, Refused> {
+    let which = which(spec, file);
+    programs.may_log_in(spec, file, which.kubeconfig.as_deref(), &|| {
+        kubernetes::login_program(&which)
+    })?;
+    Ok(which)
+}
+
+fn runtime() -> Result<Runtime, Refused> {
+    Runtime::current_thread().map_err(|e| Refused { why: e.to_string(), help: None })
+}
+
+/// The name of the scenario's Kubernetes objects: lower-case letters, digits and `-`. If the name has to be changed
+/// for this, it gets a hash, so that two scenarios never share a name.
+pub fn object_name(scenario: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
+    let mut name: String = scenario.chars().map(plain).collect();
+    if name != scenario || name.len() > OBJECT_NAME_MAX {
+        let bytes = scenario.bytes();
+        let hash = bytes
+            .fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+        name.truncate(OBJECT_NAME_MAX - 9);
+        name = format!("{}-{hash:08x}", name.trim_end_matches('-'));
+    }
+    format!("firedrill-{}", name.trim_matches('-'))
+}
+
+/// The scenario's cluster and namespace.
+pub fn which(spec: &scenario::Kubernetes, file: &Path) -> Which {
+    let beside = file.parent().unwrap_or(Path::new(""));
+    Which {
+        kubeconfig: spec.kubeconfig.as_ref().map(|path| beside.join(path)),
+        context: spec.context.clone(),
+        namespace: spec.namespace.clone(),
+    }
+}
+
+fn pods(spec: &scenario::Kubernetes) -> Pods {
+    let chosen = match (&spec.statefulset, &spec.deployment, &spec.pods) {
+        (Some(name), _, _) => Chosen::StatefulSet(name.value.clone()),
+        (_, Some(name), _) => Chosen::Deployment(name.value.clone()),
+        (_, _, Some(names)) => Chosen::Names(names.value.clone()),
+        // Validation ensures that there is a selector in this case.
+        _ => Chosen::Selector(spec.selector.as_deref().cloned().unwrap_or_default()),
+    };
+    let preferred = ["client", spec.ready.port.as_str()].into_iter();
+    let preferred = preferred.filter_map(|name| spec.ports.get(name));
+    Pods {
+        chosen,
+        container: spec.container.clone(),
+        ports: preferred.chain(spec.ports.values()).copied().collect(),
+        zone_label: spec.zone_label.clone(),
+        zones: spec.zones.clone(),
+    }
+}
+
+/// Creates the target of a run, without starting anything.
+fn target(
+    KubernetesPlatform { spec, survey, .. }: &KubernetesPlatform,
+    prepared: &Prepared,
+    paths: &RunPaths,
+) -> Result<Arc<dyn Target>, TargetError> {
+    let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
+    Ok(Arc::new(Kubernetes::new(kubernetes::Options {
+        run: paths.run.clone(),
+        folder: paths.folder.clone(),
+        cluster: which(spec, Path::new(&prepared.file)),
+        pods: pods(spec),
+        nodes: nodes.collect(),
+        forwarded: survey.forwarded(),
+        ports: spec.ports.clone(),
+        ready_port: ready_port(prepared.scenario.client(), spec),
+        ready_timeout: spec.ready.timeout.0,
+        lease: prepared.scenario.lease.0,
+        agent_image: spec.agent_image.clone().unwrap_or_default(),
+        pull_policy: pull_policy(spec).into(),
+        upcoming: plan::conceivable(&prepared.scenario, &prepared.plan.inventory)
+            .into_iter()
+            .map(|conceivable| conceivable.condition)
+            .collect(),
+        commands: Commands {
+            off: spec.node_commands.off.as_ref().map(pair),
+            cut: spec.node_commands.cut.as_ref().map(pair),
+        },
+        guard: Some(paths.binary.clone()),
+    })))
+}
+
+/// The faults that pods support.
+#[derive(Debug, Clone)]
+struct KubernetesPlatform {
+    spec: scenario::Kubernetes,
+    file: PathBuf,
+    survey: Survey,
+    /// How the links of each node can be shaped, if known.
+    shaping: BTreeMap<NodeId, ShapingSupport>,
+}
+
+impl Platform for KubernetesPlatform {
+    fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let spec = &self.spec;
+        undefined_port(spec.ports.keys(), condition)
+            .or_else(|| kubernetes::cannot(condition))
+            .or_else(|| unpowered(spec, condition))
+            .or_else(|| uncontrolled(spec, condition))
+            .or_else(|| unmade(spec, condition))
+            .or_else(|| {
+                let support = self.shaping.get(node)?.as_ref().ok()?;
+                Some(format!("{node}: {}", control::cannot_shape(condition, support)?))
+            })
+    }
+
+    fn describe(&self) -> String {
+        format!("Kubernetes {}", kubernetes::describe_cluster(&which(&self.spec, &self.file)))
+    }
+
+    fn create(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+    ) -> Result<Arc<dyn Target>, TargetError> {
+        target(self, prepared, paths)
+    }
+
+    fn is_forwarded(&self) -> bool {
+        self.survey.forwarded()
+    }
+
+    fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
+        allow(self, prepared, is_first).map_err(|refused| refused.diagnose(&prepared.scenario))
+    }
+
+    fn dry_run(&self, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+        dry_run(self, prepared)
+    }
+
+    fn check_reachable(&self, prepared: &Prepared) -> Result<(), Vec<Diagnostic>> {
+        clients::check_reachable(prepared)
+    }
+
+    fn shaping(&self) -> Option<String> {
+        let all: BTreeSet<String> = self.shaping.values().map(describe_shaping).collect();
+        let of = |how: &String| {
+            let nodes =
+                self.shaping.iter().filter(|(_, support)| describe_shaping(support) == *how);
+            let nodes: Vec<&str> = nodes.map(|(node, _)| node.as_str()).collect();
+            format!("{how} ({})", nodes.join(", "))
+        };
+        match all.len() {
+            0 | 1 => all.into_iter().next(),
+            _ => Some(all.iter().map(of).collect::<Vec<_>>().join("; ")),
+        }
+    }
+}
+
+/// Rejects a condition that needs an agent if the scenario names no agent image.
+fn unmade(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
+    (spec.agent_image.is_none() && kubernetes::needs_agent(condition)).then(|| {
+        "this fault needs an agent in the pod, and `agent_image` is not set: build an image with \
+         `firedrill image`, and name it in `agent_image`"
+            .to_string()
+    })
+}
+
+/// Rejects a machine fault for which the scenario has no command. The loss of a whole zone needs none, because the
+/// Kubernetes API does the rest.
+fn unpowered(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
+    let (known, names) = match condition.machine.power {
+        Power::On => return None,
+        Power::Cut => (spec.node_commands.cut.is_some(), "`cut` and `join`"),
+        Power::Off => (spec.node_commands.off.is_some(), "`kill` and `start`"),
+    };
+    (!known && condition.machine.closed != Closed::Zone).then(|| {
+        format!(
+            "the Kubernetes API cannot do this to a machine: define {names} in the target's \
+             `node_commands`"
+        )
+    })
+}
+
+/// Rejects a controller fault if the scenario names no controller.
+fn uncontrolled(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
+    let named = spec.statefulset.is_some() || spec.deployment.is_some();
+    (!named && !condition.controller.is_healthy()).then(|| {
+        "the controller is unknown: select the pods by `statefulset` or `deployment`".to_string()
+    })
+}
+
+fn pair((inject, heal): &(Argv, Argv)) -> Pair {
+    Pair { inject: inject.to_vec(), heal: heal.to_vec() }
+}
+
+fn clients(spec: &scenario::Kubernetes) -> Clients {
+    match spec.clients {
+        PodClients::Auto => Clients::Auto,
+        PodClients::Direct => Clients::Direct,
+        PodClients::PortForward => Clients::Forward,
+    }
+}
+
+/// The scenario's image pull policy, in Kubernetes terms.
+pub fn pull_policy(spec: &scenario::Kubernetes) -> &'static str {
+    match spec.image_pull_policy {
+        PullPolicy::Always => "Always",
+        PullPolicy::IfNotPresent => "IfNotPresent",
+        PullPolicy::Never => "Never",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn object_names_are_valid_and_unique() {
+        assert_eq!(object_name("leader-lost"), "firedrill-leader-lost");
+        let long = "x".repeat(100);
+        let names = ["Leader.Lost", "leader.lost", "leader_lost", "_", &long].map(object_name);
+        for name in &names {
+            let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+            assert!(name.len() <= 52 && name.chars().all(fine) && !name.ends_with('-'), "{name}");
+        }
+        let different: std::collections::BTreeSet<&String> = names.iter().collect();
+        assert_eq!(different.len(), names.len(), "{names:?}");
+    }
+}

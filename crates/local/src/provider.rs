@@ -1,0 +1,99 @@
+//! Creates the target of local processes from a scenario.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::{Local, Options};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::Condition;
+use firedrill_scenario::{self as scenario, EnvValue, TargetKind, Template};
+use firedrill_target::provider::{Inspection, Platform, Prepared, Provider, Request, RunPaths};
+use firedrill_target::{Refused, Target, TargetError};
+
+/// The arguments of a node of the embedded store.
+const STORE: &str = "store --name {name} --listen-client {listen.client} --listen-peer \
+                     {listen.peer} --member {peers} --data {data}";
+
+/// Provides the target `local`.
+#[derive(Debug, Clone, Copy)]
+pub struct LocalProvider;
+
+impl Provider for LocalProvider {
+    fn kind(&self) -> TargetKind {
+        TargetKind::Local
+    }
+
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
+        let scenario::Target::Local(spec) = &request.scenario.target.value else {
+            return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
+        };
+        let platform = Arc::new(Machine(spec.clone()));
+        Ok(Inspection { inventory: spec.inventory(), platform, notes: vec![], keeps_data: false })
+    }
+}
+
+#[derive(Debug)]
+struct Machine(scenario::Local);
+
+impl Platform for Machine {
+    fn cannot(&self, _node: &NodeId, condition: &Condition) -> Option<String> {
+        crate::cannot(condition)
+    }
+
+    fn describe(&self) -> String {
+        "this machine".into()
+    }
+
+    fn create(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+    ) -> Result<Arc<dyn Target>, TargetError> {
+        // Only the prepared scenario has the values of the secrets.
+        let spec = match &prepared.scenario.target.value {
+            scenario::Target::Local(spec) => spec,
+            _ => &self.0,
+        };
+        let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
+        let env = spec.env.iter().map(|(name, value)| Ok((name.clone(), env_value(value)?)));
+        Ok(Arc::new(Local::new(Options {
+            run: paths.run.clone(),
+            folder: paths.folder.clone(),
+            data: paths.data.clone(),
+            nodes: nodes.collect(),
+            command: command(spec, &paths.binary)?,
+            env: env.collect::<Result<_, TargetError>>()?,
+            ports: spec.ports.value.clone(),
+            peers: spec.peers.value.clone(),
+            ready_port: spec.ready.port.value.clone(),
+            ready_timeout: spec.ready.timeout.0,
+            stop_timeout: spec.stop_timeout.0,
+            binary: paths.binary.clone(),
+        })?))
+    }
+}
+
+fn env_value(value: &EnvValue) -> Result<Template, TargetError> {
+    match value {
+        EnvValue::Text(text) => Ok(text.value.clone()),
+        EnvValue::Secret(secret) => {
+            let unresolved = || TargetError::UnresolvedSecret(secret.to_string());
+            secret.reveal().map(Template::literal).ok_or_else(unresolved)
+        }
+    }
+}
+
+/// The command of a node: the user's, or the embedded store.
+fn command(spec: &scenario::Local, binary: &Path) -> Result<Vec<Template>, TargetError> {
+    if let Some(command) = &spec.command {
+        return Ok(command.iter().map(|template| template.value.clone()).collect());
+    }
+    let mut argv = vec![Template::literal(binary.to_string_lossy())];
+    for argument in STORE.split_whitespace() {
+        argv.push(argument.parse().map_err(TargetError::platform)?);
+    }
+    for bug in spec.bugs.iter() {
+        argv.extend(["--bug", bug.name()].map(Template::literal));
+    }
+    Ok(argv)
+}

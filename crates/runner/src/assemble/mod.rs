@@ -1,0 +1,273 @@
+//! Converts a scenario into the options of a drill. Only this module knows both.
+
+mod access;
+mod alerts;
+#[cfg(feature = "http")]
+mod http;
+mod probes;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::drill::guard::Guard;
+use crate::drill::live_checker::LiveChecker;
+use crate::drill::{self, MakeDriver, SteadyState};
+use crate::error::Error;
+use firedrill_check::check::streaming::Streaming;
+use firedrill_check::check::{Spec, spec};
+use firedrill_check::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
+use firedrill_check::inventory::AddressBook;
+use firedrill_http::tls::Tls;
+use firedrill_scenario::{self as scenario, ClientSpec, Hook, Scenario};
+use firedrill_target::provider::Prepared;
+use firedrill_target::provider::RunPaths;
+#[cfg(feature = "etcd")]
+use firedrill_workload::client::etcd;
+#[cfg(feature = "http")]
+use firedrill_workload::client::http::Http;
+use firedrill_workload::client::none::NoClients;
+#[cfg(feature = "postgres")]
+use firedrill_workload::client::postgres;
+#[cfg(feature = "redis")]
+use firedrill_workload::client::redis;
+use firedrill_workload::client::{ClientError, Driver, exec, store};
+use firedrill_workload::generate::Mix;
+use firedrill_workload::{Model, engine};
+
+/// Pause before the final reads, in which the healed system settles.
+const SETTLE: Duration = Duration::from_secs(2);
+
+/// Returns the factory for the workload's clients, to call when the nodes' addresses are known.
+pub fn driver(prepared: &Prepared, run: &str) -> MakeDriver {
+    let Some(workload) = prepared.scenario.workload.clone() else {
+        return Box::new(|_| Ok(Arc::new(NoClients)));
+    };
+    let run = run.to_string();
+    #[cfg(feature = "http")]
+    let renewal = crate::traffic::renewal(prepared);
+    let salt = rand::random(); // distinguishes the writes of different runs
+    Box::new(move |book: &AddressBook| {
+        let timeout = workload.timeout.0;
+        let driver: Arc<dyn Driver> = match workload.client.value {
+            ClientSpec::Store => {
+                let opening = (workload.model == Model::Bank)
+                    .then_some((workload.keys.value, Model::OPENING_BALANCE));
+                Arc::new(store::StoreDriver::new(book, timeout, salt, opening))
+            }
+            #[cfg(feature = "etcd")]
+            ClientSpec::Etcd(client) => {
+                let (model, keys) = (workload.model, workload.keys.value);
+                let etcd = etcd::Etcd::new(book, model, keys, timeout, &run)?;
+                let scenario::EtcdClient { username, password, tls } = client;
+                let login = username.zip(password.map(|password| password.value));
+                Arc::new(etcd.with_access(login, tls.map(tls_config).as_ref())?)
+            }
+            #[cfg(feature = "redis")]
+            ClientSpec::Redis(client) => {
+                let scenario::RedisClient { master, username, password, sentinel, tls } = client;
+                let password = password.map(|password| password.value);
+                let login = redis::Login { username, password };
+                let sentinel = sentinel.map(|login| {
+                    let scenario::SentinelLogin { username, password } = login;
+                    redis::Login { username, password: Some(password.value) }
+                });
+                let (sentinel, tls) = (sentinel.unwrap_or_default(), tls.map(tls_config));
+                let options = redis::Options { master, login, sentinel, tls };
+                Arc::new(redis::Redis::new(book, options, timeout, &run)?)
+            }
+            #[cfg(feature = "postgres")]
+            ClientSpec::Postgres(client) => {
+                let sslmode = client.mode();
+                let scenario::PostgresClient { user, password, database, sslmode: _, tls } = client;
+                let password = password.map(|password| password.value);
+                let tls = tls.map(tls_config).unwrap_or_default();
+                let login = postgres::Login { user, password, database, sslmode, tls };
+                Arc::new(postgres::Postgres::new(
+                    book,
+                    login,
+                    workload.model,
+                    workload.keys.value,
+                    timeout,
+                    &run,
+                )?)
+            }
+            #[cfg(feature = "http")]
+            ClientSpec::Http(client) => {
+                Arc::new(Http::new(book, http::options(&client, timeout)?)?.with_renewal(renewal))
+            }
+            ClientSpec::Exec(client) => {
+                let env = client.env.into_iter().map(|(name, secret)| (name, secret.value));
+                let options = exec::Options {
+                    command: client.command.into(),
+                    book: book.clone(),
+                    model: workload.model,
+                    keys: workload.keys.value,
+                    timeout,
+                    run,
+                };
+                Arc::new(exec::Exec::new(options).with_env(env.collect()))
+            }
+            // Validation has already rejected this client, with its line in the scenario.
+            #[allow(unreachable_patterns)]
+            absent => {
+                let error = firedrill_workload::Error::NotBuilt;
+                return Err(ClientError { client: absent.name(), error });
+            }
+        };
+        Ok(driver)
+    })
+}
+
+/// The TLS options of an HTTP client. `None`: it uses none.
+fn tls(client: &scenario::HttpClient) -> Option<Tls> {
+    let url = client.url.as_ref().and_then(|url| url.reveal());
+    let is_https = url.is_some_and(|url| url.starts_with("https:"));
+    client.tls.clone().or_else(|| is_https.then(Default::default)).map(tls_config)
+}
+
+/// What is wrong with the TLS options of a client, and with the files that they name.
+pub(super) fn tls_error(client: &ClientSpec) -> Option<String> {
+    let (options, tls) = match client {
+        ClientSpec::Http(http) => (http.tls.as_ref(), tls(http)),
+        ClientSpec::Etcd(etcd) => (etcd.tls.as_ref(), etcd.tls.clone().map(tls_config)),
+        ClientSpec::Redis(redis) => (redis.tls.as_ref(), redis.tls.clone().map(tls_config)),
+        ClientSpec::Postgres(postgres) => match postgres.wrong() {
+            Some(why) => return Some(why),
+            None => (postgres.tls.as_ref(), postgres.tls.clone().map(tls_config)),
+        },
+        _ => return None,
+    };
+    options.and_then(scenario::TlsOptions::wrong).or_else(|| Some(tls?.config().err()?.to_string()))
+}
+
+fn tls_config(options: scenario::TlsOptions) -> Tls {
+    let scenario::TlsOptions { ca, cert, key, server_name } = options;
+    Tls { ca, identity: cert.zip(key), server_name }
+}
+
+/// Creates the options of a drill.
+pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, Error> {
+    let Prepared { scenario, plan, .. } = prepared;
+    let workload = scenario.workload.as_ref();
+    let header = Header {
+        run: paths.run.clone(),
+        scenario: scenario.name.clone(),
+        file: prepared.file.clone(),
+        config: prepared.config(),
+        labels: scenario.labels.clone(),
+        seed: plan.seed,
+        plan_digest: plan.digest(),
+        target: plan.target.clone(),
+        version: env!("CARGO_PKG_VERSION").into(),
+        began: String::new(),
+        inventory: plan.inventory.clone(),
+        workload: workload.map_or_else(WorkloadFacts::none, |workload| WorkloadFacts {
+            client: workload.client.name().into(),
+            model: workload.model.to_string(),
+            workers: workload.workers(),
+            rate: workload.rate,
+            keys: workload.keys.value,
+            timeout: workload.timeout,
+        }),
+    };
+    let steady = &scenario.steady_state;
+    let fail_fast = scenario.fail_fast.is_some_and(|fast| fast.value);
+    let guard = |spec: &scenario::GuardSpec| {
+        let availability = spec.abort_when.availability?;
+        Some(Guard { availability, window: spec.abort_when.length.0 })
+    };
+    let probes = probes::create(scenario, plan, paths)?;
+    Ok(drill::Options {
+        folder: paths.folder.clone(),
+        header,
+        prepared: Arc::new(prepared.clone()),
+        notes: crate::traffic::notes(prepared),
+        steady: SteadyState {
+            window: steady.window.0,
+            success: steady.success.value,
+            rate: steady.rate.value,
+            wait: steady.wait.0,
+            before_each: steady.before == scenario::Before::Each,
+        },
+        guards: scenario.guards.iter().filter_map(guard).collect(),
+        probes,
+        receivers: alerts::receivers(scenario),
+        probe_guards: probes::guards(scenario),
+        steady_probes: probes::steady(scenario),
+        awaited: probes::awaited(scenario),
+        setup: scenario.setup.iter().map(hook).collect(),
+        teardown: scenario.teardown.iter().map(hook).collect(),
+        workload: workload.map(|workload| engine::Options {
+            model: workload.model,
+            mix: Mix::for_model(workload.model),
+            keys: workload.keys.value,
+            seed: plan.seed,
+            rate: workload.rate,
+            workers: workload.workers(),
+            timeout: workload.timeout.0,
+            from: Default::default(),
+            until: Default::default(),
+        }),
+        settle: SETTLE,
+        redundancy: redundancy(scenario),
+        recovery: recovery(scenario),
+        live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
+        cleanup: workload.filter(|w| prepared.keeps_data && !w.keep).map(|_| checks(scenario)),
+    })
+}
+
+/// Checks operations during the drill.
+#[derive(Debug, Default)]
+struct StreamingChecker(Streaming);
+
+impl LiveChecker for StreamingChecker {
+    fn invoked(&mut self, id: u64, process: Process, at: Time, call: &Call) {
+        self.0.invoked(id, process, at, call);
+    }
+    fn returned(&mut self, id: u64, at: Time, outcome: &Outcome) -> Option<String> {
+        self.0.returned(id, at, outcome).map(|found| found.words)
+    }
+}
+
+/// How long members may take to rejoin after a heal: the maximum of all `redundancy` checks.
+fn redundancy(scenario: &Scenario) -> Option<Duration> {
+    let checks = scenario.checks.iter();
+    let within = checks.filter_map(|check| match &check.value {
+        Spec::Redundancy(spec) => Some(spec.within.0),
+        _ => None,
+    });
+    within.max()
+}
+
+/// The `recovery` checks that may extend the load. An explicit `duration` is not extended.
+fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
+    let checks = scenario.checks.iter().filter(|_| scenario.duration.is_none());
+    let recovery = checks.filter_map(|check| match &check.value {
+        Spec::Recovery(spec) => Some(spec.clone()),
+        _ => None,
+    });
+    recovery.collect()
+}
+
+fn hook(hook: &Hook) -> drill::Hook {
+    drill::Hook { argv: hook.run.value.clone().into(), limit: hook.timeout.0 }
+}
+
+/// The scenario's checks, each with its line.
+pub fn checks(scenario: &Scenario) -> Vec<(Spec, Option<u32>)> {
+    let line = |place: firedrill_scenario::fault::Place| {
+        (place.is_known() && place.source == 0).then_some(place.line)
+    };
+    scenario.checks.iter().map(|check| (check.value.clone(), line(check.place))).collect()
+}
+
+/// Whether this build of firedrill contains the client.
+pub(super) fn is_built(client: &ClientSpec) -> bool {
+    match client {
+        ClientSpec::Store | ClientSpec::Exec(_) => true,
+        ClientSpec::Etcd(_) => cfg!(feature = "etcd"),
+        ClientSpec::Redis(_) => cfg!(feature = "redis"),
+        ClientSpec::Postgres(_) => cfg!(feature = "postgres"),
+        ClientSpec::Http(_) => cfg!(feature = "http"),
+    }
+}

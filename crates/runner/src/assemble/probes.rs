@@ -1,0 +1,139 @@
+//! Creates the probes of a scenario, and the guards and conditions that refer to them.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::access::access;
+use crate::drill::observation::Awaited;
+use crate::drill::probe_guard::ProbeGuard;
+use crate::drill::probing::Probing;
+use crate::error::{Cause, Error};
+use firedrill_agent::command::CommandEnv;
+use firedrill_check::check::Spec;
+use firedrill_check::check::spec::{self, When};
+use firedrill_probe::{Port, Probe, Program};
+use firedrill_probe::{page, prometheus};
+use firedrill_scenario::fault::At;
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{OnNoData, ProbeSpec, Scenario};
+use firedrill_target::provider::RunPaths;
+
+/// The default time between two samples.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The shortest such time that firedrill chooses by itself.
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// Creates all probes. `Err`: one of them cannot work, for example because a certificate cannot be read.
+pub(super) fn create(
+    scenario: &Scenario,
+    plan: &Plan,
+    paths: &RunPaths,
+) -> Result<Vec<Probing>, Error> {
+    let create = |spec: &At<ProbeSpec>| {
+        let name = spec.name.value.clone();
+        // A program of the configuration file runs in that file's folder.
+        let folder = scenario.sources.config_folder(spec.place);
+        let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
+        let probe = probe(spec, folder, paths);
+        let probe = probe.map_err(|source| Error::Probe { name: name.clone(), source })?;
+        let probe = probe.ok_or_else(|| Error::ProbeWithoutSource(name.clone()))?;
+        let every = spec.every.map_or_else(|| interval(spec, scenario, plan), |every| every.0);
+        Ok(Probing { name, every, lag: spec.lag.map(|lag| lag.0), probe })
+    };
+    let probes = scenario.probes.iter().map(create);
+    let probes = probes.chain(super::alerts::probes(scenario));
+    probes.collect()
+}
+
+/// Chooses the time between two samples: a quarter of the outage that `holds` allows, so that the limit is not within
+/// the resolution. Prometheus has no newer figures if it is asked more often.
+fn interval(probe: &ProbeSpec, scenario: &Scenario, plan: &Plan) -> Duration {
+    let allowed = scenario.checks.iter().filter_map(|check| match &check.value {
+        Spec::Probe(spec) if spec.name == *probe.name && probe.prometheus.is_none() => {
+            let phase = match spec.when.unwrap_or_default() {
+                When::All => plan.load,
+                When::Steady => plan.faults.first().map_or(plan.load, |fault| fault.at),
+                When::Faulted => plan.faults.iter().map(|fault| fault.length).sum(),
+                When::Recovered => scenario.recover.0,
+            };
+            let share = 1.0 - spec.holds?.fraction();
+            (share > 0.0).then(|| phase.mul_f64(share))
+        }
+        _ => None,
+    });
+    allowed.min().map_or(INTERVAL, |allowed| (allowed / 4).clamp(INTERVAL_MIN, INTERVAL))
+}
+
+fn probe(
+    spec: &ProbeSpec,
+    folder: Option<&Path>,
+    paths: &RunPaths,
+) -> Result<Option<Arc<dyn Probe>>, Cause> {
+    if let Some(source) = &spec.command {
+        let guard = Some(paths.binary.clone());
+        let env = CommandEnv {
+            folder: folder.map(Path::to_path_buf),
+            run: Some(paths.run.clone()),
+            guard,
+        };
+        let argv = source.run.value.clone().into();
+        return Ok(Some(Arc::new(Program { argv, timeout: source.timeout.0, env })));
+    }
+    if let Some(source) = &spec.tcp {
+        return Ok(Some(Arc::new(Port {
+            address: source.address.clone(),
+            timeout: source.timeout.0,
+        })));
+    }
+    over_http(spec)
+}
+
+fn over_http(spec: &ProbeSpec) -> Result<Option<Arc<dyn Probe>>, Cause> {
+    if let Some(source) = &spec.prometheus {
+        let access =
+            access(&source.auth, &source.headers, &source.tls, &source.proxy, source.timeout);
+        let (url, query) = (source.url.value.clone(), source.query.clone());
+        return Ok(Some(Arc::new(prometheus::Query::new(&access, url, query)?)));
+    }
+    let Some(source) = &spec.http else { return Ok(None) };
+    let access = access(&source.auth, &source.headers, &source.tls, &source.proxy, source.timeout);
+    let (status, contains) = (source.status.0.clone(), source.contains.clone());
+    let expected = page::Expected { status, contains, follow_redirects: source.follow_redirects };
+    Ok(Some(Arc::new(page::Page::new(&access, source.url.value.clone(), expected)?)))
+}
+
+/// The guards that refer to probes.
+pub(super) fn guards(scenario: &Scenario) -> Vec<ProbeGuard> {
+    let guards = scenario.guards.iter().filter_map(|guard| {
+        let ignores_no_data = guard.on_no_data() == Some(OnNoData::Continue);
+        let guard = &guard.abort_when;
+        let (at_most, at_least) = (guard.above, guard.below);
+        let name = guard.probe.as_ref()?.value.clone();
+        let limits = spec::Probe { name, at_most, at_least, ..spec::Probe::default() };
+        Some(ProbeGuard { limits, length: guard.length.0, ignores_no_data })
+    });
+    guards.collect()
+}
+
+/// The probes that the steady state requires.
+pub(super) fn steady(scenario: &Scenario) -> Vec<spec::Probe> {
+    let required = scenario.steady_state.probes.iter().map(|required| spec::Probe {
+        name: required.probe.value.clone(),
+        at_most: required.at_most,
+        at_least: required.at_least,
+        ..spec::Probe::default()
+    });
+    required.collect()
+}
+
+/// The checks of probes and alerts that may extend the load. An explicit `duration` is not extended.
+pub(super) fn awaited(scenario: &Scenario) -> Vec<Awaited> {
+    let checks = scenario.checks.iter().filter(|_| scenario.duration.is_none());
+    let awaited = checks.flat_map(|check| match &check.value {
+        Spec::Probe(spec) => vec![Awaited::Probe(spec.clone())],
+        Spec::Alert(spec) => super::alerts::awaited(scenario, spec),
+        _ => vec![],
+    });
+    awaited.collect()
+}

@@ -1,0 +1,140 @@
+//! Decides whether to run programs that are named in files of unknown origin. Asks the user if possible.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use crate::folder::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
+use crate::journal;
+use crate::journal::origin::is_owned_by_user;
+use firedrill_check::check;
+use firedrill_scenario as scenario;
+use firedrill_target::Refused;
+use firedrill_target::provider::LoginPolicy;
+
+/// The folders that mark the root of a repository.
+const REPOSITORIES: [&str; 4] = [".git", ".hg", ".jj", ".svn"];
+
+/// Whether to run programs that are named in files of unknown origin.
+#[derive(Debug)]
+pub struct Programs {
+    rule: Rule,
+    /// The kubeconfig files whose login programs the user has allowed.
+    allowed: RefCell<BTreeSet<PathBuf>>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Rule {
+    Run,
+    Ask(fn(&str) -> bool),
+    Refuse,
+}
+
+impl Programs {
+    /// Runs all such programs, or none.
+    pub fn allowed(allow: bool) -> Programs {
+        let rule = if allow { Rule::Run } else { Rule::Refuse };
+        Programs { rule, allowed: RefCell::default() }
+    }
+
+    /// Asks the user about each program. `ask` gets a description of the program, and returns whether it may run.
+    pub fn asking(ask: fn(&str) -> bool) -> Programs {
+        Programs { rule: Rule::Ask(ask), allowed: RefCell::default() }
+    }
+}
+
+impl LoginPolicy for Programs {
+    fn may_log_in(
+        &self,
+        spec: &scenario::Kubernetes,
+        scenario: &Path,
+        kubeconfig: Option<&Path>,
+        login: &dyn Fn() -> Option<Vec<String>>,
+    ) -> Result<(), Refused> {
+        let Some(path) = kubeconfig.filter(|_| !matches!(self.rule, Rule::Run)) else {
+            return Ok(());
+        };
+        let Some(program) = login() else { return Ok(()) };
+        let named_from_scenario =
+            spec.kubeconfig.as_deref().is_some_and(|path| !path.starts_with('/'));
+        if self.allowed.borrow().contains(path)
+            || is_trusted(path, scenario, named_from_scenario, &environment_kubeconfigs())
+        {
+            return Ok(());
+        }
+        let why = format!(
+            "kubeconfig file {} runs a program to log in to the cluster, `{}`, and may come from \
+             the same place as the scenario",
+            path.display(),
+            program.join(" ")
+        );
+        let how = match self.rule {
+            Rule::Ask(ask) if ask(&why) => {
+                self.allowed.borrow_mut().insert(path.to_path_buf());
+                return Ok(());
+            }
+            Rule::Ask(_) => "answer yes",
+            Rule::Run | Rule::Refuse => "add --allow-commands",
+        };
+        let why = format!("{why}; firedrill did not run the program; if you trust the file, {how}");
+        let help = "or name the file in KUBECONFIG instead of the scenario";
+        Err(Refused { why, help: Some(help.into()) })
+    }
+}
+
+/// The kubeconfig files from the user's environment: `KUBECONFIG` and `~/.kube/config`.
+fn environment_kubeconfigs() -> Vec<PathBuf> {
+    let named = std::env::var_os("KUBECONFIG").unwrap_or_default();
+    let home = std::env::home_dir().map(|home| home.join(".kube/config"));
+    let all = std::env::split_paths(&named).chain(home);
+    all.filter_map(|path| path.canonicalize().ok()).collect()
+}
+
+/// Whether a kubeconfig file is the user's own: either the environment names it, or the user owns it and it did not
+/// come with the scenario. A file in the scenario's folder or repository came with it. Outside a repository, so did a
+/// file that the scenario names by a relative path (`relative`).
+fn is_trusted(kubeconfig: &Path, scenario: &Path, relative: bool, environment: &[PathBuf]) -> bool {
+    let Ok(file) = kubeconfig.canonicalize() else { return false };
+    let folder = scenario.canonicalize().ok().and_then(|path| Some(path.parent()?.to_path_buf()));
+    let Some(folder) = folder else { return false };
+    let is_repository = |folder: &&Path| REPOSITORIES.iter().any(|mark| folder.join(mark).exists());
+    // The outermost repository, because a submodule comes with its parent.
+    let repository = folder.ancestors().filter(is_repository).last();
+    let is_shipped = file.starts_with(repository.unwrap_or(&folder)) || file.starts_with(&folder);
+    let is_shipped = is_shipped || repository.is_none() && relative;
+    environment.contains(&file) || is_owned_by_user(&file) && !is_shipped
+}
+
+/// Whether this user created the run on this machine, judging by its folder.
+fn is_made_here(run: &Path) -> bool {
+    let files =
+        [journal::FILE, SCENARIO_FILE, OVERRIDES_FILE, CONFIG_FILE].map(|name| run.join(name));
+    let is_owned =
+        is_owned_by_user(run) && files.iter().all(|file| is_owned_by_user(file) || !file.exists());
+    is_owned
+        && journal::find(run).is_ok_and(|found| {
+            found.origin.is_this_machine().unwrap_or_else(|| found.is_of_this_host())
+        })
+}
+
+/// Returns a function that gives the reason not to run a check: it would run a program that no run of this user on
+/// this machine has run. `run`: the folder of the record. `recorded`: the checks of the run's own scenario, if readable.
+pub(crate) fn refusal(
+    run: &Path,
+    recorded: impl FnOnce() -> Option<Vec<(check::Spec, Option<u32>)>>,
+) -> impl Fn(&check::Spec) -> Option<String> {
+    let command = |spec: &check::Spec| match spec {
+        check::Spec::Exec(exec) => Some(exec.command.clone()),
+        _ => None,
+    };
+    let recorded = if is_made_here(run) { recorded().unwrap_or_default() } else { vec![] };
+    let known: Vec<Vec<String>> = recorded.iter().filter_map(|(spec, _)| command(spec)).collect();
+    move |spec| {
+        let is_refused = command(spec).is_some_and(|command| !known.contains(&command));
+        is_refused.then(|| {
+            "not run: no run by you on this machine has used this check's command; if you trust \
+             it, add --allow-commands"
+                .into()
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! Emits the events of the nodes: their starts and ends from the target, and the leader from the clients.
+//!
+//! The leader is part of the system's own protocol. A target knows processes, and a driver knows the protocol.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+
+use super::Drill;
+use firedrill_check::history::{NodeEvent, NodeEventKind};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::event::EventKind;
+use firedrill_core::runtime;
+use firedrill_workload::client::Driver;
+
+/// How often to query the leader.
+pub(super) const LEADER_PERIOD: Duration = Duration::from_millis(500);
+
+/// Whether a command may have ended a node in this way. A crash has another exit code or signal. `is_named`: the fault
+/// names the node, so the command may also have killed it or deleted its pod.
+fn looks_requested(how: &str, is_named: bool) -> bool {
+    let is_killed = || how == "signal 9" || how.starts_with("pod ") && how.ends_with(" is gone");
+    ["exit code 0", "exit code 143", "signal 15"].contains(&how) || is_named && is_killed()
+}
+
+impl Drill {
+    /// Records the events of the nodes' processes until the target stops sending them.
+    pub(super) fn watch_notices(&self) {
+        let mut notices = self.target.notices();
+        let (bus, clock) = (self.bus.clone(), self.clock);
+        let (dead, command_targets) = (self.dead.clone(), self.command_targets.clone());
+        let is_requested = move |node: &NodeId, how: &str| {
+            let command_targets = command_targets.lock();
+            let by = |nodes: &Vec<NodeId>| {
+                let is_named = nodes.contains(node);
+                (is_named || nodes.is_empty()) && looks_requested(how, is_named)
+            };
+            command_targets.values().any(by)
+        };
+        runtime::spawn(async move {
+            while let Some(mut notice) = notices.recv().await {
+                let at = clock.at(notice.at);
+                if let NodeEventKind::Died(how) = &notice.kind
+                    && is_requested(&notice.node, how)
+                {
+                    notice.kind = NodeEventKind::Ended(how.clone());
+                }
+                let mut dead = dead.lock();
+                match notice.kind {
+                    NodeEventKind::Died(_) => drop(dead.insert(notice.node.clone())),
+                    NodeEventKind::Started => drop(dead.remove(&notice.node)),
+                    _ => {}
+                }
+                drop(dead);
+                let event = NodeEvent { at, node: notice.node, kind: notice.kind };
+                bus.emit_at(event.at, EventKind::Node(event));
+            }
+        });
+    }
+
+    /// Records every change of the leader.
+    pub(super) fn watch_leader(&self, driver: Arc<dyn Driver>) -> JoinHandle<()> {
+        let (bus, clock) = (self.bus.clone(), self.clock);
+        runtime::spawn(async move {
+            let mut known = None;
+            loop {
+                let leader = driver.leader().await;
+                if let Some(node) = leader.clone().filter(|_| leader != known) {
+                    let event = NodeEvent { at: clock.now(), node, kind: NodeEventKind::Leads };
+                    bus.emit_at(event.at, EventKind::Node(event));
+                    known = leader;
+                }
+                tokio::time::sleep(LEADER_PERIOD).await;
+            }
+        })
+    }
+}

@@ -1,0 +1,235 @@
+//! The errors of this crate.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use firedrill_check::history::file::HistoryError;
+use firedrill_check::inventory::NodeId;
+use firedrill_scenario::Diagnostic;
+use firedrill_scenario::plan::NotAdmitted;
+use firedrill_target::TargetError;
+
+/// An error of another crate.
+pub type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+/// Why a drill cannot start, or a file cannot be written.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum Error {
+    #[error("cannot write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+    #[error("{}: {source}", path.display())]
+    ReadFolder { path: PathBuf, source: io::Error },
+    #[error("{}: this folder has no scenario (*.yaml, *.yml)", .0.display())]
+    NoScenarios(PathBuf),
+    #[error("{run}: {source}")]
+    Serialize { run: String, source: serde_json::Error },
+    #[error("journal: {0}")]
+    Journal(#[from] JournalError),
+    #[error("watchdog: {0}")]
+    Watchdog(io::Error),
+    #[error("notify: {0}")]
+    Receiver(String),
+    #[error("probe {name}: {source}")]
+    Probe { name: String, source: Cause },
+    #[error("probe {0}: it has no source")]
+    ProbeWithoutSource(String),
+    #[error("alert {name}: {source}")]
+    Alert { name: String, source: Cause },
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error(transparent)]
+    Runtime(#[from] firedrill_core::runtime::StartError),
+}
+
+impl Error {
+    pub(crate) fn write(path: &Path) -> impl FnOnce(io::Error) -> Error {
+        move |source| Error::Write { path: path.to_path_buf(), source }
+    }
+}
+
+/// A scenario or a recorded run that cannot be used, with all errors found.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", errors.join("\n"))]
+pub struct InvalidScenario {
+    /// The file's path, as the user gave it.
+    pub file: String,
+    /// The rendered errors, in the order of their positions.
+    pub errors: Vec<String>,
+}
+
+impl InvalidScenario {
+    /// Rejects a file for a reason that has no line.
+    pub fn new(file: &Path, reason: impl std::fmt::Display) -> InvalidScenario {
+        let errors = vec![format!("error: {reason}")];
+        InvalidScenario { file: file.display().to_string(), errors }
+    }
+
+    /// Rejects a scenario because of these diagnostics.
+    pub fn from_diagnostics(file: impl AsRef<Path>, all: &[Diagnostic]) -> InvalidScenario {
+        let errors = all.iter().map(Diagnostic::render).collect();
+        InvalidScenario { file: file.as_ref().display().to_string(), errors }
+    }
+}
+
+/// Why a fault that is not in the plan is not injected. The drill continues.
+#[derive(Debug, thiserror::Error)]
+pub enum Rejection {
+    /// The fault is invalid, exceeds the blast radius, or is not supported.
+    #[error(transparent)]
+    NotAdmitted(#[from] NotAdmitted),
+    /// The target cannot prepare it.
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    /// A guard or the steady state objects.
+    #[error("the system is not ready for a fault: {0}")]
+    NotReady(String),
+    /// The drill takes no further faults.
+    #[error("the drill has stopped, or its plan has ended")]
+    PlanEnded,
+}
+
+/// Why a drill ends before its plan is complete.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Abort {
+    #[error("interrupted")]
+    Interrupted,
+    #[error("the watchdog died, and may already have reverted the faults")]
+    WatchdogLost,
+    #[error("cannot write the history: {0}")]
+    RecordIncomplete(String),
+    #[error("setup: {0}")]
+    Setup(Cause),
+    #[error("{}", join(.0.iter().map(|error| format!("teardown: {error}")), "; "))]
+    Teardown(Vec<Cause>),
+    #[error("probe {name}: {source}")]
+    Probe { name: String, source: Cause },
+    #[error("probe {name} returns a number, which needs a limit: add {fields}")]
+    ProbeWithoutLimit { name: String, fields: &'static str },
+    #[error("the workload failed: {0}")]
+    Workload(tokio::task::JoinError),
+    #[error("no steady state before the first fault: {0}; nothing was injected")]
+    NotSteady(String),
+    #[error("fault {} was not injected after waiting for {}: {objection}", id + 1, seconds(*waited))]
+    WaitedTooLong { id: u32, waited: Duration, objection: String },
+    /// A guard, the live checker or a user of the platform has ended the drill, with this finding.
+    #[error("{0}")]
+    Requested(String),
+    /// The journal, the target, a client or the receiver of alerts failed.
+    #[error(transparent)]
+    Failed(Cause),
+}
+
+impl Abort {
+    pub fn failed(cause: impl Into<Cause>) -> Abort {
+        Abort::Failed(cause.into())
+    }
+}
+
+/// Why a condition was not applied to a node.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ApplyError {
+    #[error("unknown node {0}")]
+    UnknownNode(NodeId),
+    #[error("{}", join(.0.iter(), "; "))]
+    Commands(Vec<Cause>),
+    #[error(transparent)]
+    Target(#[from] TargetError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+}
+
+/// Why the clients' data was not removed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CleanupError {
+    #[error("the drill failed")]
+    DrillFailed,
+    #[error("interrupted")]
+    Interrupted,
+    #[error("the removal failed: {0}")]
+    Removal(Cause),
+    #[error("the removal took more than {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error(transparent)]
+    History(#[from] HistoryError),
+    #[error(transparent)]
+    Panic(#[from] tokio::task::JoinError),
+}
+
+/// The journal cannot be written or read.
+#[derive(Debug, thiserror::Error)]
+#[error("journal {}: {why}", path.display())]
+pub struct JournalError {
+    pub(crate) path: PathBuf,
+    pub(crate) why: String,
+}
+
+/// Why a change in the journal was not reverted.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RevertError {
+    #[error("cannot kill processes {0}")]
+    ProcessesRemain(String),
+    #[error("interrupted")]
+    Interrupted,
+    /// The reason why a command failed, or why the change is not tried (again).
+    #[error("{0}")]
+    Reported(String),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Target(#[from] TargetError),
+}
+
+/// Why the configuration file cannot be read.
+#[derive(Debug, thiserror::Error)]
+#[error("{name}: {source}{}", if *is_named { CONFIG_HINT } else { "" })]
+pub struct ConfigError {
+    pub(crate) name: String,
+    pub(crate) source: Cause,
+    /// Whether `--config` names it.
+    pub(crate) is_named: bool,
+}
+
+const CONFIG_HINT: &str = "; --config expects a file with `probes` and `notify` for many scenarios";
+
+/// Why a secret cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SecretError {
+    #[error("the environment variable {0} is not set")]
+    NotSet(String),
+    #[error("the value of the environment variable {0} is not valid UTF-8")]
+    NotUnicode(String),
+    #[error("cannot read {}: {source}", path.display())]
+    Unreadable { path: PathBuf, source: io::Error },
+    #[error("{0} was removed from this copy of the scenario")]
+    Redacted(String),
+    #[error("{0} had a secret, which was removed from this copy of the scenario")]
+    PartlyRedacted(String),
+}
+
+impl SecretError {
+    pub fn help(&self) -> String {
+        match self {
+            SecretError::NotSet(name) => format!("set it: export {name}=..."),
+            SecretError::NotUnicode(_) => "set it to UTF-8 text".into(),
+            SecretError::Unreadable { .. } => {
+                "paths are relative to the folder of the file that contains them".into()
+            }
+            SecretError::Redacted(path) => {
+                format!("give it with --set '{path}={{env: NAME}}', or write that here")
+            }
+            SecretError::PartlyRedacted(_) => "write the secret here again".into(),
+        }
+    }
+}
+
+fn join(all: impl Iterator<Item = impl ToString>, separator: &str) -> String {
+    all.map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
+}
+
+fn seconds(time: Duration) -> humantime::FormattedDuration {
+    humantime::format_duration(Duration::from_secs(time.as_secs()))
+}

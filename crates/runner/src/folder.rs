@@ -1,0 +1,57 @@
+//! The folder of a run. `docs/report.md` lists its files.
+
+use std::fs;
+use std::path::Path;
+
+use crate::error::Error;
+use firedrill_core::secret::{files, scrub};
+use firedrill_target::provider::{Prepared, RunPaths};
+
+/// The copy of the scenario.
+pub const SCENARIO_FILE: &str = "scenario.yaml";
+/// The configuration file in the current folder, and its copy in the run's folder.
+pub const CONFIG_FILE: &str = "firedrill.yaml";
+/// The overrides of the scenario's values.
+pub const OVERRIDES_FILE: &str = "overrides.json";
+const PLAN_FILE: &str = "plan.json";
+
+/// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
+pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
+    let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S");
+    let run = format!("{}-{stamp}-{:04x}", prepared.scenario.name, rand::random::<u16>());
+    let folder = out.join(&run);
+    fs::create_dir_all(out).map_err(Error::write(out))?;
+    files::create_folder(&folder).map_err(Error::write(&folder))?;
+    let folder = fs::canonicalize(&folder).map_err(Error::write(&folder))?;
+    let write = |name: &str, text: &str| {
+        let path = folder.join(name);
+        files::write(&path, scrub(text).as_bytes()).map_err(Error::write(&path))
+    };
+    let not_json = |source| Error::Serialize { run: run.clone(), source };
+    write(SCENARIO_FILE, &prepared.source)?;
+    if let Some(config) = prepared.scenario.sources.config() {
+        write(CONFIG_FILE, &config.text)?;
+    }
+    write(OVERRIDES_FILE, &serde_json::to_string_pretty(&prepared.set).map_err(not_json)?)?;
+    write(PLAN_FILE, &serde_json::to_string_pretty(&prepared.plan).map_err(not_json)?)?;
+    let data = std::env::temp_dir().join(format!("firedrill-{run}"));
+    Ok(RunPaths { run, folder, data, binary: binary.to_path_buf() })
+}
+
+/// The overrides of the run in this folder. Empty if they cannot be read.
+pub(crate) fn overrides(folder: &Path) -> Vec<(String, String)> {
+    let text = fs::read_to_string(folder.join(OVERRIDES_FILE)).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
+}
+
+/// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder.
+pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(".partial");
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let written = folder
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(&partial, text))
+        .and_then(|()| fs::rename(&partial, path));
+    written.map_err(Error::write(path))
+}

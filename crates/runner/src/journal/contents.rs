@@ -1,0 +1,172 @@
+//! Reads a journal, and determines whether its runner is alive and whether its files are trusted.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use super::{FILE, JournalError, Line, Undo};
+use crate::journal::origin::{self, Origin};
+use firedrill_agent::process;
+
+/// The start time of a live process, in clock ticks since boot. Together with the PID, it identifies the process
+/// uniquely.
+pub(super) fn start_time(pid: u32) -> Option<u64> {
+    let pid = rustix::process::Pid::from_raw(i32::try_from(pid).ok()?)?;
+    process::stat(pid).filter(|stat| !stat.is_dead()).map(|stat| stat.started)
+}
+
+/// The host name of this machine or pod.
+pub(super) fn host() -> Option<String> {
+    let name = rustix::system::uname().nodename().to_str().ok().map(String::from);
+    name.filter(|name| !name.is_empty())
+}
+
+/// The contents of a journal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contents {
+    /// The run's name.
+    pub run: String,
+    /// The runner's PID.
+    pub pid: u32,
+    pub(super) started: u64,
+    pub(super) started_in: Option<PathBuf>,
+    pub(super) host: Option<String>,
+    /// The machine and namespace in which the run took place.
+    pub origin: Origin,
+    /// The run's folder.
+    folder: PathBuf,
+    /// Offset of the end of the last complete line.
+    pub(super) valid_length: u64,
+    /// Whether the run was completed and reverted.
+    pub closed: bool,
+    /// The changes that are not reverted, latest first.
+    pub open: Vec<(u32, Undo)>,
+}
+
+/// State of the process that wrote the journal, as far as this process can tell.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Runner {
+    /// It is running.
+    Alive,
+    /// It has ended.
+    Dead,
+    /// It was on another machine or in another container, and may still be running.
+    Unknown,
+}
+
+impl Contents {
+    /// The state of the runner. A different process with the same PID does not count.
+    pub fn runner(&self) -> Runner {
+        let same_host = self.host.is_none() || self.is_of_this_host();
+        // Cloned machines have the same machine ID, but usually different host names.
+        let rebooted = self.origin.is_this_machine() == Some(true)
+            && self.origin.is_this_boot() == Some(false)
+            && same_host;
+        let in_sight = match self.origin.is_this_machine() {
+            Some(_) => self.origin.shares_processes() == Some(true),
+            None => same_host, // a journal of an older release
+        };
+        match (rebooted, in_sight) {
+            (true, _) => Runner::Dead,
+            (false, true) if start_time(self.pid) == Some(self.started) => Runner::Alive,
+            (false, true) => Runner::Dead,
+            (false, false) => Runner::Unknown,
+        }
+    }
+
+    /// Whether the runner's host name was the same as here.
+    pub fn is_of_this_host(&self) -> bool {
+        self.host.is_some() && self.host == host()
+    }
+
+    /// Describes where the runner was.
+    pub fn place(&self) -> String {
+        match (self.origin.is_this_boot(), &self.host) {
+            (Some(true), Some(host)) => format!("another container on this machine, {host}"),
+            (_, Some(host)) => format!("machine {host}"),
+            (_, None) => "an unknown machine".into(),
+        }
+    }
+
+    /// Why firedrill must ask before it uses the commands, paths and addresses in this run's files. `None`: this user
+    /// created them on this machine.
+    pub fn why_untrusted(&self) -> Option<String> {
+        let journal = self.folder.join(FILE);
+        if let Some(path) =
+            [&self.folder, &journal].into_iter().find(|path| !origin::is_owned_by_user(path))
+        {
+            return Some(format!("{} belongs to another user", path.display()));
+        }
+        let is_here = self.origin.is_this_machine().unwrap_or_else(|| self.is_of_this_host());
+        (!is_here).then(|| format!("it was created elsewhere ({})", self.place()))
+    }
+
+    /// Why a replay must not revert this change. `None`: it may.
+    pub(super) fn refuses(&self, how: &Undo) -> Option<String> {
+        match how {
+            Undo::Command(_) | Undo::Teardown { .. } => match &self.started_in {
+                Some(folder) if folder.is_dir() => None,
+                Some(folder) => Some(format!(
+                    "not run: its working folder {} no longer exists",
+                    folder.display()
+                )),
+                None => Some("not run: the journal does not name its working folder".into()),
+            },
+            Undo::RemoveFolder(path) => {
+                // The name that `cli::run` gives to the folder of the nodes' data.
+                let original = format!("firedrill-{}", self.run);
+                let is_owned_by_user = path.file_name().is_some_and(|name| *name == *original);
+                (!is_owned_by_user)
+                    .then(|| format!("not removed: it is not a data folder of run {}", self.run))
+            }
+            Undo::ReapProcesses { run } => (*run != self.run)
+                .then(|| format!("not killed: this is the journal of run {}", self.run)),
+            Undo::Platform(_) => None,
+        }
+    }
+}
+
+/// Reads the journal in a run's folder. Ignores a truncated last line, but fails on any other invalid line. A journal
+/// without a complete line belongs to a run that changed nothing.
+pub fn find(folder: &Path) -> Result<Contents, JournalError> {
+    let path = folder.join(FILE);
+    let fail = |why: String| JournalError { path: path.clone(), why };
+    let bytes = std::fs::read(&path).map_err(|e| fail(e.to_string()))?;
+    let valid_length = bytes.iter().rposition(|b| *b == b'\n').map_or(0, |end| end + 1);
+    let run = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let mut found = Contents {
+        run,
+        pid: 0,
+        started: 0,
+        started_in: None,
+        host: None,
+        origin: Origin::default(),
+        folder: folder.to_path_buf(),
+        valid_length: valid_length as u64,
+        closed: valid_length == 0,
+        open: vec![],
+    };
+    let mut open = BTreeMap::new();
+    for (at, line) in bytes[..valid_length].split_inclusive(|b| *b == b'\n').enumerate() {
+        let line =
+            serde_json::from_slice(line).map_err(|e| fail(format!("line {}: {e}", at + 1)))?;
+        match line {
+            Line::Began { run, pid, started, started_in, host, origin } => {
+                found = Contents { run, pid, started, started_in, host, origin, ..found };
+            }
+            Line::Undo { how, .. } if deletes_volumes(&how) => {}
+            Line::Undo { id, how } => drop(open.insert(id, how)),
+            Line::Done { id } => drop(open.remove(&id)),
+            Line::Closed => found.closed = true,
+        }
+    }
+    found.open = open.into_iter().rev().collect();
+    Ok(found)
+}
+
+/// Whether this is the command with which older releases removed a drill's Compose project. It also deletes volumes
+/// and networks that existed before the drill, so it is skipped. These journals have a separate entry that removes
+/// the project by its label.
+fn deletes_volumes(how: &Undo) -> bool {
+    const DOWN: [&str; 5] = ["down", "--volumes", "--remove-orphans", "--timeout", "2"];
+    matches!(how, Undo::Command(argv) if argv.ends_with(&DOWN.map(String::from)))
+}

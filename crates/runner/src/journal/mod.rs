@@ -1,0 +1,198 @@
+//! The write-ahead journal of a run: how to revert its changes if the runner dies.
+//!
+//! Invariant: the entry that says how to revert a change is on disk (fdatasync) before the change begins, and its
+//! `done` entry is written only after the change was reverted. Replaying the journal is therefore always safe:
+//!
+//! - Reverting a change that never happened has no effect.
+//! - A truncated last line is ignored, because its change had not begun. It is removed before the next write.
+//! - If the journal cannot be written any more (full disk), its changes are still reverted.
+//!
+//! The journal has three readers: the drill itself when it ends, the watchdog, and `firedrill heal`.
+
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+pub use crate::error::JournalError;
+use firedrill_agent::command;
+use firedrill_core::secret::files;
+use firedrill_target::{PlatformChange, Restore};
+use origin::Origin;
+
+mod contents;
+pub(crate) mod origin;
+mod replay;
+
+pub use contents::{Contents, Runner, find};
+use contents::{host, start_time};
+pub use replay::{REPLAY_LIMIT, Replayed, replay, replay_with_retries};
+
+/// The journal's file name in a run's folder.
+pub const FILE: &str = "journal.jsonl";
+
+/// How to revert a change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Undo {
+    /// Kill all processes of the run.
+    ReapProcesses {
+        /// The run's name.
+        run: String,
+    },
+    /// Remove a folder and its contents.
+    RemoveFolder(PathBuf),
+    /// Run a command of the user.
+    Command(Vec<String>),
+    /// Run a teardown command of the scenario.
+    Teardown {
+        /// Program and arguments.
+        argv: Vec<String>,
+        /// Timeout.
+        limit: Duration,
+    },
+    /// Revert a change on the target's platform. Only the target knows which one; its entries have names of their own.
+    #[serde(untagged)]
+    Platform(PlatformChange),
+}
+
+impl From<Restore> for Undo {
+    fn from(restore: Restore) -> Undo {
+        match restore {
+            Restore::Command(argv) => Undo::Command(argv),
+            Restore::Platform(change) => Undo::Platform(change),
+        }
+    }
+}
+
+impl Undo {
+    /// The command with which a user can do this manually.
+    pub fn by_hand(&self) -> String {
+        match self {
+            Undo::ReapProcesses { run } => format!("firedrill heal {run}"),
+            Undo::RemoveFolder(path) => format!("rm -r {}", path.display()),
+            Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
+            Undo::Platform(change) => change.by_hand(),
+        }
+    }
+
+    /// Whether a later attempt may succeed without user action.
+    fn is_worth_retrying(&self) -> bool {
+        matches!(self, Undo::Platform(change) if change.is_worth_retrying())
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Line {
+    /// The run begins. The PID and the start time identify the runner. `started_in` is the working directory for the
+    /// user's commands.
+    Began {
+        run: String,
+        pid: u32,
+        started: u64,
+        #[serde(default)]
+        started_in: Option<PathBuf>,
+        /// Host name, to distinguish machines or pods that share a folder of runs.
+        #[serde(default)]
+        host: Option<String>,
+        /// The machine and namespace in which the PID is valid.
+        #[serde(default)]
+        origin: Origin,
+    },
+    /// A change that has to be reverted.
+    Undo { id: u32, how: Undo },
+    /// The change was reverted.
+    Done { id: u32 },
+    /// All changes are reverted.
+    Closed,
+}
+
+/// An open journal.
+#[derive(Debug)]
+pub struct Journal {
+    path: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    file: File,
+    last_id: u32,
+    /// The changes that this runner has not reverted. Ignores what a watchdog reverted after mistaking the runner for
+    /// dead.
+    open: BTreeMap<u32, Undo>,
+    /// Failed attempts by this runner, with their errors.
+    failed: BTreeMap<u32, String>,
+}
+
+impl State {
+    fn of(file: File) -> State {
+        State { file, last_id: 0, open: BTreeMap::new(), failed: BTreeMap::new() }
+    }
+
+    fn put(&mut self, line: &Line) -> std::io::Result<()> {
+        let mut bytes = serde_json::to_vec(line)?;
+        bytes.push(b'\n');
+        let before = self.file.metadata()?.len();
+        let written = self.file.write_all(&bytes).and_then(|()| self.file.sync_data());
+        if written.is_err() {
+            let _ = self.file.set_len(before); // an incomplete line would corrupt the next one
+        }
+        written
+    }
+}
+
+impl Journal {
+    /// Creates the journal in the run's folder. Fails if there is one already.
+    pub fn create(folder: &Path, run: &str) -> Result<Journal, JournalError> {
+        let path = folder.join(FILE);
+        let fail = |e: std::io::Error| JournalError { path: path.clone(), why: e.to_string() };
+        let file = files::options().append(true).create_new(true).open(&path).map_err(fail)?;
+        let mut state = State::of(file);
+        let pid = std::process::id();
+        let started = start_time(pid).unwrap_or(0);
+        let started_in = std::env::current_dir().ok();
+        let (run, host) = (run.to_string(), host());
+        let began = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
+        state.put(&began).map_err(fail)?;
+        Ok(Journal { path, state: Mutex::new(state) })
+    }
+
+    fn state(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
+    }
+
+    fn fail(&self, e: std::io::Error) -> JournalError {
+        JournalError { path: self.path.clone(), why: e.to_string() }
+    }
+
+    /// Records how to revert a change. Call this before the change; the entry is on disk when it returns.
+    pub fn before(&self, how: Undo) -> Result<u32, JournalError> {
+        let mut state = self.state();
+        let id = state.last_id + 1;
+        state.put(&Line::Undo { id, how: how.clone() }).map_err(|e| self.fail(e))?;
+        state.last_id = id;
+        state.open.insert(id, how);
+        Ok(id)
+    }
+
+    /// Records that the change was reverted.
+    pub fn done(&self, id: u32) -> Result<(), JournalError> {
+        let mut state = self.state();
+        state.open.remove(&id);
+        state.put(&Line::Done { id }).map_err(|e| self.fail(e))
+    }
+
+    /// Remembers that reverting the change failed. The entry stays open, but this runner does not try again.
+    pub fn failed(&self, id: u32, why: String) {
+        self.state().failed.insert(id, why);
+    }
+}
+
+#[cfg(test)]
+mod tests;

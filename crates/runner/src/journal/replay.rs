@@ -1,0 +1,207 @@
+//! Reverts the changes in a journal.
+
+use parking_lot::Mutex;
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::contents::find;
+use super::{FILE, Journal, JournalError, Line, State, Undo};
+use crate::error::RevertError;
+use crate::providers::Providers;
+use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_agent::process;
+
+/// Time limit for a replay. Changes that remain are reported.
+pub const REPLAY_LIMIT: Duration = Duration::from_secs(10);
+/// Pause before asking a platform again after it failed to revert something.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+impl Journal {
+    /// Reverts all changes that this runner has not reverted, and closes the journal if none remain. Includes changes
+    /// that a watchdog has reverted, because the runner may have repeated them since. The user's commands run through
+    /// `guard`. When `give_up` returns true, they are killed and stay in the journal.
+    pub fn finish(
+        &self,
+        providers: &Providers,
+        guard: Option<PathBuf>,
+        give_up: &dyn Fn() -> bool,
+    ) -> Replayed {
+        let open = self.state().open.clone();
+        let env = CommandEnv { guard, ..Default::default() };
+        self.undo_all(providers, open.into_iter().rev().collect(), &env, REPLAY_LIMIT, give_up)
+    }
+
+    /// Reverts the changes in this order: the run's processes, then all that are worth retrying concurrently, then the
+    /// rest from last to first. Continues after failures.
+    fn undo_all(
+        &self,
+        providers: &Providers,
+        open: Vec<(u32, Undo)>,
+        env: &CommandEnv,
+        limit: Duration,
+        give_up: &dyn Fn() -> bool,
+    ) -> Replayed {
+        let deadline = Instant::now() + limit;
+        let (processes, others): (Vec<_>, Vec<_>) =
+            open.into_iter().partition(|(_, how)| matches!(how, Undo::ReapProcesses { .. }));
+        let (retried, others): (Vec<_>, Vec<_>) =
+            others.into_iter().partition(|(_, how)| how.is_worth_retrying());
+        let one = |(id, how): (u32, Undo)| {
+            let failed = self.state().failed.get(&id).cloned();
+            let outcome = match failed {
+                Some(reason) => Err(RevertError::Reported(reason)),
+                None => undo(providers, &how, env, deadline, give_up),
+            };
+            (id, how, outcome)
+        };
+        let all = processes.into_iter().map(one);
+        let all =
+            all.chain(std::iter::once_with(|| revert_concurrently(providers, retried)).flatten());
+        let mut replayed = Replayed::default();
+        for (id, how, outcome) in all.chain(others.into_iter().map(one)) {
+            match outcome {
+                Ok(what) => {
+                    replayed.undone.extend(what);
+                    self.warn_on_error(self.done(id));
+                }
+                Err(why) => {
+                    replayed.left.push(format!("{} ({why})", how.by_hand()));
+                    replayed.open.push((id, how, why.to_string()));
+                }
+            }
+        }
+        if replayed.left.is_empty() {
+            self.warn_on_error(self.state().put(&Line::Closed).map_err(|e| self.fail(e)));
+        }
+        replayed
+    }
+
+    /// Failing to record a reverted change is not an error.
+    fn warn_on_error(&self, written: Result<(), JournalError>) {
+        if let Err(e) = written {
+            tracing::warn!("{e}");
+        }
+    }
+}
+
+/// The result of replaying a journal.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Replayed {
+    /// Descriptions of the reverted changes.
+    pub undone: Vec<String>,
+    /// The changes that could not be reverted, each with a command to do it manually and the error.
+    pub left: Vec<String>,
+    /// The same changes, as journal entries.
+    open: Vec<(u32, Undo, String)>,
+}
+
+impl Replayed {
+    /// Whether a later attempt may succeed without user action, because a platform was unavailable.
+    pub fn is_worth_retrying(&self) -> bool {
+        self.open.iter().any(|(_, how, _)| how.is_worth_retrying())
+    }
+}
+
+/// Reverts everything that a dead runner left behind, and records it in the journal. Continues after failures. Takes
+/// at most `limit` plus the timeout of one command.
+pub fn replay(
+    providers: &Providers,
+    folder: &Path,
+    limit: Duration,
+) -> Result<Replayed, JournalError> {
+    replay_with_retries(providers, folder, limit, Duration::ZERO)
+}
+
+/// Like [`replay`], but retries the changes of unavailable platforms until `retry_for` has passed.
+pub fn replay_with_retries(
+    providers: &Providers,
+    folder: &Path,
+    limit: Duration,
+    retry_for: Duration,
+) -> Result<Replayed, JournalError> {
+    let until = Instant::now() + retry_for;
+    let found = find(folder)?;
+    let path = folder.join(FILE);
+    let fail = |e: std::io::Error| JournalError { path: path.clone(), why: e.to_string() };
+    let file = File::options().append(true).open(&path).map_err(fail)?;
+    file.set_len(found.valid_length).map_err(fail)?;
+    let journal = Journal { path: path.clone(), state: Mutex::new(State::of(file)) };
+    for (id, how) in &found.open {
+        if let Some(why) = found.refuses(how) {
+            journal.failed(*id, why);
+        }
+    }
+    let env = CommandEnv { folder: found.started_in, ..Default::default() };
+    let (mut open, mut undone) = (found.open, vec![]);
+    loop {
+        let mut replayed = journal.undo_all(providers, open, &env, limit, &|| false);
+        undone.append(&mut replayed.undone);
+        if !replayed.is_worth_retrying() || Instant::now() >= until {
+            return Ok(Replayed { undone, ..replayed });
+        }
+        let left = replayed.left.join("; ");
+        tracing::warn!("not restored yet, retrying for up to {retry_for:?}: {left}");
+        for (id, how, why) in &replayed.open {
+            if !how.is_worth_retrying() {
+                journal.failed(*id, why.clone()); // do not retry commands
+            }
+        }
+        open = replayed.open.into_iter().map(|(id, how, _)| (id, how)).collect();
+        std::thread::sleep(RETRY_INTERVAL);
+    }
+}
+
+/// Reverts these changes of platforms concurrently, and returns each with its result.
+fn revert_concurrently(
+    providers: &Providers,
+    open: Vec<(u32, Undo)>,
+) -> Vec<(u32, Undo, Result<Option<String>, RevertError>)> {
+    let changes = open.iter().filter_map(|(_, how)| match how {
+        Undo::Platform(change) => Some(change),
+        _ => None,
+    });
+    let reverted = providers.revert(&changes.collect::<Vec<_>>());
+    open.into_iter().zip(reverted).map(|((id, how), outcome)| (id, how, outcome)).collect()
+}
+
+/// Reverts one change. `Ok(None)`: there was nothing to revert.
+fn undo(
+    providers: &Providers,
+    how: &Undo,
+    env: &CommandEnv,
+    deadline: Instant,
+    give_up: &dyn Fn() -> bool,
+) -> Result<Option<String>, RevertError> {
+    match how {
+        Undo::ReapProcesses { run } => {
+            let before = process::marked(run).len();
+            match process::reap(run, deadline.saturating_duration_since(Instant::now())) {
+                left if left.is_empty() && before == 0 => Ok(None),
+                left if left.is_empty() => Ok(Some(format!("killed {before} processes"))),
+                left => Err(RevertError::ProcessesRemain(format!("{left:?}"))),
+            }
+        }
+        Undo::RemoveFolder(path) => match std::fs::remove_dir_all(path) {
+            Ok(()) => Ok(Some(format!("removed {}", path.display()))),
+            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            Err(e) => Err(e.into()),
+        },
+        Undo::Platform(change) => providers.revert(&[change]).pop().unwrap_or(Ok(None)),
+        Undo::Command(argv) => run_command(argv, command::HEAL_LIMIT, env, give_up),
+        Undo::Teardown { argv, limit } => run_command(argv, *limit, env, give_up),
+    }
+}
+
+fn run_command(
+    argv: &[String],
+    limit: Duration,
+    env: &CommandEnv,
+    give_up: &dyn Fn() -> bool,
+) -> Result<Option<String>, RevertError> {
+    let result = command::run_blocking(argv, limit, env, give_up);
+    result.map(|()| Some(format!("ran {}", command::quote(argv)))).map_err(|e| match e {
+        CommandError::Cancelled { .. } => RevertError::Interrupted,
+        e => RevertError::Reported(e.reason()),
+    })
+}

@@ -1,0 +1,145 @@
+//! Creates the report of a run by applying checks to its record, after the drill or later.
+
+use std::path::{Path, PathBuf};
+
+use crate::error::{Error, InvalidScenario};
+use crate::folder::{self, SCENARIO_FILE};
+use crate::{assemble, config, consent};
+use firedrill_check::check::explanation::html::html;
+use firedrill_check::check::{self, Budget, Code, Spec};
+use firedrill_check::history::run::{Run, find_history};
+use firedrill_check::history::{End, encoding};
+use firedrill_core::secret::{files, scrub};
+use firedrill_report::{CaseReport, RunReport, Status};
+use firedrill_scenario::Scenario;
+use firedrill_target::provider::{Prepared, RunPaths, display_path};
+
+/// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
+/// not.
+pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> RunReport {
+    let history = find_history(&paths.folder);
+    let without_record = |reason: &str| {
+        RunReport::broke_off(&prepared.scenario.name, &prepared.file, reason)
+            .with_seed(prepared.plan.seed)
+            .with_config(prepared.config())
+    };
+    let mut report = match history.as_deref().map(Run::read) {
+        Some(Ok(Run { record, .. })) => {
+            let checks = assemble::checks(&prepared.scenario);
+            let judgement = check::judge_within(&record, &checks, Budget::default());
+            let report = RunReport::judged(&record, &judgement, Some(display_path(&paths.folder)));
+            // If the disk was full, the record does not say how the drill ended.
+            match (&record.end, &end.aborted) {
+                (None, Some(reason)) => {
+                    let case = CaseReport::new("drill ended", Status::Inconclusive, reason);
+                    report.with_case(case.with_code(Code::Aborted))
+                }
+                _ => report,
+            }
+        }
+        Some(Err(e)) => without_record(&format!("cannot read the drill's record: {e}")),
+        None => without_record("the drill wrote no record"),
+    };
+    if let Err(e) = write_pages(&mut report, &paths.folder) {
+        tracing::warn!("{e}");
+    }
+    report.notes = crate::traffic::notes(prepared);
+    report.left_behind = end.left_behind.clone();
+    report.attachment = history.map(|history| display_path(&history));
+    report
+}
+
+/// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.
+fn write_pages(report: &mut RunReport, folder: &Path) -> Result<(), Error> {
+    for case in report.cases.iter_mut().filter(|case| !case.explanations.is_empty()) {
+        let path = folder.join(format!("{}.html", slug(&case.name)));
+        let text = render_page(&report.scenario, case);
+        files::write(&path, scrub(&text).as_bytes()).map_err(Error::write(&path))?;
+        case.evidence.push(format!("diagram: {}", display_path(&path)));
+    }
+    Ok(())
+}
+
+/// Renders the diagrams of a check as an HTML page.
+pub fn render_page(title: &str, case: &CaseReport) -> String {
+    html(&format!("{title}: {}", case.name), &case.summary, &case.explanations)
+}
+
+/// Converts a name into a file name made of letters, digits, `-`, `_` and `.`.
+pub fn slug(name: &str) -> String {
+    let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '-' };
+    let slug: String = name.chars().map(plain).collect();
+    slug.trim_start_matches('.').to_string()
+}
+
+/// The options for checking a recorded run.
+#[derive(Debug, Clone, Default)]
+pub struct CheckOptions {
+    /// The scenario that has the checks. `None`: that of the run.
+    pub scenario: Option<PathBuf>,
+    /// Whether checks may run programs that no run of this user on this machine has run.
+    pub allow_commands: bool,
+    /// The limits of each search.
+    pub budget: Budget,
+}
+
+/// Checks a recorded run again, without changing its folder. `path`: the folder, or the history in it.
+pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, InvalidScenario> {
+    let (history, folder) = match path.is_dir() {
+        true => {
+            let reason = "no history.jsonl in this folder; expected the folder of a run";
+            let missing = || InvalidScenario::new(path, format!("{}: {reason}", path.display()));
+            (find_history(path).ok_or_else(missing)?, path)
+        }
+        false => (path.to_path_buf(), path.parent().unwrap_or(Path::new(""))),
+    };
+    let Run { record, notes, .. } = Run::read(&history).map_err(|e| {
+        let hint = "for a history from another tool, name its data model, such as --model register";
+        InvalidScenario::new(
+            path,
+            if path.is_dir() { e.to_string() } else { format!("{e}; {hint}") },
+        )
+    })?;
+    let checks = assemble::checks(&scenario(path, options.scenario.as_deref(), folder)?);
+    let recorded = || scenario(path, None, folder).ok().as_ref().map(assemble::checks);
+    let refusal = consent::refusal(folder, recorded);
+    let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
+    let judgement = check::judge_allowed(&record, &checks, options.budget, &refuse);
+    let report = RunReport::judged(&record, &judgement, Some(display_path(folder)));
+    Ok(RunReport { notes, ..report }.with_set(&folder::overrides(folder)))
+}
+
+/// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.
+fn scenario(
+    record: &Path,
+    named: Option<&Path>,
+    folder: &Path,
+) -> Result<Scenario, InvalidScenario> {
+    let (path, set) = match named {
+        Some(path) => (path.to_path_buf(), vec![]),
+        None => (folder.join(SCENARIO_FILE), folder::overrides(folder)),
+    };
+    let text = encoding::read(&path).map_err(|e| {
+        let hint = "name the scenario that has the checks: --scenario FILE";
+        InvalidScenario::new(record, format!("{}: {e}; {hint}", path.display()))
+    })?;
+    // The run has a copy of its configuration, so that later changes do not affect the verdict.
+    let config = match config::in_folder(folder, &path) {
+        Ok(None) if named.is_some() => config::find(None, &path),
+        config => config,
+    };
+    let config = config.map_err(|e| InvalidScenario::new(record, e))?;
+    Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
+        .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::slug;
+
+    #[test]
+    fn file_names_are_sanitised() {
+        assert_eq!(slug("linearizable 2"), "linearizable-2");
+        assert_eq!(slug("../a/b.edn"), "-a-b.edn");
+    }
+}

@@ -1,0 +1,264 @@
+//! Sends notifications about drills: translates the events of a drill, and its report.
+
+mod endpoint;
+mod not_started;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::control::Commands;
+use crate::events::{self, Subscriber};
+use crate::watchdog::Notes;
+use endpoint::Endpoint;
+use firedrill_check::check::Code;
+use firedrill_check::history::{Change, FaultSpan, Time};
+use firedrill_core::event::{Event, EventKind, Start};
+use firedrill_core::runtime;
+use firedrill_core::secret::{Snapshot, scrub};
+use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox};
+use firedrill_report::{RunReport, Status, metrics, plural};
+use firedrill_target::provider::Prepared;
+pub use not_started::not_started;
+
+/// Sends the report of a prepared drill that did not run to its receivers, and adds the failed deliveries to it.
+pub async fn not_run(prepared: &Prepared, report: RunReport, commands: &Commands) -> RunReport {
+    Notifier::for_scenario(prepared).finish(report, &commands.stop.hard).await
+}
+
+/// The information with which the watchdog reports in place of the runner.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Note {
+    /// The run starts.
+    Start(Box<RunInfo>),
+    /// A fault was injected or healed.
+    Fault(Fault),
+    /// The drill has ended, and could not revert these changes.
+    Ended(Vec<String>),
+    /// The runner has its verdict.
+    Verdict(Status),
+}
+
+/// The data of a run that does not change. Contains secrets.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RunInfo {
+    pub about: About,
+    pub started_ms: i64,
+    pub endpoints: Vec<Endpoint>,
+    pub secrets: Snapshot,
+    /// The file of `--metrics`.
+    pub metrics: Option<PathBuf>,
+}
+
+/// The notifications of one drill.
+pub(crate) struct Notifier {
+    outbox: Arc<Outbox>,
+    about: About,
+    endpoints: Vec<Endpoint>,
+    watchdog: Option<Notes>,
+    /// The task that translates the events.
+    translator: Option<JoinHandle<()>>,
+    /// Why some receivers cannot work.
+    pub unusable: Vec<String>,
+}
+
+impl Notifier {
+    /// Starts the deliveries. Must be called within a runtime.
+    pub fn start(about: About, endpoints: Vec<Endpoint>) -> Notifier {
+        let (mut deliveries, mut unusable) = (vec![], vec![]);
+        for endpoint in &endpoints {
+            match endpoint.delivery() {
+                Ok(delivery) => deliveries.push(delivery),
+                Err(e) => unusable.push(format!("{}: {e}", endpoint.name)),
+            }
+        }
+        let outbox = Arc::new(Outbox::start(deliveries));
+        Notifier { outbox, about, endpoints, watchdog: None, translator: None, unusable }
+    }
+
+    /// Starts the deliveries to a scenario's receivers. Must be called within a runtime.
+    pub fn for_scenario(Prepared { scenario, plan, .. }: &Prepared) -> Notifier {
+        let about = About {
+            run: String::new(),
+            scenario: scenario.name.clone(),
+            target: plan.target.clone(),
+            labels: scenario.labels.clone(),
+        };
+        Notifier::start(about, scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect())
+    }
+
+    /// Enables the watchdog of this run to report if the runner dies before [`Notifier::finish`] returns.
+    pub fn inform_watchdog(&mut self, watchdog: Notes, run: &str, metrics: Option<PathBuf>) {
+        self.about.run = run.to_string();
+        watchdog.send(&Note::Start(Box::new(RunInfo {
+            about: self.about.clone(),
+            started_ms: Timestamp::now().as_millisecond(),
+            endpoints: self.endpoints.clone(),
+            secrets: Snapshot::take(),
+            metrics,
+        })));
+        self.watchdog = Some(watchdog);
+    }
+
+    /// Returns a subscriber that sends notifications about the events of a drill.
+    pub fn subscribe(&mut self) -> Subscriber {
+        let (subscriber, events) = events::subscribe(|kind| !kind.is_measurement());
+        let (outbox, watchdog) = (self.outbox.clone(), self.watchdog.clone());
+        self.translator =
+            Some(runtime::spawn(translate(events, outbox, watchdog, self.about.clone())));
+        subscriber
+    }
+
+    /// Sends the verdict, waits for the deliveries, and adds the failed ones to the report.
+    pub async fn finish(
+        mut self,
+        mut report: RunReport,
+        stop_now: &CancellationToken,
+    ) -> RunReport {
+        if let Some(translator) = self.translator.take() {
+            let _ = translator.await; // the verdict is the last notification
+        }
+        // Metrics need the time of each result, also of a drill that did not start.
+        report.began.get_or_insert_with(|| Timestamp::now().to_string());
+        self.watchdog.iter().for_each(|notes| notes.send(&Note::Verdict(report.verdict)));
+        let notice = finished(&self.about, &report);
+        report.undelivered = self.finish_with(vec![notice], stop_now).await;
+        report
+    }
+
+    /// Sends the last notifications, waits for the deliveries, and returns the failed ones.
+    pub async fn finish_with(
+        self,
+        notices: Vec<Notice>,
+        stop_now: &CancellationToken,
+    ) -> Vec<String> {
+        notices.into_iter().for_each(|notice| self.outbox.send(&notice.scrubbed()));
+        let failed = self.outbox.finish(stop_now).await;
+        self.watchdog.iter().for_each(Notes::close);
+        self.unusable.iter().chain(&failed).map(|why| scrub(why).into_owned()).collect()
+    }
+}
+
+/// The notification about a result.
+pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
+    let (of_run, last_pass) = metrics::for_pushgateway(report);
+    Notice {
+        verdict: Some(report.verdict.word()),
+        seconds: Some(report.seconds),
+        figures: report.figures.clone(),
+        left_behind: report.left_behind.clone(),
+        metrics: of_run,
+        last_pass,
+        ..Notice::new(Kind::Finished, Timestamp::now().as_millisecond(), result(report), about)
+    }
+}
+
+/// Describes a result, the most urgent part first: changes that remain, the verdict, its cause.
+fn result(report: &RunReport) -> String {
+    let mut text = report.verdict.word().to_string();
+    // These cases only follow from an abort or from the remaining changes.
+    let consequences = [Code::SteadyStateNotMeasured, Code::NotRestored];
+    let mut cases = report.cases.iter().filter(|case| !consequences.contains(&case.code));
+    let worst = cases.find(|case| case.status == report.verdict && case.status != Status::Pass);
+    match worst {
+        Some(case) if matches!(case.code, Code::Aborted | Code::NoRecord | Code::Skipped) => {
+            text += &format!(": {}", case.summary);
+        }
+        Some(case) => text += &format!(": {}: {}", case.name, case.summary),
+        None => {}
+    }
+    if let Some(why) = report.aborted.as_ref().filter(|why| !text.contains(*why)) {
+        text += &format!("; aborted: {why}");
+    }
+    match report.left_behind.is_empty() {
+        true => text,
+        false => format!("NOT RESTORED: {}. Verdict: {text}", report.left_behind.join("; ")),
+    }
+}
+
+/// Must be called when the drill's clock starts.
+fn translate(
+    mut events: UnboundedReceiver<Event>,
+    outbox: Arc<Outbox>,
+    watchdog: Option<Notes>,
+    about: About,
+) -> impl Future<Output = ()> {
+    let started_ms = Timestamp::now().as_millisecond();
+    let unix = move |change: &Change| unix_ms(started_ms, change.effective);
+    async move {
+        while let Some(Event { at, kind }) = events.recv().await {
+            let notice = |kind, text| Notice::new(kind, unix_ms(started_ms, at), text, &about);
+            let of_fault = |kind: Kind, span: &FaultSpan| {
+                let unproven = span.healed.as_ref().or(span.injected.as_ref())?.unproven.as_ref();
+                let doubt = unproven.map(|why| format!(" (not proven: {why})")).unwrap_or_default();
+                let fault = Fault {
+                    number: span.number(),
+                    what: span.what.clone(),
+                    injected_ms: unix(span.injected.as_ref()?),
+                    healed_ms: span.healed.as_ref().map(unix),
+                };
+                let text = format!("fault {} {}: {}{doubt}", fault.number, kind.name(), fault.what);
+                watchdog.iter().for_each(|notes| notes.send(&Note::Fault(fault.clone())));
+                Some(Notice { fault: Some(fault), ..notice(kind, text) })
+            };
+            let notice = match kind {
+                EventKind::Started(start) => Some(notice(Kind::Started, started(&start))),
+                EventKind::Injected { fault, .. } => of_fault(Kind::Injected, &fault),
+                EventKind::Healed(fault) => of_fault(Kind::Healed, &fault),
+                EventKind::Aborting(why) => {
+                    Some(notice(Kind::Aborted, format!("the drill ends early: {why}")))
+                }
+                EventKind::Ended(end) => {
+                    let note = Note::Ended(end.left_behind);
+                    watchdog.iter().for_each(|notes| notes.send(&note));
+                    None
+                }
+                _ => None,
+            };
+            if let Some(notice) = notice {
+                outbox.send(&notice.scrubbed());
+            }
+        }
+    }
+}
+
+fn unix_ms(started_ms: i64, at: Time) -> i64 {
+    started_ms + (at.0 / 1_000_000) as i64
+}
+
+fn started(start: &Start) -> String {
+    let nodes = plural(start.header.inventory.nodes().len(), "node");
+    let faults = plural(start.faults.len(), "fault");
+    format!("{} started: {nodes}, {faults}", start.header.run)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_report::CaseReport;
+
+    #[test]
+    fn result_names_the_cause_and_what_remains() {
+        let case = |name: &str, code, summary: &str| {
+            CaseReport::new(name, Status::Inconclusive, summary).with_code(code)
+        };
+        let mut report = RunReport::broke_off("s", "s.yaml", "");
+        report.aborted = Some("invalid query".into());
+        report.cases = vec![
+            case("steady state", Code::SteadyStateNotMeasured, "not measured"),
+            case("drill ran to its end", Code::Aborted, "aborted at 1 s: invalid query"),
+        ];
+        assert_eq!(result(&report), "inconclusive: aborted at 1 s: invalid query");
+        let mut report = report.with_case(CaseReport::new("log", Status::Fail, "1 lost"));
+        report.left_behind = vec!["docker unpause db".into()];
+        assert_eq!(
+            result(&report),
+            "NOT RESTORED: docker unpause db. Verdict: fail: log: 1 lost; aborted: invalid query"
+        );
+    }
+}

@@ -1,0 +1,185 @@
+//! Reads and plans a scenario, and checks that its target permits the drill.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::consent::Programs;
+use crate::error::{Error, InvalidScenario};
+use crate::{Runner, assemble, config, secrets};
+use firedrill_check::history::encoding;
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::Condition;
+use firedrill_scenario::{Diagnostic, Scenario, TargetKind, plan};
+use firedrill_target::Refused;
+use firedrill_target::provider::{Inspection, Prepared, Request};
+
+/// Replacements for parts of a scenario.
+#[derive(Debug, Clone, Default)]
+pub struct Overrides {
+    /// The target on which the nodes run.
+    pub target: Option<TargetKind>,
+    /// The seed of the random choices.
+    pub seed: Option<u64>,
+    /// Paths in the scenario, each with its value in YAML.
+    pub set: Vec<(String, String)>,
+    /// The configuration file. `None`: `firedrill.yaml`, if it exists.
+    pub config: Option<PathBuf>,
+}
+
+/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
+/// file, sorted by name, without subfolders. Files are returned unchanged.
+pub fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
+    let mut files = vec![];
+    for path in paths {
+        if !path.is_dir() {
+            files.push(path.clone());
+            continue;
+        }
+        let entries = fs::read_dir(path);
+        let entries = entries.map_err(|source| Error::ReadFolder { path: path.clone(), source })?;
+        let mut found: Vec<PathBuf> = entries.filter_map(|e| Some(e.ok()?.path())).collect();
+        found.retain(|p| p.is_file() && p.extension().is_some_and(|e| e == "yaml" || e == "yml"));
+        found.retain(|p| !is_compose_file(p) && !config::is_config(p));
+        if found.is_empty() {
+            return Err(Error::NoScenarios(path.clone()));
+        }
+        found.sort();
+        files.append(&mut found);
+    }
+    Ok(files)
+}
+
+/// Recognises a Compose file by its name, as Compose does: `compose.yaml`, `docker-compose.yml`,
+/// `compose-synchronous.yaml`. Such files are often in the same folder as the scenarios that use them.
+fn is_compose_file(path: &Path) -> bool {
+    let stem = path.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
+    let stem = stem.strip_prefix("docker-").unwrap_or(&stem);
+    stem.strip_prefix("compose").is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
+}
+
+impl Runner {
+    /// Reads a scenario with its secrets, plans it, and checks the permissions. Blocks.
+    pub fn prepare(
+        &self,
+        file: &Path,
+        overrides: &Overrides,
+        programs: &Programs,
+    ) -> Result<Prepared, InvalidScenario> {
+        let prepared = self.plan(file, overrides, programs)?;
+        secrets::warn(&prepared.scenario);
+        accept(prepared, file, true)
+    }
+
+    /// Like [`Runner::prepare`], for a repetition with another seed. Omits what the first call has reported.
+    pub fn prepare_repetition(
+        &self,
+        file: &Path,
+        overrides: &Overrides,
+        programs: &Programs,
+        seed: u64,
+    ) -> Result<Prepared, InvalidScenario> {
+        let overrides = Overrides { seed: Some(seed), ..overrides.clone() };
+        accept(self.plan(file, &overrides, programs)?, file, false)
+    }
+
+    /// Like [`Runner::prepare`], but without checking permissions or reading secrets.
+    pub fn plan(
+        &self,
+        file: &Path,
+        overrides: &Overrides,
+        programs: &Programs,
+    ) -> Result<Prepared, InvalidScenario> {
+        let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
+        let mut scenario = read_scenario(file, overrides.config.as_deref(), &overrides.set)?;
+        let (source, set) = (scenario.sources.text().to_string(), scenario.sources.overrides());
+        if let Some(kind) = overrides.target {
+            scenario.retarget(kind).map_err(invalid)?;
+        }
+        check_client(&scenario).map_err(invalid)?;
+        let request = Request { scenario: &scenario, file, binary: &self.binary, login: programs };
+        let provider = self.providers.get(scenario.target.kind()).map_err(Refused::from);
+        let Inspection { inventory, platform, mut notes, keeps_data } = provider
+            .and_then(|provider| provider.inspect(&request))
+            .map_err(|refused| invalid(refused.diagnose(&scenario)))?;
+        // A new seed is below 2^32, so that it is short enough to read aloud.
+        let seed = overrides.seed.or(scenario.seed).unwrap_or_else(|| rand::random::<u32>().into());
+        let scenario = scenario.match_names(&inventory);
+        let cannot = |node: &NodeId, condition: &Condition| platform.cannot(node, condition);
+        let plan = plan::build(&scenario, &inventory, seed, &cannot).map_err(invalid)?;
+        let (file, shaping) = (file.display().to_string(), platform.shaping());
+        notes.extend(platform.notes(&plan));
+        Ok(Prepared { file, source, set, scenario, plan, shaping, notes, platform, keeps_data })
+    }
+}
+
+fn accept(
+    mut prepared: Prepared,
+    file: &Path,
+    is_first: bool,
+) -> Result<Prepared, InvalidScenario> {
+    secrets::resolve(&mut prepared.scenario, file)?;
+    let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
+    accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    Ok(prepared)
+}
+
+fn check_client(scenario: &Scenario) -> Result<(), Vec<Diagnostic>> {
+    let Some(client) = scenario.client() else { return Ok(()) };
+    let refuse = |message, help| Err(vec![scenario.sources.diagnose(client.place, message, help)]);
+    if !assemble::is_built(client) {
+        let help = "build it with `cargo build --release`, which includes all clients";
+        let message = format!("this firedrill was built without client `{}`", client.name());
+        return refuse(message, Some(help.into()));
+    }
+    assemble::tls_error(client).map_or(Ok(()), |message| refuse(message, None))
+}
+
+/// Reads a scenario without contacting its target. `config`: the configuration file that the user has named.
+pub fn read_scenario(
+    file: &Path,
+    config: Option<&Path>,
+    set: &[(String, String)],
+) -> Result<Scenario, InvalidScenario> {
+    let name = file.display().to_string();
+    let source =
+        encoding::read(file).map_err(|e| InvalidScenario::new(file, format!("{name}: {e}")))?;
+    let config = config::find(config, file).map_err(|e| InvalidScenario::new(file, e))?;
+    let mut scenario = Scenario::configured(&name, &source, config.as_ref(), set)
+        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    find_certificates(&mut scenario, file);
+    Ok(scenario)
+}
+
+/// Finds certificates that are in the folder of the scenario, and not in the current one.
+fn find_certificates(scenario: &mut Scenario, file: &Path) {
+    for path in scenario.tls_options().flat_map(|tls| tls.paths()) {
+        let other = file.with_file_name(&*path);
+        if !path.exists() && other.exists() {
+            *path = other;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_target_is_reported_with_its_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("s.yaml");
+        let runner = Runner { binary: "firedrill".into(), providers: Default::default() };
+        let workload = "{model: register, rate: 1/s, client: {exec: {command: [cat]}}}";
+        for (target, name) in [
+            ("docker: {containers: [a, b]}", "Docker"),
+            ("kubernetes: {selector: a=x}", "Kubernetes"),
+        ] {
+            fs::write(&file, format!("name: x\ntarget: {{{target}}}\nworkload: {workload}\n"))
+                .unwrap();
+            let planned = runner.plan(&file, &Overrides::default(), &Programs::allowed(false));
+            let error = planned.unwrap_err().to_string();
+            let expected = format!("s.yaml:2:9: this firedrill was built without {name}: ");
+            assert!(error.contains(&expected), "{error}");
+        }
+    }
+}

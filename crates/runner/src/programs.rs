@@ -1,0 +1,78 @@
+//! Finds the external programs that a scenario needs. Images that `firedrill image` builds contain only firedrill,
+//! not even a shell.
+
+use firedrill_check::check;
+use firedrill_scenario::fault::{At, Place, Spec};
+use firedrill_scenario::{ClientSpec, NodeCommands, Scenario, Target};
+
+/// The first external program that the scenario needs: its position and a description.
+pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
+    let required = scenario.requires.iter().map(|at| (at.place, format!("it requires `{at}`")));
+    let node_commands = match &scenario.target.value {
+        Target::Kubernetes(pods) if pods.node_commands != NodeCommands::default() => {
+            Some((scenario.target.place, "its `node_commands` are programs".to_string()))
+        }
+        _ => None,
+    };
+    let client = match scenario.client() {
+        Some(At { value: ClientSpec::Exec(_), place }) => {
+            Some((*place, "its client is a program".into()))
+        }
+        _ => None,
+    };
+    let hooks = scenario.setup.iter().chain(&scenario.teardown);
+    let hooks = hooks.map(|hook| (hook.run.place, format!("it runs `{}`", hook.run.join(" "))));
+    let faults = scenario.faults.iter().flat_map(|step| {
+        let custom = step.faults.iter().filter(|fault| matches!(fault.value, Spec::Command(_)));
+        custom.map(|fault| (fault.place.or(step.place), "this fault is a program".to_string()))
+    });
+    let checks = scenario.checks.iter();
+    let checks = checks.filter(|check| matches!(check.value, check::Spec::Exec(_)));
+    let checks = checks.map(|check| (check.place, "this check is a program".to_string()));
+    let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());
+    let probes = probes.map(|probe| (probe.place, "this probe is a program".to_string()));
+    let all = required
+        .chain(node_commands)
+        .chain(probes)
+        .chain(client)
+        .chain(hooks)
+        .chain(faults)
+        .chain(checks);
+    all.min_by_key(|(place, _)| *place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BARE: &str = "name: x
+target: {kubernetes: {selector: app=etcd}}
+workload: {client: etcd, model: register, rate: 1/s}
+faults: [{at: 1s, for: 1s, inject: {kill: {nodes: one}}}]
+checks: [lost-writes]
+";
+
+    fn found(text: &str) -> Option<(u32, String)> {
+        let scenario = Scenario::parse("s.yaml", text, &[]).unwrap();
+        first(&scenario).map(|(place, what)| (place.line, what))
+    }
+
+    #[test]
+    fn external_programs_are_found_with_their_line() {
+        assert_eq!(found(BARE), None);
+        let commands = "app=etcd, node_commands: {kill: [a], start: [b]}";
+        let fault = "{command: {inject: [a], prove: [b], heal: [c]}}";
+        for (line, from, to, what) in [
+            (2, "app=etcd", commands, "node_commands"),
+            (3, "client: etcd", "client: {exec: {command: [a]}}", "client"),
+            (4, "{kill: {nodes: one}}", fault, "fault"),
+            (5, "lost-writes", "{exec: {command: [a]}}", "check"),
+            (6, "[lost-writes]\n", "[lost-writes]\nsetup: [{run: [a, b]}]\n", "`a b`"),
+            (6, "[lost-writes]\n", "[lost-writes]\nteardown: [{run: [a, b]}]\n", "`a b`"),
+            (6, "[lost-writes]\n", "[lost-writes]\nrequires: [a]\n", "`a`"),
+        ] {
+            let (at, description) = found(&BARE.replace(from, to)).unwrap();
+            assert!(at == line && description.contains(what), "{to}: line {at}: {description}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The targets of a build.
+
+use std::sync::Arc;
+
+use crate::error::RevertError;
+use firedrill_scenario::TargetKind;
+use firedrill_target::provider::Provider;
+use firedrill_target::{PlatformChange, TargetError};
+
+/// The targets that a runner can use.
+#[derive(Debug, Clone, Default)]
+pub struct Providers(Vec<Arc<dyn Provider>>);
+
+impl Providers {
+    /// Adds a target.
+    pub fn with(mut self, provider: impl Provider + 'static) -> Providers {
+        self.0.push(Arc::new(provider));
+        self
+    }
+
+    pub(crate) fn get(&self, kind: TargetKind) -> Result<&dyn Provider, TargetError> {
+        let provider = self.0.iter().find(|provider| provider.kind() == kind);
+        provider.map(Arc::as_ref).ok_or(TargetError::NotBuilt(kind))
+    }
+
+    /// Reverts changes of one kind of target, and returns their results in the same order.
+    pub(crate) fn revert(
+        &self,
+        changes: &[&PlatformChange],
+    ) -> Vec<Result<Option<String>, RevertError>> {
+        let Some(kind) = changes.first().map(|change| change.kind()) else { return vec![] };
+        let reverted = self.get(kind).map(|provider| provider.revert(changes));
+        let mut reverted = reverted.unwrap_or_default().into_iter();
+        let mut next = || reverted.next().unwrap_or(Err(TargetError::NotBuilt(kind)));
+        changes.iter().map(|_| Ok(next()?)).collect()
+    }
+}

@@ -1,0 +1,74 @@
+//! Writes the events of a drill to its record. The record has no other source.
+
+use std::path::Path;
+
+use firedrill_check::history::file::{self, HistoryError};
+use firedrill_check::history::run::{self, Entry, HISTORY_FILE};
+use firedrill_core::event::{Event, EventKind, Start};
+use firedrill_core::secret::scrub_bytes;
+
+/// Writes the record of one drill, with secrets redacted.
+#[derive(Debug)]
+pub struct Recorder {
+    history: file::Writer,
+    run: run::Writer,
+    run_failure: Option<HistoryError>,
+}
+
+impl Recorder {
+    /// Creates the record's files in a folder, for the drill with this first event. Fails if they exist.
+    pub fn create(folder: &Path, start: &Start) -> Result<Recorder, HistoryError> {
+        let path = folder.join(HISTORY_FILE);
+        let history = file::Writer::create_filtered(&path, &start.header, scrub_bytes)?;
+        Ok(Recorder { history, run: run::Writer::create(folder, scrub_bytes)?, run_failure: None })
+    }
+
+    /// Writes an event, if the record keeps it. The line is in the file when this function returns.
+    pub fn write(&mut self, Event { at, kind }: Event) {
+        let history = &self.history;
+        match kind {
+            EventKind::Started(start) => {
+                start.faults.iter().for_each(|fault| history.fault(fault));
+                start.notes.into_iter().for_each(|note| self.append(Entry::Note(note)));
+            }
+            EventKind::Stage(name) => self.append(Entry::Stage { at, name }),
+            EventKind::Step(step) => self.append(Entry::Step(step)),
+            EventKind::LoadStarted(load)
+            | EventKind::LoadMoved(load)
+            | EventKind::LoadEnded(load) => history.load(load),
+            EventKind::Invoked { id, invocation } => history.invoked_as(id, invocation),
+            EventKind::Returned { id, outcome } => history.returned(id, at, outcome),
+            EventKind::Dropped => history.dropped(at),
+            EventKind::Sample(sample) => history.sample(&sample),
+            EventKind::Steady(steady) => history.steady(steady),
+            EventKind::Admitted(fault)
+            | EventKind::Injected { fault, .. }
+            | EventKind::Healed(fault) => history.fault(&fault),
+            EventKind::Node(event) | EventKind::MemberState(event) => history.node(&event),
+            EventKind::Ended(end) => history.end(&end),
+            EventKind::NodesReady(_)
+            | EventKind::NotSteadyYet { .. }
+            | EventKind::Postponed { .. }
+            | EventKind::Injecting { .. }
+            | EventKind::Progress(_)
+            | EventKind::ProbeProgress { .. }
+            | EventKind::NotRecoveredYet { .. }
+            | EventKind::Observing { .. }
+            | EventKind::Aborting(_)
+            | EventKind::WaitingForMembers { .. }
+            | EventKind::FinalReads { .. }
+            | EventKind::CleanedUp { .. } => {}
+        }
+    }
+
+    fn append(&mut self, entry: Entry) {
+        if self.run_failure.is_none() {
+            self.run_failure = self.run.write(&entry).err();
+        }
+    }
+
+    /// Describes the error that stopped the writing, if any, such as a full disk.
+    pub fn failure(&self) -> Option<String> {
+        self.history.failure().as_ref().or(self.run_failure.as_ref()).map(ToString::to_string)
+    }
+}

@@ -1,0 +1,130 @@
+//! How the traffic of a drill differs from that of the system's users. `plan` and the report say so, because the
+//! figures hold only for such traffic.
+
+use std::num::NonZeroU64;
+
+use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
+use firedrill_target::provider::Prepared;
+
+/// The default limit of new connections per second. A closed connection occupies its local port for a minute, and
+/// Linux has 28,000 of them for each server.
+const CONNECTIONS_PER_SECOND: f64 = 250.0;
+/// The same through the API server, where each connection costs the cluster 27 ms of processor time.
+const FORWARDED_CONNECTIONS_PER_SECOND: f64 = 10.0;
+
+const SERVICE: &str = "firedrill acts as the load balancer: like a Service, it sends each new \
+     connection to the next ready endpoint, even if that pod fails; to test your own load \
+     balancer or ingress, set `url`";
+const HEALTH_CHECKED: &str = "firedrill acts as the load balancer: clients avoid a node that \
+     fails or is silent for 250 ms, until a health check succeeds; without such a load balancer, \
+     users see more errors";
+
+const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use any node with the \
+     port `client` that accepts writes, so they may bypass a proxy; to drill the proxy, give that \
+     port only to it";
+
+const CONFINED: &str = "the nodes of a datacenter that is cut off reach only each other and their \
+     kubelet; readiness probes and the zone's other pods are not affected, so Services may keep \
+     sending requests to these nodes";
+
+fn is_kubernetes(prepared: &Prepared) -> bool {
+    matches!(prepared.scenario.target.value, Target::Kubernetes(_))
+}
+
+/// Every n-th operation of the `http` client closes its connection. `None`: clients keep their connections.
+pub(crate) fn renewal(prepared: &Prepared) -> Option<NonZeroU64> {
+    let workload = prepared.scenario.workload.as_ref()?;
+    let ClientSpec::Http(client) = &workload.client.value else { return None };
+    renewal_of(
+        client,
+        workload.rate.per_second(),
+        is_kubernetes(prepared),
+        prepared.platform.is_forwarded(),
+    )
+}
+
+fn renewal_of(
+    client: &HttpClient,
+    rate: f64,
+    is_kubernetes: bool,
+    is_forwarded: bool,
+) -> Option<NonZeroU64> {
+    let limit = match (client.connections, client.to_nodes().is_some()) {
+        (Some(Connections::New), _) => return Some(NonZeroU64::MIN),
+        (Some(Connections::Keep), _) => return None,
+        // The health checks, and not new connections, move these clients.
+        (None, true) if !is_kubernetes => return None,
+        (None, true) if is_forwarded => FORWARDED_CONNECTIONS_PER_SECOND,
+        (None, _) => CONNECTIONS_PER_SECOND,
+    };
+    NonZeroU64::new((rate / limit).ceil().max(1.0) as u64)
+}
+
+/// The notes for `plan` and the report.
+pub fn notes(prepared: &Prepared) -> Vec<String> {
+    let mut notes = vec![];
+    let has_choice = prepared.plan.inventory.nodes().len() > 1;
+    match prepared.scenario.client().map(|client| &client.value) {
+        Some(ClientSpec::Http(client)) => {
+            let is_balanced = client.to_nodes().is_some();
+            if is_balanced && is_kubernetes(prepared) {
+                notes.push(SERVICE.into());
+            } else if is_balanced && has_choice {
+                notes.push(format!("{HEALTH_CHECKED}; to test your own, set `url`"));
+            }
+            if !is_balanced || is_kubernetes(prepared) {
+                notes.extend(kept_connections(renewal(prepared)));
+            }
+        }
+        Some(ClientSpec::Etcd(_)) if has_choice => notes.push(HEALTH_CHECKED.into()),
+        Some(ClientSpec::Postgres(_)) if has_choice => notes.push(FINDS_PRIMARY.into()),
+        _ => {}
+    }
+    if is_kubernetes(prepared)
+        && prepared.plan.upcoming().values().any(|condition| condition.links.confined)
+    {
+        notes.push(CONFINED.into());
+    }
+    notes
+}
+
+fn kept_connections(renewal: Option<NonZeroU64>) -> Option<String> {
+    let how = match renewal.map(NonZeroU64::get) {
+        Some(1) => return None,
+        Some(every) => format!("only 1 in {every} operations opens a new connection"),
+        None => "clients keep their connections".into(),
+    };
+    Some(format!(
+        "{how}, so errors of new connections may go unnoticed; `connections: new` measures them"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_scenario::Scenario;
+
+    #[test]
+    fn default_opens_new_connections_up_to_a_limit() {
+        let every = |client: &str, rate, is_kubernetes, is_forwarded| {
+            let text = format!(
+                "name: x\ntarget: {{local: {{zones: {{a: 1}}, command: [cat]}}}}\nduration: 1s\n\
+                 checks: [{{availability: {{at_least: 1%}}}}]\n\
+                 workload: {{model: requests, rate: 1/s, client: {{http: {client}}}}}\n"
+            );
+            let scenario = Scenario::configured("s.yaml", &text, None, &[]).unwrap();
+            let ClientSpec::Http(client) = &scenario.client().unwrap().value else { panic!() };
+            renewal_of(client, rate, is_kubernetes, is_forwarded).map(NonZeroU64::get)
+        };
+        let url = r#"{"url": "http://web/"}"#;
+        assert_eq!(every("{}", 250.0, true, false), Some(1));
+        assert_eq!(every("{}", 0.5, true, false), Some(1));
+        assert_eq!(every("{}", 1000.0, true, false), Some(4));
+        assert_eq!(every("{}", 50.0, true, true), Some(5));
+        assert_eq!(every("{}", 50.0, false, false), None);
+        assert_eq!(every(url, 50.0, true, true), Some(1));
+        assert_eq!(every(url, 50.0, false, false), Some(1));
+        assert_eq!(every(r#"{"connections": "new"}"#, 1000.0, true, true), Some(1));
+        assert_eq!(every(r#"{"connections": "keep"}"#, 50.0, true, false), None);
+    }
+}

@@ -1,0 +1,120 @@
+//! Plans a fault that is requested while the drill runs, by the same rules as the scenario's faults.
+
+use std::time::Duration;
+
+use super::PlannedFault;
+use super::build::{Cannot, add_fault};
+use crate::Scenario;
+use crate::fault::Spec;
+use firedrill_check::inventory::Inventory;
+
+/// A fault that is not in the plan.
+#[derive(Debug, Clone)]
+pub struct Unplanned<'a> {
+    /// The fault.
+    pub spec: &'a Spec,
+    /// The ID of its first injection. It also selects the stream of random choices.
+    pub id: u32,
+    /// Its start, in the plan's time.
+    pub at: Duration,
+    /// Its duration.
+    pub length: Duration,
+}
+
+/// Why a fault is not admitted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
+pub struct NotAdmitted {
+    /// The rule that it violates.
+    pub message: String,
+    /// The remedy.
+    pub help: Option<String>,
+}
+
+/// Plans the injections of a fault: one, or several for a rolling restart. `others` are the faults that are active or
+/// still to come. Fails if the target cannot apply the fault, or if it exceeds the blast radius together with them.
+pub fn admit(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    seed: u64,
+    cannot: &Cannot,
+    others: &[PlannedFault],
+    fault: &Unplanned,
+) -> Result<Vec<PlannedFault>, NotAdmitted> {
+    let Unplanned { spec, id, at, length } = *fault;
+    let refuse = |message: String| Err(NotAdmitted { message, help: None });
+    if length.is_zero() {
+        return refuse("the fault's duration is 0".into());
+    }
+    if spec.needs_leader() && scenario.workload.is_none() {
+        let name = spec.name();
+        return refuse(format!("`{name}` needs the leader, which only a `workload` finds"));
+    }
+    let mut faults = add_fault(scenario, inventory, seed, cannot, others, (spec, id, at, length))
+        .map_err(|error| NotAdmitted { message: error.message, help: error.help })?;
+    for (number, fault) in (id..).zip(&mut faults) {
+        (fault.id, fault.after) = (number, (number > id).then(|| number - 1));
+    }
+    Ok(faults)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Target;
+    use crate::plan::build;
+    use firedrill_core::condition::{Condition, Life};
+
+    const SCENARIO: &str = "name: x
+target: {local: {zones: {a: 1, b: 1, c: 1}}}
+workload: {model: register, rate: 10/s}
+blast_radius: {nodes: 1}
+faults: [{at: 10s, for: 10s, inject: {kill: {nodes: n1}}}]
+checks: [linearizable]
+";
+
+    fn admitted(fault: &str, at: u64, length: u64) -> Result<Vec<(u32, Option<u32>)>, String> {
+        let scenario = Scenario::parse("s.yaml", SCENARIO, &[]).unwrap();
+        let Target::Local(local) = &scenario.target.value else { unreachable!() };
+        let inventory = local.inventory();
+        let cannot = |_: &_, condition: &Condition| {
+            (condition.life == Life::Paused).then(|| "no pauses".to_string())
+        };
+        let plan = build(&scenario, &inventory, 1, &cannot).unwrap();
+        let spec = &serde_json::from_str(fault).unwrap();
+        let [at, length] = [at, length].map(Duration::from_secs);
+        let fault = Unplanned { spec, id: 1, at, length };
+        let faults = admit(&scenario, &inventory, 1, &cannot, &plan.faults, &fault);
+        Ok(faults.map_err(|e| e.to_string())?.iter().map(|f| (f.id, f.after)).collect())
+    }
+
+    #[test]
+    fn blast_radius_includes_active_and_later_faults() {
+        let other = r#"{"kill": {"nodes": "n2"}}"#;
+        assert_eq!(admitted(other, 5, 5), Ok(vec![(1, None)]));
+        assert_eq!(admitted(r#"{"kill": {"nodes": "n1"}}"#, 12, 1), Ok(vec![(1, None)]));
+        let leader = r#"{"kill": {"nodes": "leader"}}"#;
+        for (fault, at, length) in [(other, 5, 6), (other, 12, 1), (leader, 12, 1)] {
+            let error = admitted(fault, at, length).unwrap_err();
+            assert!(error.starts_with("2 nodes could be affected at once"), "{error}");
+        }
+    }
+
+    #[test]
+    fn impossible_faults_are_refused() {
+        for (fault, length, expected) in [
+            (r#"{"pause": {"nodes": "n2"}}"#, 1, "not possible on target local: no pauses"),
+            (r#"{"kill": {"nodes": "n9"}}"#, 1, "n9"),
+            (r#"{"kill": {"nodes": "n2"}}"#, 0, "duration is 0"),
+        ] {
+            let error = admitted(fault, 30, length).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn restarts_of_a_rolling_restart_wait_for_each_other() {
+        let faults = admitted(r#"{"rolling-restart": {}}"#, 30, 100).unwrap();
+        assert_eq!(faults, [(1, None), (2, Some(1)), (3, Some(2))]);
+    }
+}

@@ -1,0 +1,181 @@
+//! The interface through which the runner inspects and creates targets, without depending on any of them.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::{PlatformChange, Refused, Target, TargetError};
+use firedrill_check::inventory::{Inventory, NodeId};
+use firedrill_core::condition::{Condition, Port};
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{Diagnostic, Kubernetes, Scenario, TargetKind};
+
+/// One kind of target.
+pub trait Provider: Debug + Send + Sync {
+    /// The kind that it provides.
+    fn kind(&self) -> TargetKind;
+    /// Finds the nodes of a scenario whose target has this kind. Changes nothing. Blocks.
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused>;
+    /// Reverts changes that a target of this kind has journaled, and describes each, in the same order. `Ok(None)`:
+    /// there was nothing to revert. Blocks.
+    fn revert(&self, _changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
+        vec![]
+    }
+}
+
+/// What a provider needs to inspect a target.
+pub struct Request<'a> {
+    /// The scenario.
+    pub scenario: &'a Scenario,
+    /// The scenario's file, to which its paths are relative.
+    pub file: &'a Path,
+    /// The firedrill binary.
+    pub binary: &'a Path,
+    /// Decides whether login programs may run.
+    pub login: &'a dyn LoginPolicy,
+}
+
+/// Decides whether firedrill may run the program with which a kubeconfig file logs in.
+pub trait LoginPolicy {
+    /// Fails if firedrill may not log in with this kubeconfig file. `program` returns the command that the file runs.
+    fn may_log_in(
+        &self,
+        spec: &Kubernetes,
+        scenario: &Path,
+        kubeconfig: Option<&Path>,
+        program: &dyn Fn() -> Option<Vec<String>>,
+    ) -> Result<(), Refused>;
+}
+
+/// The result of inspecting a target.
+#[derive(Debug)]
+pub struct Inspection {
+    /// The nodes, without endpoints.
+    pub inventory: Inventory,
+    /// The platform on which they run.
+    pub platform: Arc<dyn Platform>,
+    /// Warnings to show before the drill.
+    pub notes: Vec<String>,
+    /// Whether the system's data outlives the drill.
+    pub keeps_data: bool,
+}
+
+/// An inspected machine, engine or cluster: what it supports, and how to drill it. All methods may block.
+///
+/// This is not part of [`Target`], because `firedrill plan` has to know it before a target exists.
+pub trait Platform: Any + Debug + Send + Sync {
+    /// Why it cannot apply `condition` to `node`, and how to enable it. An engine that does not answer gives no reason:
+    /// planning works without an engine, and a drill reports the problem itself.
+    fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String>;
+    /// Describes it for the user who confirms a drill.
+    fn describe(&self) -> String;
+    /// Creates the target of a run, without starting anything.
+    fn create(&self, prepared: &Prepared, paths: &RunPaths)
+    -> Result<Arc<dyn Target>, TargetError>;
+    /// Further remarks about the plan, for the user.
+    fn notes(&self, _plan: &Plan) -> Vec<String> {
+        vec![]
+    }
+    /// The mechanism that will shape links, for the user. `None`: the plan shapes no links.
+    fn shaping(&self) -> Option<String> {
+        None
+    }
+    /// Whether each connection of a client passes through the platform's API, which makes it expensive.
+    fn is_forwarded(&self) -> bool {
+        false
+    }
+    /// Checks that the platform permits the plan, and adapts the scenario's addresses to it. The secrets are resolved.
+    /// `is_first`: this is not a repetition, so it also checks the faults that other seeds could draw.
+    fn accept(&self, _prepared: &mut Prepared, _is_first: bool) -> Result<(), Vec<Diagnostic>> {
+        Ok(())
+    }
+    /// Like [`Platform::accept`], for the conditions of a fault that is not in the plan.
+    fn accept_unplanned(
+        &self,
+        _prepared: &Prepared,
+        _conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        Ok(())
+    }
+    /// Finds out what a drill would learn only from its agents, and plans again with it.
+    fn dry_run(&self, _prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+        Ok(())
+    }
+    /// Fails if clients on this machine cannot reach the system.
+    fn check_reachable(&self, _prepared: &Prepared) -> Result<(), Vec<Diagnostic>> {
+        Ok(())
+    }
+}
+
+/// A scenario that is ready to run.
+#[derive(Debug, Clone)]
+pub struct Prepared {
+    /// The file's path, as the user gave it.
+    pub file: String,
+    /// The file's text before overrides, with secrets redacted.
+    pub source: String,
+    /// The overrides, with secrets redacted.
+    pub set: Vec<(String, String)>,
+    /// The parsed scenario.
+    pub scenario: Scenario,
+    /// The plan.
+    pub plan: Plan,
+    /// The mechanism that will shape links, for the user. `None`: the plan shapes no links.
+    pub shaping: Option<String>,
+    /// Further remarks on the target, for the user.
+    pub notes: Vec<String>,
+    /// The platform of the scenario's target.
+    pub platform: Arc<dyn Platform>,
+    /// Whether the system's data outlives the drill.
+    pub keeps_data: bool,
+}
+
+impl Prepared {
+    /// The name of the configuration file, if there is one.
+    pub fn config(&self) -> Option<String> {
+        self.scenario.sources.config().map(|config| config.name)
+    }
+}
+
+/// The name and the paths of a run.
+#[derive(Debug, Clone)]
+pub struct RunPaths {
+    /// The run's name.
+    pub run: String,
+    /// The run's folder, which is kept.
+    pub folder: PathBuf,
+    /// The folder of the nodes' data, which is deleted after the run.
+    pub data: PathBuf,
+    /// The firedrill binary.
+    pub binary: PathBuf,
+}
+
+/// Formats a path for messages: relative if it is below the working directory.
+pub fn display_path(path: &Path) -> String {
+    let here = std::env::current_dir().ok();
+    let below = here.as_deref().and_then(|here| path.strip_prefix(here).ok());
+    below.unwrap_or(path).display().to_string()
+}
+
+/// Explains that the condition uses a port name that the target does not define, if there is one.
+pub fn undefined_port<'a>(
+    known: impl Iterator<Item = &'a String>,
+    condition: &Condition,
+) -> Option<String> {
+    let known: Vec<&str> = known.map(String::as_str).collect();
+    let links = &condition.links;
+    let mut ports = links.ports_from.values().chain(links.ports_to.values()).flatten();
+    let unknown = ports.find_map(|port| match port {
+        Port::Name(name) if !known.contains(&name.as_str()) => Some(name),
+        Port::Name(_) | Port::Number(_) => None,
+    })?;
+    Some(match known.is_empty() {
+        true => format!("port `{unknown}` is not defined: the target has no `ports`"),
+        false => format!(
+            "port `{unknown}` is not defined; the target's `ports` are {}",
+            known.join(", ")
+        ),
+    })
+}

@@ -1,0 +1,443 @@
+//! Defines the command line for clap. The subcommands are implemented elsewhere.
+
+pub mod check;
+pub mod internal;
+
+use std::path::PathBuf;
+
+use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
+
+use check::CheckArgs;
+use firedrill_docker::image::Reference;
+use firedrill_runner::Overrides;
+use internal::Passed;
+
+/// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
+#[derive(Debug, Parser)]
+#[command(name = "firedrill", version, propagate_version = true, arg_required_else_help = true)]
+#[command(
+    after_help = "Exit codes: 0 every check passed, 1 a check failed, 2 the scenario or the \
+    arguments are invalid, 3 inconclusive, 4 the target was not restored."
+)]
+pub struct Cli {
+    /// The subcommand.
+    #[command(subcommand)]
+    pub command: Command,
+    /// How much to log.
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
+
+/// How much to log to standard error.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct Verbosity {
+    /// Print only errors and the result
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    pub quiet: bool,
+    /// Print more details (-vv: all)
+    #[arg(short, long, global = true, action = ArgAction::Count)]
+    pub verbose: u8,
+}
+
+/// The subcommands.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Run drills: inject the faults, check the results, write a report
+    Run(RunArgs),
+    /// Show which faults a drill would inject, where and when, without running it
+    Plan(PlanArgs),
+    /// Check a recorded run again, offline
+    Check(CheckArgs),
+    /// Revert what an interrupted drill left behind
+    Heal(HealArgs),
+    /// Print the JSON Schema of scenarios, for editors
+    Schema(SchemaArgs),
+    /// List what a scenario can name
+    List(ListArgs),
+    /// Write a commented scenario to start from
+    New(NewArgs),
+    /// Build the agent's image from this binary, for a cluster to pull
+    Image(ImageArgs),
+    /// Print Kubernetes manifests for drills from within the cluster, for `kubectl apply`
+    Manifests(ManifestsArgs),
+    /// Print shell completions
+    Completions(CompletionsArgs),
+    /// Run a node of the embedded store
+    #[command(hide = true)]
+    Store(Passed),
+    /// Run a process, and kill it when the runner dies
+    #[command(hide = true)]
+    Guard(Passed),
+    /// Revert what a drill left behind when its runner dies
+    #[command(hide = true)]
+    Watchdog(Passed),
+    /// The commands that start agents.
+    #[cfg(feature = "agents")]
+    #[command(flatten)]
+    OfAgent(internal::OfAgent),
+    /// The commands that run a drill in a pod.
+    #[cfg(feature = "kubernetes")]
+    #[command(flatten)]
+    InPod(internal::InPod),
+}
+
+/// Arguments of `image`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("to").required(true))]
+pub struct ImageArgs {
+    /// Name the image, such as registry.example.com/firedrill/agent:0.1.0
+    #[arg(long, value_name = "REF")]
+    pub tag: Reference,
+    /// Write the image to FILE, for `docker load` or `ctr image import`
+    #[arg(long, value_name = "FILE", group = "to")]
+    pub tar: Option<PathBuf>,
+    /// Load the image into the Docker engine, for `docker push`
+    #[arg(long, group = "to")]
+    pub docker: bool,
+    /// Push the image to the registry in its name, with the credentials of `docker login`
+    #[arg(long, group = "to")]
+    pub push: bool,
+    /// Build the image from this binary; give one for amd64 and one for arm64 to support both [default: this binary]
+    #[arg(long, value_name = "FILE")]
+    pub binary: Vec<PathBuf>,
+}
+
+/// Arguments of `manifests`.
+#[derive(Debug, Clone, Args)]
+pub struct ManifestsArgs {
+    /// Which manifests to print.
+    #[command(subcommand)]
+    pub what: Manifests,
+}
+
+/// The kinds of manifests.
+#[derive(Debug, Clone, Subcommand)]
+pub enum Manifests {
+    /// Print a service account and the minimal roles for this scenario
+    Rbac(DrillArgs),
+    /// Print a CronJob that runs this scenario, with the service account of `manifests rbac`
+    Cronjob(CronJobArgs),
+}
+
+/// A scenario and its overrides.
+#[derive(Debug, Clone, Args)]
+pub struct DrillArgs {
+    /// Read the scenario from this file
+    pub scenario: PathBuf,
+    /// Overrides of the scenario.
+    #[command(flatten)]
+    pub variation: Variation,
+    /// Run the programs that the scenario's files name, even if another user or machine created the files
+    #[arg(long)]
+    pub allow_commands: bool,
+}
+
+/// Arguments of `manifests cronjob`.
+#[derive(Debug, Clone, Args)]
+pub struct CronJobArgs {
+    /// The scenario and its overrides.
+    #[command(flatten)]
+    pub drill: DrillArgs,
+    /// Run the drill from this image: one that `firedrill image` built, or your own with firedrill at /firedrill and
+    /// the programs that the scenario runs [default: the scenario's agent_image]
+    #[arg(long, value_name = "REF")]
+    pub image: Option<Reference>,
+    /// Run the drill on this cron schedule
+    #[arg(long, value_name = "CRON", default_value = "0 3 * * *", value_parser = schedule)]
+    pub schedule: String,
+    /// Store the records on this PersistentVolumeClaim [default: delete them with the drill's pod]
+    #[arg(long, value_name = "NAME")]
+    pub claim: Option<String>,
+    /// Request these resources for the drill's pod [default: cpu=250m,memory=128Mi]
+    #[arg(long, value_name = "NAME=QUANTITY", value_delimiter = ',', value_parser = resource)]
+    pub requests: Vec<(String, String)>,
+    /// Limit the resources of the drill's pod [default: cpu=2,memory=1Gi]
+    #[arg(long, value_name = "NAME=QUANTITY", value_delimiter = ',', value_parser = resource)]
+    pub limits: Vec<(String, String)>,
+}
+
+/// Parses a resource of a pod, such as `memory=128Mi`.
+fn resource(text: &str) -> Result<(String, String), String> {
+    let number = |quantity: &str| quantity.starts_with(|c: char| c.is_ascii_digit());
+    match text.split_once('=') {
+        Some((name, quantity)) if !name.is_empty() && number(quantity) => {
+            Ok((name.to_string(), quantity.to_string()))
+        }
+        _ => Err("expected a resource and its quantity, such as memory=128Mi".into()),
+    }
+}
+
+/// Checks that a schedule has five fields (minute, hour, day, month, weekday) or is a name such as `@daily`.
+fn schedule(text: &str) -> Result<String, String> {
+    let fields = text.split_whitespace().count();
+    match fields == 5 || fields == 1 && text.starts_with('@') {
+        true => Ok(text.to_string()),
+        false => Err("expected five fields, such as \"0 3 * * *\", or @daily".into()),
+    }
+}
+
+/// Overrides of a scenario: its target, its seed, its values.
+#[derive(Debug, Clone, Default, Args)]
+pub struct Variation {
+    /// Run the nodes on this target instead of the scenario's
+    #[arg(long, value_enum)]
+    pub target: Option<TargetKind>,
+    /// Seed the random choices [default: a new seed, which is printed]
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// Replace a value of the scenario, such as workload.rate=200/s; may be repeated
+    #[arg(long = "set", value_name = "PATH=VALUE", value_parser = assignment)]
+    pub set: Vec<(String, String)>,
+    /// Take probes and receivers for all scenarios from FILE [default: firedrill.yaml, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+}
+
+impl Variation {
+    /// The same for the runner.
+    pub fn overrides(&self) -> Overrides {
+        let Variation { target, seed, set, config } = self.clone();
+        Overrides { target: target.map(Into::into), seed, set, config }
+    }
+}
+
+/// Where the nodes run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum TargetKind {
+    /// Processes on this machine.
+    Local,
+    /// Docker containers.
+    Docker,
+    /// Kubernetes pods.
+    Kubernetes,
+}
+
+impl From<TargetKind> for firedrill_scenario::TargetKind {
+    fn from(kind: TargetKind) -> Self {
+        match kind {
+            TargetKind::Local => Self::Local,
+            TargetKind::Docker => Self::Docker,
+            TargetKind::Kubernetes => Self::Kubernetes,
+        }
+    }
+}
+
+impl TargetKind {
+    /// The name in a scenario.
+    pub fn name(self) -> &'static str {
+        match self {
+            TargetKind::Local => "local",
+            TargetKind::Docker => "docker",
+            TargetKind::Kubernetes => "kubernetes",
+        }
+    }
+}
+
+/// Arguments of `run`.
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Run these scenario files, or all in these folders
+    #[arg(required = true, value_name = "SCENARIO")]
+    pub scenarios: Vec<PathBuf>,
+    /// Overrides of the scenarios.
+    #[command(flatten)]
+    pub variation: Variation,
+    /// Run each scenario N times, with consecutive seeds
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    pub repeat: u32,
+    /// Create the folders of the runs in DIR
+    #[arg(long, value_name = "DIR", default_value = "reports")]
+    pub out: PathBuf,
+    /// Write a JUnit report of all runs to FILE
+    #[arg(long, value_name = "FILE")]
+    pub junit: Option<PathBuf>,
+    /// Write a JSON report of all runs to FILE
+    #[arg(long, value_name = "FILE")]
+    pub json: Option<PathBuf>,
+    /// Write the results as metrics to FILE, for the textfile collector of Prometheus' node_exporter
+    #[arg(long, value_name = "FILE")]
+    pub metrics: Option<PathBuf>,
+    /// Run the drill as a job in the pods' cluster, and copy its output and records back
+    #[arg(long)]
+    pub in_cluster: bool,
+    /// Run the job from this image: one that `firedrill image` built, or your own with firedrill at /firedrill and
+    /// the programs that the scenario runs [default: the scenario's agent_image]
+    #[arg(long, value_name = "REF", requires = "in_cluster")]
+    pub image: Option<Reference>,
+    /// Run the job as this service account [default: the one of `manifests rbac`]
+    #[arg(long, value_name = "NAME", requires = "in_cluster")]
+    pub service_account: Option<String>,
+    /// Request these resources for the job's pod [default: cpu=250m,memory=128Mi]
+    #[arg(long, value_name = "NAME=QUANTITY", requires = "in_cluster")]
+    #[arg(value_delimiter = ',', value_parser = resource)]
+    pub requests: Vec<(String, String)>,
+    /// Limit the resources of the job's pod [default: cpu=2,memory=1Gi]
+    #[arg(long, value_name = "NAME=QUANTITY", requires = "in_cluster")]
+    #[arg(value_delimiter = ',', value_parser = resource)]
+    pub limits: Vec<(String, String)>,
+    /// Do not ask for confirmation before injecting faults into a target that is not local
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+/// Arguments of `plan`.
+#[derive(Debug, Clone, Args)]
+pub struct PlanArgs {
+    /// Read the scenario from this file
+    pub scenario: PathBuf,
+    /// Overrides of the scenario.
+    #[command(flatten)]
+    pub variation: Variation,
+    /// Print the plan as JSON
+    #[arg(long)]
+    pub json: bool,
+    /// Run the programs that the scenario's files name, even if another user or machine created the files
+    #[arg(long)]
+    pub allow_commands: bool,
+}
+
+/// Arguments of `heal`.
+#[derive(Debug, Clone, Args)]
+pub struct HealArgs {
+    /// Heal only this run, given by folder or name [default: all runs in the reports folder]
+    pub run: Option<PathBuf>,
+    /// Look for the folders of the runs in DIR
+    #[arg(long, value_name = "DIR", default_value = "reports")]
+    pub out: PathBuf,
+    /// Also restore machines and controllers in the Kubernetes cluster of SCENARIO; with RUN, only what that run
+    /// changed. Asks first if a run has no folder here, because its drill may still run elsewhere
+    #[arg(long, value_name = "SCENARIO")]
+    pub cluster_of: Option<PathBuf>,
+    /// Take probes and receivers for SCENARIO from FILE [default: firedrill.yaml, if it exists]
+    #[arg(long, value_name = "FILE", requires = "cluster_of")]
+    pub config: Option<PathBuf>,
+    /// Heal RUN, or the cluster, even if its drill may still run elsewhere. With --cluster-of, also stop drills that
+    /// have agents in the scenario's namespace
+    #[arg(long)]
+    pub force: bool,
+    /// Run the programs that the run's files name, even if another user or machine created the files
+    #[arg(long)]
+    pub allow_commands: bool,
+}
+
+/// Arguments of `schema`.
+#[derive(Debug, Clone, Args)]
+pub struct SchemaArgs {
+    /// Print the schema of the configuration file, firedrill.yaml, instead
+    #[arg(long)]
+    pub config: bool,
+}
+
+/// Arguments of `list`.
+#[derive(Debug, Clone, Args)]
+pub struct ListArgs {
+    /// List entries of this kind
+    #[arg(value_enum)]
+    pub what: Catalogue,
+}
+
+/// What `list` can print.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Catalogue {
+    /// Faults that a drill can inject.
+    Faults,
+    /// Checks of a drill's results.
+    Checks,
+    /// Clients for the systems under test.
+    Clients,
+    /// Data models of a workload.
+    Models,
+}
+
+/// Arguments of `new`.
+#[derive(Debug, Clone, Args)]
+pub struct NewArgs {
+    /// Write the scenario to FILE; an existing file is never overwritten
+    #[arg(default_value = "scenario.yaml")]
+    pub file: PathBuf,
+    /// Write a scenario for this target, and for docker and kubernetes also the system that it drills
+    #[arg(long, value_enum, default_value = "local")]
+    pub target: TargetKind,
+}
+
+/// Arguments of `completions`.
+#[derive(Debug, Clone, Args)]
+pub struct CompletionsArgs {
+    /// Print completions for this shell
+    #[arg(value_enum)]
+    pub shell: clap_complete::Shell,
+}
+
+fn assignment(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((path, value)) if !path.trim().is_empty() => {
+            Ok((path.trim().to_string(), value.to_string()))
+        }
+        _ => Err("expected PATH=VALUE, such as workload.rate=200/s".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ffi::OsString;
+
+    use super::*;
+    use clap::CommandFactory;
+
+    fn parse(line: &str) -> Result<Cli, clap::Error> {
+        Cli::try_parse_from(line.split_whitespace())
+    }
+
+    #[test]
+    fn clap_definition_is_valid() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn run_accepts_all_documented_options() {
+        let line = "firedrill run a.yaml scenarios --target docker --seed 7 --repeat 3 \
+                    --set workload.rate=200/s --set a.b=c=d --out o --junit j.xml --json j.json \
+                    --yes -v";
+        let cli = parse(line).unwrap();
+        assert_eq!(cli.verbosity.verbose, 1);
+        let Command::Run(run) = cli.command else { panic!("not run") };
+        assert_eq!(run.scenarios.len(), 2);
+        assert_eq!(run.variation.target.map(TargetKind::name), Some("docker"));
+        assert_eq!((run.variation.seed, run.repeat, run.yes), (Some(7), 3, true));
+        let set = |path: &str, value: &str| (path.to_string(), value.to_string());
+        assert_eq!(run.variation.set, [set("workload.rate", "200/s"), set("a.b", "c=d")]);
+    }
+
+    #[test]
+    fn invalid_arguments_are_rejected() {
+        for line in [
+            "firedrill run",
+            "firedrill run a --seed -1",
+            "firedrill run a --repeat 0",
+            "firedrill run a --set rate",
+            "firedrill run a --target moon",
+            "firedrill run a -q -v",
+            "firedrill list cats",
+            "firedrill manifests",
+            "firedrill manifests cronjob s.yaml --schedule daily",
+            "firedrill frobnicate",
+        ] {
+            assert!(parse(line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn internal_arguments_are_passed_unparsed() {
+        let cli = parse("firedrill store --id n1 -- -x").unwrap();
+        let Command::Store(passed) = cli.command else { panic!("not store") };
+        assert_eq!(passed.args, ["--id", "n1", "--", "-x"].map(OsString::from));
+    }
+
+    #[test]
+    fn help_fits_eighty_columns_and_hides_internal_commands() {
+        let help = Cli::command().term_width(80).render_long_help().to_string();
+        assert!(help.lines().all(|l| l.chars().count() <= 80), "{help}");
+        assert!(!help.contains("watchdog") && help.contains("Exit codes"), "{help}");
+    }
+}

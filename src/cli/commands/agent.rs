@@ -1,0 +1,170 @@
+//! Subcommands that firedrill runs in containers and pods: the agents in a node's network namespace and process
+//! namespace, their helpers, and a clock witness.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use clap::Parser;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::cli::args::internal::OfAgent;
+use crate::cli::exit::Exit;
+use crate::cli::with_name;
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_agent::conversation::{ExitReason, SessionOptions};
+use firedrill_agent::{self as agent, AgentError};
+use firedrill_check::quantity::Span;
+use firedrill_core::runtime::Runtime;
+
+pub fn run(command: OfAgent) -> Result<Exit, CliError> {
+    match command {
+        OfAgent::AgentKill(passed) => agent_kill(passed.args),
+        OfAgent::AgentSweep => agent_sweep(),
+        OfAgent::AgentShaping(passed) => agent_shaping(&passed.args),
+        OfAgent::Agent(passed) => agent(passed.args),
+        OfAgent::AgentClient(passed) => agent_client(passed.args),
+        OfAgent::AgentWithin(passed) => agent_within(passed.args),
+        OfAgent::AgentStress(passed) => agent_stress(&passed.args),
+        OfAgent::AgentReads(passed) => agent_reads(&passed.args),
+        OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
+        OfAgent::ClockWitness => clock_witness(),
+    }
+}
+
+/// Kills one process. Runs in a helper container that sees the host's processes.
+fn agent_kill(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let pid = args.first().and_then(|pid| pid.to_str()).and_then(|pid| pid.parse().ok());
+    let pid: i32 = pid.ok_or(UsageError::Expected("one process id"))?;
+    let process = Pid::from_raw(pid).filter(|_| pid > 1);
+    let process = process.ok_or(CliError::NotKillable(pid))?;
+    kill_process(process, Signal::KILL).map_err(|e| CliError::of(format!("process {pid}"), e))?;
+    Ok(Exit::Pass)
+}
+
+/// Removes the network devices that a killed agent left in this network namespace, and reports their number if there
+/// were any.
+fn agent_sweep() -> Result<Exit, CliError> {
+    let removed = agent::network::sweep().map_err(CliError::failed)?;
+    if removed > 0 {
+        terminal::say(&format!("removed {removed} network devices"));
+    }
+    Ok(Exit::Pass)
+}
+
+/// Writes to a file how an agent would shape traffic in this network namespace.
+fn agent_shaping(args: &[OsString]) -> Result<Exit, CliError> {
+    let file = args.first().ok_or(UsageError::Expected("a file"))?;
+    let result = serde_json::to_vec(&agent::network::shaping());
+    let result = result.map_err(CliError::failed)?;
+    std::fs::write(file, result).map_err(|e| CliError::write(file.as_ref(), e))?;
+    Ok(Exit::Pass)
+}
+
+#[derive(Debug, Parser)]
+#[command(name = "firedrill agent", about = "Run in a node's network namespace")]
+struct Agent {
+    /// Exit after this time without input
+    #[arg(long)]
+    lease: Span,
+    /// Send the greeting only after the first line of input
+    #[arg(long)]
+    after_a_line: bool,
+    /// Inject network faults as on a kernel before 5.16, without the hook for outgoing frames
+    #[arg(long)]
+    without_egress: bool,
+}
+
+impl Agent {
+    fn options(&self) -> SessionOptions {
+        SessionOptions { lease: self.lease.0, hello_after_input: self.after_a_line }
+    }
+}
+
+/// Runs the agent in a node's network namespace until its input ends or its lease expires. Faults end with the
+/// process.
+fn agent(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let options = Agent::parse_from(with_name("firedrill agent", args));
+    serve(options.lease, agent::network::serve(options.options(), !options.without_egress))
+}
+
+/// Runs the agent that measures links from the clients' side until its input ends or its lease expires.
+fn agent_client(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let options = Agent::parse_from(with_name("firedrill agent-client", args));
+    serve(options.lease, agent::network::serve_client(options.options()))
+}
+
+/// Runs the agent in a node's process namespace until its input ends or its lease expires.
+fn agent_within(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let options = Agent::parse_from(with_name("firedrill agent-within", args));
+    serve(options.lease, agent::node_process::serve(options.options()))
+}
+
+fn serve(
+    lease: Span,
+    agent: impl Future<Output = Result<ExitReason, AgentError>>,
+) -> Result<Exit, CliError> {
+    let runtime = Runtime::current_thread()?;
+    let ended = runtime.block_on(agent).map_err(CliError::failed);
+    // A normal shutdown would wait for a pending read of the input.
+    runtime.shutdown_background();
+    if ended? == ExitReason::LeaseExpired {
+        terminal::say(&format!(
+            "no line received for {lease}: the agent exits and reverts its changes"
+        ));
+    }
+    Ok(Exit::Pass)
+}
+
+/// Consumes CPU time and memory of a node in a separate process. Arguments: workers, the fraction of time that each
+/// worker computes, bytes of memory.
+fn agent_stress(args: &[OsString]) -> Result<Exit, CliError> {
+    let stress = || {
+        let mut args = args.iter().map(|arg| arg.to_str());
+        let workers = args.next()??.parse().ok()?;
+        let share = args.next()??.parse().ok()?;
+        Some((workers, share, args.next()??.parse().ok()?))
+    };
+    let expected = || UsageError::Expected("workers, a share, and bytes");
+    let (workers, share, memory) = stress().ok_or_else(expected)?;
+    agent::node_process::run_stress(workers, share, memory).map_err(CliError::failed)?;
+    Ok(Exit::Pass)
+}
+
+/// Reads this program's file, bypassing the page cache, in a separate process. Arguments: bytes per read, bytes in
+/// total.
+fn agent_reads(args: &[OsString]) -> Result<Exit, CliError> {
+    let parse = || {
+        let mut args = args.iter().map(|arg| arg.to_str());
+        let piece = args.next()??.parse().ok()?;
+        Some((piece, args.next()??.parse().ok()?))
+    };
+    let expected = || UsageError::Expected("bytes at a time, and total bytes");
+    let (piece, bytes) = parse().ok_or_else(expected)?;
+    agent::node_process::run_reader(piece, bytes).map_err(CliError::failed)?;
+    Ok(Exit::Pass)
+}
+
+/// Restores a node's resource limits. Arguments: the original limits, for how many milliseconds to check that they
+/// persist, and the limits that the run had set. Prints the files that it did not change.
+fn agent_limits(args: &[OsString]) -> Result<Exit, CliError> {
+    let parse = || {
+        let mut args = args.iter().map(|arg| arg.to_str());
+        let original = serde_json::from_str(args.next()??).ok()?;
+        let duration = Duration::from_millis(args.next()??.parse().ok()?);
+        let set = args.next().map(|set| serde_json::from_str(set?).ok());
+        Some((original, duration, if let Some(set) = set { Some(set?) } else { None }))
+    };
+    let expected = || UsageError::Expected("limits as JSON, and milliseconds");
+    let (original, duration, set) = parse().ok_or_else(expected)?;
+    let kept = agent::node_process::restore_limits(&original, set.as_ref(), duration);
+    terminal::data(&kept.map_err(CliError::failed)?.join(", "))?;
+    Ok(Exit::Pass)
+}
+
+/// Prints the current time for each line of input.
+fn clock_witness() -> Result<Exit, CliError> {
+    let result =
+        agent::node_process::clock::run_witness(std::io::stdin().lock(), std::io::stdout().lock());
+    result.map_err(|e| CliError::of("the time cannot be serialised", e))?;
+    Ok(Exit::Pass)
+}

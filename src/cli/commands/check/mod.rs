@@ -1,0 +1,67 @@
+//! `firedrill check`: checks a recorded run again, offline, without changing its folder.
+
+mod diagrams;
+mod hints;
+mod histories;
+pub mod limits;
+mod requirements;
+pub mod subprocess;
+
+use std::path::{Path, PathBuf};
+
+use crate::cli::args::Verbosity;
+use crate::cli::args::check::CheckArgs;
+use crate::cli::display::{output, terminal};
+use crate::cli::error::{CliError, worst};
+use crate::cli::exit::Exit;
+use firedrill_check::check::{Code, Finding};
+use firedrill_report::RunReport;
+use firedrill_runner::InvalidScenario;
+use firedrill_runner::judge::{CheckOptions, recorded_run};
+use limits::LimitExceeded;
+
+/// Checks all records, prints the results and writes the requested reports. An unreadable record does not stop the
+/// others.
+pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
+    let is_input = |path: &&mut PathBuf| path.as_os_str() == "-";
+    args.records.iter_mut().filter(is_input).for_each(|path| *path = "/dev/stdin".into());
+    let (mut reports, mut printed, mut is_invalid) = (vec![], Ok(()), false);
+    let with_text = move |report: RunReport| (output::text(&report, verbosity), report);
+    let options = args.clone();
+    let judge = move |path: &PathBuf| check_one(path, &options).map(with_text);
+    let collect = |path: &PathBuf, result: Result<_, LimitExceeded>| {
+        let result = result.unwrap_or_else(|exceeded| {
+            let finding = Finding::new(Code::LimitReached, exceeded.to_string());
+            Ok(with_text(histories::report(path, "judged", finding, 0.0)))
+        });
+        match result {
+            Ok((text, report)) => {
+                if printed.is_ok() {
+                    printed = terminal::data(&text).map_err(CliError::from);
+                }
+                reports.push(report);
+            }
+            Err(invalid) => {
+                is_invalid = true;
+                reports.push(output::invalid(&invalid));
+            }
+        }
+    };
+    limits::each(&args.records, args.bounds(), judge, collect);
+    let exit =
+        Exit::merge([Exit::of(&reports)].into_iter().chain(is_invalid.then_some(Exit::Invalid)));
+    let diagrams = args.explain.map_or(Ok(()), |folder| diagrams::write_all(&mut reports, &folder));
+    let written = output::Outputs::new(args.junit, args.json).write(&reports, exit);
+    let summary = output::summary(&reports, verbosity);
+    Ok(worst(exit, printed.and(diagrams).and(written).and(summary).err()))
+}
+
+fn check_one(path: &Path, args: &CheckArgs) -> Result<RunReport, InvalidScenario> {
+    let CheckArgs { scenario, allow_commands, .. } = args.clone();
+    match args.model {
+        Some(model) => histories::check(path, model, args),
+        None => {
+            recorded_run(path, &CheckOptions { scenario, allow_commands, budget: args.budget() })
+        }
+    }
+}

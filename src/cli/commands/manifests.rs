@@ -1,0 +1,182 @@
+//! `firedrill manifests`: prints the YAML with which a cluster runs its own drills, for `kubectl apply`.
+
+use crate::cli::args::{CronJobArgs, Manifests, ManifestsArgs, Variation};
+use crate::cli::display::{output, terminal};
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, UsageError, runner};
+use firedrill_core::image_reference as image;
+use firedrill_core::secret::{Reference, Secret, remember, variable};
+use firedrill_kubernetes::{self as kubernetes, Key, PodResources, Scheduled, Survey, provider};
+use firedrill_runner::consent::Programs;
+use firedrill_runner::{Prepared, programs};
+use firedrill_scenario::{self as scenario, Target, plan};
+
+pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
+    let drill = match &args.what {
+        Manifests::Rbac(drill) => drill,
+        Manifests::Cronjob(job) => &job.drill,
+    };
+    let programs = Programs::allowed(drill.allow_commands);
+    // Printing the manifests does not require the drill's permissions.
+    let prepared = runner().plan(&drill.scenario, &drill.variation.overrides(), &programs);
+    let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
+    let (Target::Kubernetes(spec), Some(survey)) =
+        (&prepared.scenario.target.value, provider::survey_of(&prepared))
+    else {
+        let (file, found) = (prepared.file, prepared.scenario.target.kind());
+        let requirement = "manifests require";
+        return Err(UsageError::NotKubernetes { file, requirement, found }.into());
+    };
+    let text = match &args.what {
+        Manifests::Rbac(_) => rbac(&prepared, spec, survey),
+        Manifests::Cronjob(job) => cron_job(&prepared, spec, job)?,
+    };
+    terminal::data(&text)?;
+    Ok(Exit::Pass)
+}
+
+fn rbac(prepared: &Prepared, spec: &scenario::Kubernetes, survey: &Survey) -> String {
+    let needs = survey.needs(&provider::faults(&prepared.scenario, survey));
+    let name = provider::object_name(&prepared.scenario.name);
+    kubernetes::rbac(&needs, &name, &spec.namespace)
+}
+
+fn cron_job(
+    prepared: &Prepared,
+    spec: &scenario::Kubernetes,
+    job: &CronJobArgs,
+) -> Result<String, CliError> {
+    let mut drill = drill_in_cluster(prepared, spec, job.image.as_ref(), &job.drill.variation)?;
+    drill.schedule.clone_from(&job.schedule);
+    drill.claim.clone_from(&job.claim);
+    drill.resources = PodResources::of_drill(&job.requests, &job.limits);
+    Ok(kubernetes::cron_job(&drill))
+}
+
+/// The specification of a drill that runs in the cluster.
+pub fn drill_in_cluster(
+    prepared: &Prepared,
+    spec: &scenario::Kubernetes,
+    image: Option<&image::Reference>,
+    variation: &Variation,
+) -> Result<Scheduled, CliError> {
+    if spec.kubeconfig.is_some() || spec.context.is_some() {
+        return Err(UsageError::KubeconfigInCluster(prepared.file.clone()).into());
+    }
+    let named =
+        image.map(ToString::to_string).filter(|name| Some(name) != spec.agent_image.as_ref());
+    if named.is_none()
+        && let Some((place, what)) = programs::first(&prepared.scenario)
+    {
+        let why = format!("{what}, and the agent's image contains only firedrill");
+        let help = "name an image that has the program, and firedrill at /firedrill: --image";
+        let error = prepared.scenario.sources.diagnose(place, why, Some(help.into()));
+        return Err(UsageError::Scenario(Box::new(error)).into());
+    }
+    let image = named.or_else(|| spec.agent_image.clone());
+    let image = image.ok_or_else(|| UsageError::NoImage(prepared.file.clone()))?;
+    let mut arguments = vec![];
+    if let Some(target) = variation.target {
+        arguments.extend(["--target".to_string(), target.name().to_string()]);
+    }
+    if let Some(seed) = variation.seed {
+        arguments.extend(["--seed".to_string(), seed.to_string()]);
+    }
+    let ClusterSecrets { keys, references } = secrets_for_cluster(prepared)?;
+    let is_referred = |path: &String| references.iter().any(|(other, _)| other == path);
+    let set = prepared.set.iter().filter(|(path, _)| !is_referred(path));
+    for (path, value) in set.chain(&references) {
+        arguments.extend(["--set".to_string(), format!("{path}={value}")]);
+    }
+    let faults = plan::conceivable(&prepared.scenario, &prepared.plan.inventory);
+    Ok(Scheduled {
+        name: provider::object_name(&prepared.scenario.name),
+        namespace: spec.namespace.clone(),
+        schedule: String::new(),
+        image,
+        pull_policy: provider::pull_policy(spec).into(),
+        scenario: prepared.source.clone(),
+        config: prepared.scenario.sources.config().map(|config| config.text),
+        watched: vec![],
+        arguments,
+        claim: None,
+        resources: PodResources::of_drill(&[], &[]),
+        secrets: keys,
+        taints: faults.into_iter().flat_map(|fault| fault.condition.machine.taints).collect(),
+    })
+}
+
+/// How a drill in the cluster gets its secrets.
+#[derive(Debug, Default)]
+pub struct ClusterSecrets {
+    /// The keys of its Kubernetes Secret.
+    pub keys: Vec<Key>,
+    /// Overrides that make the scenario refer to these keys.
+    pub references: Vec<(String, String)>,
+}
+
+/// Collects the keys of the Kubernetes Secret for a drill in the cluster, and the overrides that make the scenario
+/// refer to them. Fails if a command has a secret as an argument, because the cluster's copy of the scenario does not
+/// contain it.
+pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliError> {
+    let mut scenario = prepared.scenario.clone();
+    let here = |path: &str| path.split('.').any(|key| key == "local" || key == "docker");
+    let lost = scenario.sources.in_arguments().iter().find(|lost| !here(&lost.path));
+    if let Some(lost) = lost {
+        let why = format!("{} contains a secret, which is not copied to the cluster", lost.path);
+        let help =
+            "let the command read the secret from a file of its image, or from its environment";
+        let error = scenario.sources.diagnose(lost.place, why, Some(help.into()));
+        return Err(UsageError::Scenario(Box::new(error)).into());
+    }
+    let clear = scenario.sources.in_clear_text().to_vec();
+    let ClusterSecrets { mut keys, mut references } = ClusterSecrets::default();
+    // These fields take no reference, so Kubernetes expands the variable in the argument.
+    for (path, text) in prepared.scenario.inline_secrets() {
+        let name = unused("FIREDRILL_URL", &keys);
+        references.push((path.clone(), format!("$({name})")));
+        keys.push(Key { name, of: path, value: Secret::literal(text.value) });
+    }
+    for field in scenario.secrets() {
+        if keys.iter().any(|key| key.of == field.path) {
+            continue;
+        }
+        let name = match field.secret.reference() {
+            Some(Reference::Env(name)) => name.clone(),
+            Some(Reference::File(_)) => unused(&variable(&field.path), &keys),
+            None if clear.iter().any(|clear| clear.place == field.place) => {
+                unused(&variable(&field.path), &keys)
+            }
+            None => continue,
+        };
+        if !matches!(field.secret.reference(), Some(Reference::Env(_))) {
+            references.push((field.path.clone(), format!("{{env: {name}}}")));
+        }
+        if keys.iter().all(|key| key.name != name) {
+            field.secret.reveal().into_iter().for_each(remember);
+            keys.push(Key { name, of: field.path, value: field.secret.clone() });
+        }
+    }
+    Ok(ClusterSecrets { keys, references })
+}
+
+/// A name that no other key has: several requests of a client can have the same header.
+fn unused(name: &str, keys: &[Key]) -> String {
+    let numbered = (2..).map(|n| format!("{name}_{n}"));
+    let mut names = std::iter::once(name.to_string()).chain(numbered);
+    let is_free = |name: &String| keys.iter().all(|key| key.name != *name);
+    names.find(is_free).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn same_header_of_several_requests_gets_several_keys() {
+        let key =
+            |name: &str| Key { name: name.into(), of: String::new(), value: Secret::literal("x") };
+        assert_eq!(unused("HEADERS_X", &[key("HEADERS_Y")]), "HEADERS_X");
+        assert_eq!(unused("HEADERS_X", &[key("HEADERS_X"), key("HEADERS_X_2")]), "HEADERS_X_3");
+    }
+}

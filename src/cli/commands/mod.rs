@@ -1,0 +1,21 @@
+//! The subcommands, each in its own file or folder.
+
+#[cfg(feature = "agents")]
+pub mod agent;
+pub mod check;
+pub mod completions;
+pub mod guard;
+pub mod heal;
+#[cfg(feature = "docker")]
+pub mod image;
+#[cfg(feature = "kubernetes")]
+pub mod in_pod;
+pub mod list;
+#[cfg(feature = "kubernetes")]
+pub mod manifests;
+pub mod new;
+pub mod plan;
+pub mod run;
+pub mod schema;
+pub mod store;
+pub mod watchdog;

@@ -1,0 +1,70 @@
+//! `firedrill new`: writes a commented scenario to start from, with the system that it drills. Never overwrites a file.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+use crate::cli::args::{NewArgs, TargetKind};
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_scenario as scenario;
+
+pub fn new(args: NewArgs) -> Result<Exit, CliError> {
+    let starter = scenario::starter(args.target.into());
+    let path = args.file.display();
+    let Some(system) = starter.system else {
+        write_new(&args.file, &starter.scenario(""))?;
+        terminal::say(&format!("wrote {path}; to see its plan, run `firedrill plan {path}`"));
+        return Ok(Exit::Pass);
+    };
+    let mut name = args.file.file_stem().unwrap_or_default().to_os_string();
+    name.push(system.suffix);
+    let beside = args.file.with_file_name(&name);
+    write_new(&beside, system.text)?;
+    let written = write_new(&args.file, &starter.scenario(&name.to_string_lossy()));
+    if written.is_err() {
+        let _ = fs::remove_file(&beside);
+    }
+    written?;
+    let system = beside.display();
+    let first = match args.target {
+        TargetKind::Kubernetes => format!("create its pods with `kubectl apply -f {system}`, and "),
+        TargetKind::Local | TargetKind::Docker => String::new(),
+    };
+    terminal::say(&format!(
+        "wrote {path} and {system}; to see the plan, {first}run `firedrill plan {path}`"
+    ));
+    Ok(Exit::Pass)
+}
+
+fn write_new(path: &Path, text: &str) -> Result<(), CliError> {
+    let created = File::options().write(true).create_new(true).open(path);
+    let written = created.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|source| match source.kind() {
+        ErrorKind::AlreadyExists => UsageError::FileExists(path.to_path_buf()).into(),
+        _ => CliError::write(path, source),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn existing_file_is_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a.yaml");
+        write_new(&path, "first").unwrap();
+        let error = write_new(&path, "second").unwrap_err();
+        assert!(error.to_string().contains("not overwritten"), "{error}");
+        assert_eq!(error.exit(), Exit::Invalid);
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "first");
+    }
+
+    #[test]
+    fn missing_folder_error_names_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let error = write_new(&folder.path().join("no/a.yaml"), "x").unwrap_err();
+        assert!(error.to_string().contains("no/a.yaml"), "{error}");
+    }
+}

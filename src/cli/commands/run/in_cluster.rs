@@ -1,0 +1,283 @@
+//! `firedrill run --in-provider`: runs the drill as a job in the cluster, prints the job's output, and copies the
+//! records back. Returns the drill's exit code.
+
+use std::cell::Cell;
+use std::ffi::OsStr;
+use std::fs;
+use std::future::pending;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::{confirm, not_started, signals};
+use crate::cli::args::{RunArgs, Verbosity};
+use crate::cli::commands::in_pod::{JSON, JUNIT, LAST_LINE, STDOUT};
+use crate::cli::commands::manifests;
+use crate::cli::display::{output, terminal};
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, UsageError, runner};
+use firedrill_core::runtime::{self, Runtime};
+use firedrill_core::secret::files;
+use firedrill_kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO, provider};
+use firedrill_report::json::Document;
+use firedrill_runner::folder::SCENARIO_FILE;
+use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, scenario_files, secrets};
+use firedrill_scenario::Target;
+use firedrill_target::provider::display_path;
+
+/// Time limit for a drill in addition to its load: startup, agents, final reads, healing.
+const EXTRA_TIME: Duration = Duration::from_secs(900);
+/// How long to wait for the drill to end after the second request to stop.
+const STOP_LIMIT: Duration = Duration::from_secs(20);
+/// The least time for which the drill continues without a heartbeat: enough to replace a lost stream.
+const LEASE_MIN: Duration = Duration::from_secs(10);
+
+/// Runs one scenario in the cluster.
+pub fn run(args: &RunArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
+    // The drill reports its own result. If it cannot start or is lost, this process does.
+    let mut refused = None;
+    let exit =
+        run_job(args, verbosity, &mut refused).map_err(|e| not_started::report_error(e, args));
+    not_started::report(refused.iter().map(output::invalid).collect(), args);
+    exit
+}
+
+fn run_job(
+    args: &RunArgs,
+    verbosity: Verbosity,
+    refusal: &mut Option<InvalidScenario>,
+) -> Result<Exit, CliError> {
+    let [file] = &scenario_files(&args.scenarios)?[..] else {
+        return Err(UsageError::SeveralScenarios.into());
+    };
+    // Starting the job does not require the drill's permissions.
+    let programs = confirm::programs(args.yes);
+    let read =
+        runner().plan(file, &args.variation.overrides(), &programs).and_then(|mut prepared| {
+            secrets::warn(&prepared.scenario);
+            secrets::resolve(&mut prepared.scenario, file)?;
+            Ok(prepared)
+        });
+    let prepared = match read {
+        Ok(prepared) => prepared,
+        Err(refused) => {
+            *refusal = Some(refused);
+            return Ok(Exit::Invalid);
+        }
+    };
+    let Target::Kubernetes(spec) = &prepared.scenario.target.value else {
+        let (file, found) = (prepared.file, prepared.scenario.target.kind());
+        let requirement = "--in-cluster requires";
+        return Err(UsageError::NotKubernetes { file, requirement, found }.into());
+    };
+    let mut drill =
+        manifests::drill_in_cluster(&prepared, spec, args.image.as_ref(), &args.variation)?;
+    let mut references = manifests::secrets_for_cluster(&prepared)?.references;
+    references.retain(|(path, _)| prepared.set.iter().all(|(other, _)| other != path));
+    drill.watched = vec!["in-pod".into()];
+    drill.resources = PodResources::of_drill(&args.requests, &args.limits);
+    if args.variation.seed.is_none() {
+        drill.arguments.extend(["--seed".into(), prepared.plan.seed.to_string()]);
+    }
+    let verbose = (0..verbosity.verbose).map(|_| "-v".to_string());
+    drill.arguments.extend(verbose.chain(verbosity.quiet.then(|| "-q".to_string())));
+    drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
+    // The metrics of earlier drills are here, so this process adds those of the report.
+    let wants_json = args.json.is_some() || args.metrics.is_some();
+    let reports = [(args.junit.is_some(), "--junit", JUNIT), (wants_json, "--json", JSON)];
+    for (_, option, path) in reports.into_iter().filter(|(is_requested, ..)| *is_requested) {
+        drill.arguments.extend([option.into(), path.into()]);
+    }
+    let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
+    let declined = || outputs.write(&[confirm::declined(&prepared)], Exit::Invalid);
+    if !confirm::to_drill(&[&prepared], args.yes, verbosity, declined)? {
+        return Ok(Exit::Invalid);
+    }
+    fs::create_dir_all(&args.out).map_err(|e| CliError::write(&args.out, e))?;
+    let account = args.service_account.clone();
+    let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
+    let load = prepared.plan.load + prepared.scenario.steady_state.wait.0;
+    let limit = (load + EXTRA_TIME).saturating_mul(args.repeat) + KEPT;
+    let lease = prepared.scenario.lease.0.max(LEASE_MIN);
+    let which = provider::which(spec, file);
+    let runtime = Runtime::multi_thread()?;
+    runtime.block_on(async {
+        let (controller, commands) = firedrill_runner::channel();
+        signals::forward_to(controller)?;
+        let job = tokio::select! {
+            biased;
+            () = commands.stopped_now() => return Ok(Exit::Inconclusive),
+            job = Job::start(&which, &drill, &account, limit, lease) => job,
+        };
+        let job = match job {
+            Ok(job) => job,
+            Err(refused) => {
+                *refusal = Some(InvalidScenario::from_diagnostics(
+                    file,
+                    &refused.diagnose(&prepared.scenario),
+                ));
+                return Ok(Exit::Invalid);
+            }
+        };
+        let paths = PathMap::of(&prepared, &args.out).without(&references);
+        let heartbeats = runtime::spawn(job.heartbeats());
+        let watched = watch(&job, args, &paths, &commands).await;
+        heartbeats.abort();
+        // If the records could not be copied, keep the job that holds them.
+        if watched.is_err()
+            && let Some(left) = job.left().await
+        {
+            terminal::say(&left);
+            return watched;
+        }
+        if let Err(left) = job.remove().await {
+            terminal::say(&left); // does not change the drill's result
+        }
+        watched
+    })
+}
+
+/// Replacements for paths in the job's output: the path in the pod, and the local one.
+struct PathMap(Vec<(String, String)>);
+
+impl PathMap {
+    fn of(prepared: &Prepared, out: &Path) -> PathMap {
+        let scenario = &prepared.scenario.name;
+        let run = |folder: &str| format!("{}/{scenario}-", folder.trim_end_matches('/'));
+        let record = (run("record"), run(&display_path(out)));
+        let config = prepared.config().map(|config| (CONFIG.to_string(), config));
+        let file = (SCENARIO.to_string(), prepared.file.clone());
+        PathMap([record, file].into_iter().chain(config).collect())
+    }
+
+    /// Also removes the overrides that refer to the job's Secret, because the local scenario has its own references.
+    fn without(mut self, references: &[(String, String)]) -> PathMap {
+        let options = references.iter().map(|(path, value)| format!(" --set '{path}={value}'"));
+        self.0.extend(options.map(|option| (option, String::new())));
+        self
+    }
+
+    fn localize(&self, text: &str) -> String {
+        self.0.iter().fold(text.to_string(), |text, (in_pod, paths)| text.replace(in_pod, paths))
+    }
+}
+
+/// Prints the job's output until the drill ends, then copies the records back. Fails if they cannot be copied.
+async fn watch(
+    job: &Job,
+    args: &RunArgs,
+    paths: &PathMap,
+    commands: &Commands,
+) -> Result<Exit, CliError> {
+    let code = Cell::new(None);
+    let mut output = job.output();
+    let drilled = async {
+        let ended = output.each(|line| {
+            if let Some(last) = line.strip_prefix(LAST_LINE) {
+                code.set(Some(last.parse::<u8>().ok()));
+                return false;
+            }
+            terminal::say(&paths.localize(line));
+            true
+        });
+        match ended.await {
+            Ok(true) => fetch_records(job, args, paths).await,
+            Ok(false) => Err(CliError::PodEnded),
+            Err(why) => Err(CliError::of("lost contact with the drill's pod", why)),
+        }
+    };
+    tokio::select! {
+        drilled = drilled => drilled?,
+        () = forward_stop(job, commands) => match code.get() {
+            Some(_) => return Err(CliError::NotCopied),
+            None => {
+                let why =
+                    "the drill in the cluster does not stop; its pod is removed, which reverts \
+                     the faults";
+                terminal::say(why);
+                return Ok(Exit::Inconclusive);
+            }
+        },
+    }
+    Ok(code.get().flatten().and_then(Exit::of_code).unwrap_or(Exit::Inconclusive))
+}
+
+/// Forwards the user's request to stop, and returns when the drill takes too long to end.
+async fn forward_stop(job: &Job, commands: &Commands) {
+    let ask = async || {
+        if let Err(why) = job.get(&["/firedrill", "in-pod-stop"]).await {
+            terminal::say(&why);
+        }
+        pending::<()>().await;
+    };
+    commands.stopped().await;
+    tokio::select! {
+        () = ask() => {}
+        () = commands.stopped_now() => {}
+    }
+    let _ = tokio::time::timeout(STOP_LIMIT, ask()).await;
+}
+
+/// Copies the folders of the runs to `--out`, the reports to the requested files, and the drill's standard output to
+/// standard output.
+async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(), CliError> {
+    let archive = job.get(&["/firedrill", "in-pod-fetch"]).await.map_err(CliError::failed)?;
+    let failed = |e: std::io::Error| CliError::of("cannot copy the drill's record", e);
+    let folder = tempfile(&args.out).map_err(failed)?;
+    let unpacked = (|| {
+        tar::Archive::new(&archive[..]).unpack(&folder)?;
+        make_private(&folder)?;
+        for entry in fs::read_dir(&folder)? {
+            let entry = entry?;
+            let is_run = entry.path().join(SCENARIO_FILE).is_file();
+            if is_run {
+                fs::rename(entry.path(), args.out.join(entry.file_name()))?;
+            }
+        }
+        for (path, requested) in [(JUNIT, &args.junit), (JSON, &args.json)] {
+            if let Some(requested) = requested {
+                fs::write(
+                    requested,
+                    paths.localize(&fs::read_to_string(folder.join(name_of(path)))?),
+                )?;
+            }
+        }
+        let report = args.metrics.as_ref().map(|_| fs::read(folder.join(name_of(JSON))));
+        Ok((fs::read_to_string(folder.join(STDOUT))?, report.transpose()?))
+    })();
+    let _ = fs::remove_dir_all(&folder);
+    let (stdout, report) = unpacked.map_err(failed)?;
+    terminal::data(&paths.localize(&stdout))?;
+    if let Some(report) = report {
+        let report: Document = serde_json::from_slice(&report).map_err(|e| failed(e.into()))?;
+        metrics::update(args.metrics.as_deref(), &report.runs)?;
+    }
+    // Lets the job end now that the copy is complete. If this fails, the removal of the job ends it.
+    let _ = job.run(&["/firedrill", "in-pod-fetch", "--done"]).await;
+    Ok(())
+}
+
+fn name_of(path: &str) -> &OsStr {
+    Path::new(path).file_name().unwrap_or_default()
+}
+
+/// Creates a temporary folder next to the runs' folders, because a rename works only within one file system.
+fn tempfile(out: &Path) -> std::io::Result<PathBuf> {
+    let folder = out.join(format!(".fetched-{:08x}", rand::random::<u32>()));
+    files::create_folder(&folder)?;
+    Ok(folder)
+}
+
+/// Restricts all files and folders in `folder` to their owner.
+fn make_private(folder: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;
+        if kind.is_dir() {
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o700))?;
+            make_private(&path)?;
+        } else if kind.is_file() {
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+        }
+    }
+    Ok(())
+}

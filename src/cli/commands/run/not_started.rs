@@ -1,0 +1,29 @@
+//! Reports drills that cannot start to their receivers and in the metrics, so that a broken scheduled job is noticed.
+
+use crate::cli::CliError;
+use crate::cli::args::RunArgs;
+use firedrill_report::RunReport;
+use firedrill_runner::{metrics, notify, scenario_files};
+
+/// Reports an error that prevents all drills of the command. Returns the error.
+pub fn report_error(error: CliError, args: &RunArgs) -> CliError {
+    let reason = error.to_string();
+    let files = args.scenarios.iter().flat_map(|path| {
+        scenario_files(std::slice::from_ref(path)).unwrap_or_else(|_| vec![path.clone()])
+    });
+    let reports = files.map(|file| {
+        let name = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
+        RunReport::broke_off(&name, &file.display().to_string(), &reason)
+    });
+    report(reports.collect(), args);
+    error
+}
+
+/// Sends these reports.
+pub fn report(reports: Vec<RunReport>, args: &RunArgs) {
+    let written = notify::not_started(reports, &args.variation.overrides())
+        .and_then(|reports| metrics::update(args.metrics.as_deref(), &reports));
+    if let Err(e) = written {
+        tracing::warn!("{e}");
+    }
+}

@@ -1,0 +1,34 @@
+//! Handles Ctrl-C, SIGTERM and SIGHUP. The first signal ends the drill, heals and reports; the second one stops
+//! waiting.
+
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::cli::{CliError, terminal};
+use firedrill_core::runtime;
+use firedrill_runner::{Command, Controller};
+
+/// Turns signals into commands until the runtime ends. Must be called within a runtime.
+pub fn forward_to(controller: Controller) -> Result<(), CliError> {
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::Signals)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::Signals)?;
+    let mut hangup = signal(SignalKind::hangup()).map_err(CliError::Signals)?;
+    runtime::spawn(async move {
+        loop {
+            let name = tokio::select! {
+                _ = interrupt.recv() => "Ctrl-C",
+                _ = terminate.recv() => "SIGTERM",
+                _ = hangup.recv() => "SIGHUP",
+            };
+            if controller.is_stopped() {
+                terminal::say(&format!("{name} again: exiting without waiting"));
+                controller.send(Command::StopNow);
+            } else {
+                terminal::say(&format!(
+                    "{name}: healing all faults, then reporting; repeat to exit without waiting"
+                ));
+                controller.send(Command::Stop);
+            }
+        }
+    });
+    Ok(())
+}

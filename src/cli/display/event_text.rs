@@ -1,0 +1,189 @@
+//! Formats the events of a drill as text, for the live view and for plain lines.
+
+use std::time::Duration;
+
+use firedrill_check::history::run::Stage;
+use firedrill_check::history::{
+    Change, FaultSpan, NodeEvent, NodeEventKind, SampleValue, Standing,
+};
+use firedrill_check::quantity::Level;
+use firedrill_core::event::{EventKind, Start};
+use firedrill_core::secret::scrub;
+use firedrill_report::{plain, plural};
+
+/// How important an event is to the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Severity {
+    /// The drill goes as planned.
+    Plain,
+    /// A fault was injected or healed.
+    Change,
+    /// Something is wrong.
+    Alarm,
+}
+
+/// Formats an event as one line. `None`: the event only updates measurements. `real_traffic`: the drill has no
+/// workload.
+pub(super) fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, String)> {
+    let load = if real_traffic { "observation" } else { "load" };
+    let (severity, text) = match event {
+        EventKind::Started(start) => (Severity::Plain, describe_start(start)),
+        EventKind::Step(step) if step.ended_at.is_none() => {
+            (Severity::Plain, format!("{}: {}", hook_name(step.stage), step.command))
+        }
+        EventKind::NodesReady(inventory) => {
+            let nodes = inventory.nodes().len();
+            let are = if nodes == 1 { "is" } else { "are" };
+            (Severity::Plain, format!("{} {are} ready", plural(nodes, "node")))
+        }
+        EventKind::LoadStarted(_) => (Severity::Plain, format!("{load} begins")),
+        EventKind::NotSteadyYet { steady, missed, wait } => {
+            let (success, rate) = (steady.success.rounded(), steady.rate);
+            let wait = humantime::format_duration(*wait);
+            let figures = (!real_traffic).then(|| format!("{success} ok at {rate:.0}/s"));
+            let found: Vec<String> = figures.into_iter().chain(missed.clone()).collect();
+            let text = format!("no steady state yet: {}", found.join("; "));
+            (Severity::Plain, format!("{text}; the faults wait for it, at most {wait}"))
+        }
+        EventKind::NotRecoveredYet { remaining: left } => {
+            let left = Duration::from_secs(left.as_secs_f64().ceil() as u64);
+            let left = humantime::format_duration(left);
+            let text = format!("not recovered yet; the {load} continues for up to {left}");
+            (Severity::Plain, text)
+        }
+        EventKind::Postponed { id, why } => {
+            (Severity::Plain, format!("fault {} waits: {why}", id + 1))
+        }
+        EventKind::Observing { remaining: left } => {
+            let left = clock(*left + Duration::from_secs(1));
+            (
+                Severity::Plain,
+                format!("probes need more samples; the {load} continues for up to {left}"),
+            )
+        }
+        EventKind::Steady(s) if real_traffic => match s.held {
+            true => (Severity::Plain, "steady state holds: the probes meet their limits".into()),
+            false => (Severity::Alarm, "steady state NOT reached".into()),
+        },
+        EventKind::Steady(s) => {
+            let figures = format!("{} ok at {:.0}/s", s.success, s.rate);
+            match s.held {
+                true => (Severity::Plain, format!("steady state holds: {figures}")),
+                false => (Severity::Alarm, format!("steady state NOT reached: {figures}")),
+            }
+        }
+        EventKind::Injecting { id, what } => {
+            (Severity::Plain, format!("fault {}: injecting: {what}", id + 1))
+        }
+        EventKind::Admitted(fault) => (
+            Severity::Change,
+            format!("fault {}: added to the plan: {}", fault.number(), fault.what),
+        ),
+        EventKind::Injected { fault, .. } => {
+            describe_change("injected", fault, fault.injected.as_ref()?)
+        }
+        EventKind::Healed(fault) => describe_change("healed", fault, fault.healed.as_ref()?),
+        EventKind::Node(event) => describe_node(event),
+        EventKind::Aborting(why) => (Severity::Alarm, format!("ABORTING: {why}")),
+        EventKind::LoadEnded(_) => (Severity::Plain, format!("{load} ends")),
+        EventKind::WaitingForMembers { limit } => {
+            let most = millis(*limit);
+            (Severity::Plain, format!("waiting for all members to catch up, at most {most}"))
+        }
+        EventKind::FinalReads { reads } => {
+            (Severity::Plain, format!("all faults healed; {} at the end", plural(*reads, "read")))
+        }
+        EventKind::CleanedUp { data, kept: None } => (Severity::Plain, format!("removed {data}")),
+        EventKind::CleanedUp { data, kept: Some(why) } => {
+            (Severity::Change, format!("kept {data}: {why}"))
+        }
+        EventKind::Stage(Stage::Restore) => (Severity::Plain, "restoring the target".into()),
+        EventKind::Ended(end) if end.left_behind.is_empty() => {
+            (Severity::Plain, "ended, target restored".into())
+        }
+        EventKind::Ended(end) => {
+            (Severity::Alarm, format!("ended, NOT RESTORED: {}", end.left_behind.join("; ")))
+        }
+        _ => return None,
+    };
+    let line: Vec<String> = plain(&scrub(&text)).lines().map(|l| l.trim().to_string()).collect();
+    Some((severity, line.join(" ")))
+}
+
+/// The scenario's field for the commands of a stage.
+pub(super) fn hook_name(stage: Stage) -> &'static str {
+    if stage == Stage::Setup { "setup" } else { "teardown" }
+}
+
+fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
+    format!(
+        "{}: {} of {} in {}, {} in {}, seed {}",
+        header.run,
+        header.target,
+        plural(header.inventory.nodes().len(), "node"),
+        plural(header.inventory.zones().len(), "zone"),
+        plural(faults.len(), "fault"),
+        clock(*load),
+        header.seed,
+    )
+}
+
+fn describe_change(verb: &str, fault: &FaultSpan, change: &Change) -> (Severity, String) {
+    let (id, what, took) =
+        (fault.number(), &fault.what, millis(change.effective.since(change.issued)));
+    match &change.unproven {
+        None => (Severity::Change, format!("fault {id}: {verb} in {took}: {what}")),
+        Some(why) => (Severity::Alarm, format!("fault {id}: {verb}, NOT PROVEN: {what}: {why}")),
+    }
+}
+
+fn describe_node(NodeEvent { node, kind, .. }: &NodeEvent) -> (Severity, String) {
+    match kind {
+        NodeEventKind::Started => (Severity::Plain, format!("{node} is started")),
+        NodeEventKind::Ready => (Severity::Plain, format!("{node} is ready")),
+        NodeEventKind::Ended(how) => (Severity::Plain, format!("{node} ended as intended: {how}")),
+        NodeEventKind::Died(how) => (Severity::Alarm, format!("{node} DIED unexpectedly: {how}")),
+        NodeEventKind::Leads => (Severity::Plain, format!("{node} leads")),
+        NodeEventKind::Noticed(noticed) => (Severity::Plain, format!("{node} {}", noticed.words())),
+        NodeEventKind::Stands { standing: Standing::Full, .. } => {
+            (Severity::Plain, format!("{node} caught up"))
+        }
+        NodeEventKind::Stands { standing, .. } => {
+            (Severity::Plain, format!("{node} is {}", standing.words()))
+        }
+    }
+}
+
+/// Formats the latest samples of all probes: `login ok, replicas 3`.
+pub(super) fn samples(latest: &[(String, SampleValue)]) -> String {
+    let sample = |(name, value): &(String, SampleValue)| match value {
+        SampleValue::Number(figure) => format!("{name} {}", Level::Number(0.0).show(*figure)),
+        SampleValue::Holds => format!("{name} ok"),
+        SampleValue::Fails(why) => format!("{name} FAILS: {why}"),
+        SampleValue::Unknown(why) => format!("{name} unknown: {why}"),
+    };
+    let all: Vec<String> = latest.iter().map(sample).collect();
+    match all.is_empty() {
+        true => "no sample yet".into(),
+        false => one_line(&scrub(&all.join(", "))),
+    }
+}
+
+/// Minutes and seconds: `1:05`.
+pub(super) fn clock(span: Duration) -> String {
+    format!("{}:{:02}", span.as_secs() / 60, span.as_secs() % 60)
+}
+
+/// `0.42 ms`, `12 ms`, `1.2 s`.
+pub(super) fn millis(span: Duration) -> String {
+    let ms = span.as_secs_f64() * 1e3;
+    match ms {
+        ms if ms < 10.0 => format!("{ms:.2} ms"),
+        ms if ms < 1_000.0 => format!("{ms:.0} ms"),
+        ms => format!("{:.1} s", ms / 1e3),
+    }
+}
+
+pub(super) fn one_line(text: &str) -> String {
+    plain(text).replace(['\n', '\t'], " ")
+}

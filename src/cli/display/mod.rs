@@ -1,0 +1,10 @@
+//! Everything that reaches the terminal: results, logs, and the events of a drill.
+
+mod event_text;
+mod lines;
+pub mod live;
+pub mod logs;
+pub mod output;
+mod state;
+pub mod terminal;
+mod view;

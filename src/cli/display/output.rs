@@ -1,0 +1,100 @@
+//! Writes reports to standard output, to the files that the user named, and for GitHub Actions.
+
+use std::borrow::Cow;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::cli::args::Verbosity;
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, terminal};
+use firedrill_core::secret;
+use firedrill_report::text::Detail;
+use firedrill_report::{self as report, RunReport};
+use firedrill_runner::folder::replace_file;
+use firedrill_runner::{InvalidScenario, metrics};
+
+/// The requested report files.
+#[derive(Debug, Clone)]
+pub struct Outputs {
+    junit: Option<PathBuf>,
+    json: Option<PathBuf>,
+    metrics: Option<PathBuf>,
+}
+
+impl Outputs {
+    /// Creates the set of report files. [`Outputs::write`] creates their folders.
+    pub fn new(junit: Option<PathBuf>, json: Option<PathBuf>) -> Outputs {
+        Outputs { junit, json, metrics: None }
+    }
+
+    /// Adds a file with the metrics of the latest drills.
+    pub fn with_metrics(self, metrics: Option<PathBuf>) -> Outputs {
+        Outputs { metrics, ..self }
+    }
+
+    /// Replaces each file atomically, so that a reader never sees a partial file. If one fails, the other is still
+    /// written.
+    pub fn write(&self, runs: &[RunReport], exit: Exit) -> Result<(), CliError> {
+        let runs = &*scrubbed(runs);
+        type Text<'a> = &'a dyn Fn() -> Result<String, report::ReportError>;
+        let write = |path: &Option<PathBuf>, text: Text| {
+            path.as_ref().map_or(Ok(()), |path| Ok::<_, CliError>(replace_file(path, &text()?)?))
+        };
+        let junit = write(&self.junit, &|| report::junit::render(runs));
+        let exit = junit.as_ref().err().map(CliError::exit).into_iter().fold(exit, Exit::max);
+        let json = write(&self.json, &|| report::json::render(runs, exit.code()));
+        let metrics = metrics::update(self.metrics.as_deref(), runs).map_err(CliError::from);
+        junit.and(json).and(metrics)
+    }
+}
+
+/// Prints the errors of a scenario.
+pub fn print_errors(invalid: &InvalidScenario) {
+    invalid.errors.iter().for_each(|error| terminal::say(error.trim_end()));
+}
+
+/// Prints the errors of a scenario, and returns a report without a verdict.
+pub fn invalid(invalid: &InvalidScenario) -> RunReport {
+    print_errors(invalid);
+    let name = Path::new(&invalid.file).file_stem().unwrap_or_default().to_string_lossy();
+    RunReport::broke_off(&name, &invalid.file, &invalid.to_string())
+}
+
+/// The reports with all known secrets redacted.
+fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
+    match secret::has_known_secrets() {
+        true => runs.iter().cloned().map(RunReport::scrubbed).collect(),
+        false => Cow::Borrowed(runs),
+    }
+}
+
+/// A run's result as text.
+pub fn text(run: &RunReport, verbosity: Verbosity) -> String {
+    let detail = match verbosity {
+        Verbosity { quiet: true, .. } => Detail::Problems,
+        Verbosity { verbose: 0, .. } => Detail::Summary,
+        _ => Detail::Figures,
+    };
+    report::text::render(&scrubbed(std::slice::from_ref(run)), detail, terminal::stdout_colour())
+}
+
+/// Prints the totals of several runs, except with `-q`, which prints one result per run anyway. On GitHub Actions,
+/// also writes annotations and a Markdown summary.
+pub fn summary(runs: &[RunReport], verbosity: Verbosity) -> Result<(), CliError> {
+    let runs = &*scrubbed(runs);
+    if runs.len() > 1 && !verbosity.quiet {
+        terminal::data(&report::text::tally(runs, terminal::stdout_colour()))?;
+    }
+    if !terminal::on_github() {
+        return Ok(());
+    }
+    terminal::data(&report::annotations::render(runs))?;
+    if let Some(path) = std::env::var_os("GITHUB_STEP_SUMMARY") {
+        let path = PathBuf::from(path);
+        let page = report::markdown::render(runs);
+        let open = fs::File::options().append(true).create(true).open(&path);
+        open.and_then(|mut file| std::io::Write::write_all(&mut file, page.as_bytes()))
+            .map_err(|source| CliError::write(&path, source))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! The errors of the subcommands, and their exit codes.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+
+use super::display::terminal::{self, OutputError};
+use super::exit::Exit;
+use firedrill_check::quantity::Bytes;
+use firedrill_runner::error::Cause;
+use firedrill_scenario::TargetKind;
+
+/// Why a subcommand failed.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum CliError {
+    /// The user's input is invalid.
+    #[error(transparent)]
+    Usage(#[from] UsageError),
+    #[error("cannot write {}: {source}", path.display())]
+    Write { path: PathBuf, source: io::Error },
+    #[error("cannot handle signals: {0}")]
+    Signals(io::Error),
+    #[error("the checks need more memory than `ulimit -v` allows, {0}")]
+    OutOfMemory(Bytes),
+    #[error("the process that runs the checks ended: {0}")]
+    ChecksEnded(ExitStatus),
+    #[error("{0} is not a process ID that can be killed")]
+    NotKillable(i32),
+    #[error("no heartbeat from `run --in-cluster`, so the drill did not begin")]
+    NoHeartbeat,
+    #[error("the drill's pod ended before its record was copied")]
+    PodEnded,
+    #[error("interrupted before the drill's record was copied")]
+    NotCopied,
+    /// Another crate failed to work on this subject.
+    #[error("{subject}: {source}")]
+    Of { subject: String, source: Cause },
+    /// Another crate failed.
+    #[error(transparent)]
+    Failed(Cause),
+    #[error(transparent)]
+    Output(#[from] OutputError),
+    #[error(transparent)]
+    Runner(#[from] firedrill_runner::Error),
+    #[error(transparent)]
+    Runtime(#[from] firedrill_core::runtime::StartError),
+    #[error(transparent)]
+    Report(#[from] firedrill_report::ReportError),
+}
+
+/// What is wrong with the user's input.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum UsageError {
+    #[error("expected {0}")]
+    Expected(&'static str),
+    #[error("--force requires a run: firedrill heal RUN --force")]
+    ForceWithoutRun,
+    #[error("--in-cluster accepts only one scenario")]
+    SeveralScenarios,
+    #[error("{file}: {requirement} the target kubernetes, found {found}")]
+    NotKubernetes { file: String, requirement: &'static str, found: TargetKind },
+    #[error(
+        "{0}: `kubeconfig` and `context` do not exist in the cluster: remove them from the \
+         scenario, and set KUBECONFIG here instead"
+    )]
+    KubeconfigInCluster(String),
+    #[error("{0}: no image for the drill: give --image, or set `agent_image`")]
+    NoImage(String),
+    #[error(
+        "no run `{}`: neither a folder of this name nor a run in {} (--out)",
+        run.display(),
+        out.display()
+    )]
+    NoRun { run: PathBuf, out: PathBuf },
+    #[error("{}: the file exists, and is not overwritten; choose another name", .0.display())]
+    FileExists(PathBuf),
+    #[error("{}: cannot read the binary: {source}", path.display())]
+    Binary { path: PathBuf, source: Cause },
+    #[error("{}", .0.render().trim_end())]
+    Scenario(Box<firedrill_scenario::Diagnostic>),
+    /// Another crate has rejected the input.
+    #[error(transparent)]
+    Rejected(Cause),
+}
+
+impl CliError {
+    pub(super) fn write(path: &Path, source: io::Error) -> CliError {
+        CliError::Write { path: path.to_path_buf(), source }
+    }
+
+    pub(super) fn failed(source: impl Into<Cause>) -> CliError {
+        CliError::Failed(source.into())
+    }
+
+    pub(super) fn of(subject: impl ToString, source: impl Into<Cause>) -> CliError {
+        CliError::Of { subject: subject.to_string(), source: source.into() }
+    }
+
+    /// Blames the user's input for an error.
+    pub(super) fn invalid(source: impl Into<Cause>) -> CliError {
+        UsageError::Rejected(source.into()).into()
+    }
+
+    pub(super) fn exit(&self) -> Exit {
+        match self {
+            CliError::Usage(_) => Exit::Invalid,
+            _ => Exit::Inconclusive,
+        }
+    }
+
+    pub(super) fn print(&self) {
+        let style = anstyle::AnsiColor::Red.on_default().bold();
+        let message = firedrill_report::plain(&self.to_string());
+        terminal::say(&format!("{style}error{style:#}: {message}"));
+    }
+}
+
+/// Prints the error, if any, and returns the worse of the two outcomes.
+pub(super) fn worst(exit: Exit, error: Option<CliError>) -> Exit {
+    let Some(error) = error else { return exit };
+    error.print();
+    Exit::merge([exit, error.exit()])
+}
