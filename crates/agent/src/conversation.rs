@@ -3,6 +3,7 @@
 //! Invariant: every line gets an answer, even a malformed one, and a slow or missing reader never delays the expiry
 //! of the lease.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -13,6 +14,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::codec::{FramedRead, LinesCodec, LinesCodecError};
 
+use crate::error::RequestError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
@@ -61,8 +63,17 @@ impl Say {
         }
     }
 
-    pub(super) fn answer<Done: Serialize>(&self, id: u64, result: Result<Done, String>) {
-        self.say(&Answer { id, result });
+    /// Answers the request with this ID. An error crosses the wire as its message.
+    pub(super) fn answer(&self, id: u64, result: Result<impl Serialize, impl Display>) {
+        self.say(&Answer { id, result: result.map_err(|error| error.to_string()) });
+    }
+
+    pub(super) fn succeed(&self, id: u64, done: impl Serialize) {
+        self.say(&Answer { id, result: Ok(done) });
+    }
+
+    pub(super) fn fail(&self, id: u64, error: impl Display) {
+        self.answer(id, Err::<(), _>(error));
     }
 }
 
@@ -138,10 +149,10 @@ pub(super) async fn converse<Node: Obedient>(
             }
             Some(Ok(line)) => match serde_json::from_str::<Request<Node::Order>>(&line) {
                 Ok(Request { id, order }) => node.obey(id, order, &say),
-                Err(why) => say.answer::<()>(id_of(&line), Err(format!("invalid request: {why}"))),
+                Err(why) => say.fail(id_of(&line), RequestError::Invalid(why)),
             },
             Some(Err(LinesCodecError::MaxLineLengthExceeded)) => {
-                say.answer::<()>(0, Err(format!("the line is longer than {LINE_MAX} bytes")));
+                say.fail(0, RequestError::TooLong(LINE_MAX));
                 // After an error, the decoder returns `None` once and then continues.
                 let _ = lines.next().await;
             }

@@ -6,10 +6,11 @@
 use std::fmt;
 use std::str::FromStr;
 
+pub use crate::error::ReferenceError;
+use crate::error::TAG_MAX;
+
 /// Registry of names that do not specify one.
 pub const DOCKER_HUB: &str = "docker.io";
-/// Maximum length of a tag (OCI Distribution Specification).
-const TAG_MAX: usize = 128;
 
 /// The name of an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,32 +23,6 @@ pub struct Reference {
     pub repository: String,
     /// Tag of the image.
     pub tag: String,
-}
-
-/// Why an image name is invalid.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ReferenceError {
-    /// The tag is missing.
-    #[error(
-        "`{0}` has no tag: expected a name and a tag, such as \
-         registry.example.com/firedrill/agent:0.1.0"
-    )]
-    NoTag(String),
-    /// The repository is invalid.
-    #[error(
-        "invalid repository `{0}`: expected parts separated by `/`, of lower-case letters and \
-         digits with `.`, `_` or `-` between them"
-    )]
-    Repository(String),
-    /// The tag is invalid.
-    #[error(
-        "invalid tag `{0}`: expected at most {TAG_MAX} letters, digits, `.`, `_` and `-`, not \
-         starting with `.` or `-`"
-    )]
-    Tag(String),
-    /// The registry is invalid.
-    #[error("invalid registry `{0}`: expected a host, optionally with `:` and a port")]
-    Registry(String),
 }
 
 impl Reference {

@@ -2,6 +2,7 @@
 
 pub mod condition;
 pub mod event;
+mod error;
 pub mod image_reference;
 pub mod model;
 pub mod notification;

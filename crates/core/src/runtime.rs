@@ -1,16 +1,11 @@
 //! Starts async work. These functions erase the type of a future before they hand it to Tokio. Otherwise the compiler
 //! generates Tokio's scheduling code once for each future, and the future's own code several times.
 
-use std::io;
-
 use futures::FutureExt;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 
-/// The operating system refused a thread or a file descriptor for the runtime.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot start the async runtime: {0}")]
-pub struct StartError(io::Error);
+pub use crate::error::StartError;
 
 /// A Tokio runtime with I/O and timers.
 #[derive(Debug)]

@@ -145,7 +145,8 @@ impl<'de> Visitor<'de> for SecretVisitor {
             Reference::Env(name) => ("the name of an environment variable", name),
             Reference::File(path) => ("the path of a file", path),
         };
-        match text.is_empty() || text.contains(['=', '\0']) && what.contains("variable") {
+        let is_variable = matches!(reference, Reference::Env(_));
+        match text.is_empty() || is_variable && text.contains(['=', '\0']) {
             true => Err(serde::de::Error::custom(format!("expected {what}, found `{text}`"))),
             false => Ok(Secret::from_reference(reference)),
         }

@@ -123,7 +123,7 @@ async fn write(cluster: &Cluster, told: &Told, run: &str) -> Result<(), kube::Er
         // The node had no pod.
         Object::Pod(_, uid) if uid.is_empty() => return Ok(()),
         Object::Pod(name, uid) => ("v1", "Pod", own, name, uid.clone()),
-        // Kubelets use the node's name as its uid in Events. This needs no confirmed to read the node.
+        // Kubelets use the node's name as its uid in Events. This needs no right to read the node.
         Object::Machine(name) => ("v1", "Node", None, name, name.clone()),
         Object::Controller(kind, name) => {
             let standing = controller::standing(cluster, *kind, name).await?;

@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
@@ -103,7 +104,7 @@ impl<S: Protocol> AgentConnection<S> {
     /// Returns how long the agent received no message, if that exceeded its lease: the agent then reverted its
     /// faults.
     pub fn silence(&self) -> Option<Duration> {
-        let (last, end) = *self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let (last, end) = *self.heard.lock();
         let silence = end.unwrap_or_else(Instant::now).saturating_duration_since(last);
         (silence > self.lease).then_some(silence)
     }
@@ -156,12 +157,12 @@ impl<S: Protocol> Talk<S> {
     async fn go(mut self, gone: CancellationToken) {
         let _gone = gone.drop_guard();
         self.talk().await;
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).1 = Some(Instant::now());
+        self.heard.lock().1 = Some(Instant::now());
     }
 
     /// Records that the agent was alive when it received this request.
     fn hear(&self, asked: Instant) {
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.heard.lock();
         heard.0 = heard.0.max(asked);
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::network::netem_cannot;
+use crate::network::check_netem_link;
 use crate::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Link, Links, Peer};
 
@@ -33,9 +33,9 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
         }
         // The agent's own shaper supports delays of any length, and only delays add up.
         Shaping::Tap(_) => None,
-        Shaping::Netem => sent(&condition.links)
-            .into_iter()
-            .find_map(|(peer, link)| Some(format!("{}, towards {peer}", netem_cannot(&link)?))),
+        Shaping::Netem => sent(&condition.links).into_iter().find_map(|(peer, link)| {
+            Some(format!("{}, towards {peer}", check_netem_link(&link).err()?))
+        }),
     }
 }
 

@@ -3,9 +3,15 @@
 //! An error that crosses an agent's protocol is text on the wire. The runner receives it as `ControlError::Remote`.
 //! Messages contain their cause, so the fields are named `cause` and are not a [`source`](std::error::Error::source).
 
+#[cfg(feature = "agents")]
+mod clock;
 mod command;
 #[cfg(feature = "agents")]
 mod control;
+#[cfg(feature = "agents")]
+mod network;
+#[cfg(feature = "agents")]
+mod node_process;
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,7 +20,17 @@ use std::time::Duration;
 
 pub use command::CommandError;
 #[cfg(feature = "agents")]
-pub use control::ControlError;
+pub use {
+    clock::{ClockError, VdsoError},
+    control::ControlError,
+    node_process::CgroupError,
+};
+#[cfg(feature = "agents")]
+pub(crate) use {
+    clock::{PatchError, SkewError},
+    network::{DnsError, NetemError, NetworkError},
+    node_process::{DiskError, OrderError, ReadRateError, StressError, TraceError},
+};
 
 /// An operation on a node that failed.
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +126,15 @@ impl KernelOperation {
     pub(crate) fn error(self, cause: io::Error) -> AgentError {
         AgentError::Kernel { operation: self, cause }
     }
+}
+
+/// Why an agent cannot read a line of its input.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RequestError {
+    #[error("invalid request: {0}")]
+    Invalid(serde_json::Error),
+    #[error("the line is longer than {0} bytes")]
+    TooLong(usize),
 }
 
 /// Why a node's process or a user's command did not start.

@@ -7,6 +7,7 @@ use super::interfaces::addresses;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
 use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
@@ -34,11 +35,11 @@ impl Obedient for Client {
     fn obey(&mut self, id: u64, order: Order, say: &Say) {
         let say = say.clone();
         match order {
-            Order::Beat => say.answer(id, Ok(Done::Beaten)),
+            Order::Beat => say.succeed(id, Done::Beaten),
             Order::Connect { to, wait } => {
                 runtime::spawn(async move {
                     let (how, took) = connect::connect(to, wait).await;
-                    say.answer(id, Ok(Done::Connected { how, took }));
+                    say.succeed(id, Done::Connected { how, took });
                 });
             }
             Order::Probe(probe) => {
@@ -46,10 +47,10 @@ impl Obedient for Client {
                 runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
                     let (over, round_trips) = (times.over(), times.each);
-                    say.answer(id, Ok(Done::Probed { sent, round_trips, over }));
+                    say.succeed(id, Done::Probed { sent, round_trips, over });
                 });
             }
-            _ => say.answer::<Done>(id, Err("this agent only sends probes".into())),
+            _ => say.fail(id, NetworkError::ProbesOnly),
         }
     }
 }

@@ -13,6 +13,7 @@ use super::netfilter::{Netfilter, Wire};
 use super::protocol::{Counted, Direction, LinkFault, Shaping, Watched};
 use super::shaper::Shaper;
 use super::{destroy, devices, netem, netfilter, shaper};
+use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::condition::{Dns, Link};
 
@@ -46,9 +47,9 @@ fn shaping_with(filter: &Netfilter) -> Shaping {
 }
 
 fn by_devices() -> Shaping {
-    match netem::possible() {
+    match netem::check_support() {
         Ok(()) => Shaping::Netem,
-        Err(why) => shaper::possible(why),
+        Err(why) => shaper::check_support(why.to_string()),
     }
 }
 
@@ -114,44 +115,43 @@ impl Keeper {
     }
 
     /// Replaces the active links with exactly these. On an error the previous ones stay active.
-    pub(super) fn hold(&mut self, links: Vec<LinkFault>) -> Result<(), String> {
+    pub(super) fn hold(&mut self, links: Vec<LinkFault>) -> Result<(), NetworkError> {
         self.refuse_impossible(&links)?;
-        self.apply(&links).map_err(|why| format!("the kernel rejected the change: {why}"))?;
+        self.apply(&links).map_err(NetworkError::ChangeRejected)?;
         self.held = links;
         let reset = self.held.iter().filter(|held| held.link.delivery.is_refusal());
         let reset: BTreeSet<IpAddr> =
             reset.flat_map(|held| &held.peers).map(IpAddr::to_canonical).collect();
         match reset.is_empty() {
             true => Ok(()),
-            false => destroy::connections(&reset)
-                .map_err(|why| format!("cannot reset open connections: {why}")),
+            false => destroy::connections(&reset).map_err(NetworkError::ResetConnections),
         }
     }
 
     /// Drops the traffic with all addresses except these. `None` heals.
-    pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> Result<(), String> {
-        self.filter.confine(allowed).map_err(|why| format!("the kernel rejected the change: {why}"))
+    pub(super) fn confine(
+        &mut self,
+        allowed: Option<&BTreeSet<IpAddr>>,
+    ) -> Result<(), NetworkError> {
+        self.filter.confine(allowed).map_err(NetworkError::ChangeRejected)
     }
 
     /// Replaces the active DNS faults with exactly these. On an error the previous ones stay active.
-    pub(super) fn resolve(&mut self, dns: Dns) -> Result<(), String> {
-        self.resolvers.hold(dns, &mut self.filter)
+    pub(super) fn resolve(&mut self, dns: Dns) -> Result<(), NetworkError> {
+        Ok(self.resolvers.hold(dns, &mut self.filter)?)
     }
 
     /// Reapplies the active links if the interfaces have changed.
-    pub(super) fn refresh(&mut self) -> Result<(), String> {
+    pub(super) fn refresh(&mut self) -> Result<(), NetworkError> {
         let same = || -> io::Result<bool> {
             let now = interfaces()?;
             Ok(now.iter().eq(self.wires.iter().map(|wire| &wire.interface)))
         };
-        if self.held.is_empty()
-            || same().map_err(|why| format!("cannot list the network interfaces: {why}"))?
-        {
+        if self.held.is_empty() || same().map_err(NetworkError::ListInterfaces)? {
             return Ok(());
         }
         let held = self.held.clone();
-        self.apply(&held)
-            .map_err(|why| format!("cannot apply the faults to a changed network interface: {why}"))
+        self.apply(&held).map_err(NetworkError::Reapply)
     }
 
     /// Returns when [`Keeper::sweep`] is due.
@@ -172,10 +172,9 @@ impl Keeper {
     }
 
     /// Returns the number of packets that each active link matched.
-    pub(super) fn count(&mut self) -> Result<Vec<Counted>, String> {
+    pub(super) fn count(&mut self) -> Result<Vec<Counted>, NetworkError> {
         let packets = self.filter.count(self.held.len());
-        let packets =
-            packets.map_err(|why| format!("cannot read the packet filter's rules: {why}"))?;
+        let packets = packets.map_err(NetworkError::ReadRules)?;
         let counted = |(held, packets): (&LinkFault, u64)| Counted {
             peers: held.peers.clone(),
             way: held.way,
@@ -185,14 +184,14 @@ impl Keeper {
     }
 
     /// Starts to count these packets. Returns the counts for the previous call.
-    pub(super) fn watch(&mut self, watched: &[Watched]) -> Result<Vec<u64>, String> {
-        self.filter.watch(watched).map_err(|why| format!("cannot count packets: {why}"))
+    pub(super) fn watch(&mut self, watched: &[Watched]) -> Result<Vec<u64>, NetworkError> {
+        self.filter.watch(watched).map_err(NetworkError::CountPackets)
     }
 
-    fn refuse_impossible(&self, links: &[LinkFault]) -> Result<(), String> {
+    fn refuse_impossible(&self, links: &[LinkFault]) -> Result<(), NetworkError> {
         let cut = |held: &&LinkFault| held.link == Link::CUT;
         if let Some(held) = links.iter().find(|held| !held.ports.is_empty() && !cut(held)) {
-            return Err(format!("ports {:?} support only cuts", held.ports));
+            return Err(NetworkError::PortsOnlyCut(held.ports.clone()));
         }
         let mut shaped = BTreeSet::new();
         for held in links.iter().filter(|held| held.is_shaped()) {
@@ -200,20 +199,19 @@ impl Keeper {
             if held.way == Direction::In
                 && held.link != (Link { delivery, bandwidth, ..Link::default() })
             {
-                return Err("incoming traffic supports only a bandwidth limit".into());
+                return Err(NetworkError::IncomingOnlyLimited);
             }
-            let cannot = match &self.shaping {
-                Shaping::Nothing(why) | Shaping::Unfiltered(why) => Some(why.clone()),
-                Shaping::Netem => netem::cannot(&held.link),
-                Shaping::Tap(_) => None,
-            };
-            if let Some(why) = cannot {
-                return Err(format!("traffic shaping is not available: {why}"));
+            match &self.shaping {
+                Shaping::Nothing(reason) | Shaping::Unfiltered(reason) => {
+                    return Err(NetworkError::NoShaping(reason.clone()));
+                }
+                Shaping::Netem => netem::check_link(&held.link).map_err(NetworkError::Netem)?,
+                Shaping::Tap(_) => {}
             }
             if let Some(twice) =
                 held.peers.iter().find(|peer| !shaped.insert((held.way, peer.to_canonical())))
             {
-                return Err(format!("{twice} is in two shaped links"));
+                return Err(NetworkError::ShapedTwice(*twice));
             }
         }
         Ok(())

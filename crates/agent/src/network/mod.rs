@@ -26,5 +26,5 @@ mod shaper;
 pub use client::serve_client;
 pub use interfaces::addresses;
 pub use keeper::{shaping, sweep};
-pub use netem::cannot as netem_cannot;
+pub(crate) use netem::check_link as check_netem_link;
 pub use serve::serve;

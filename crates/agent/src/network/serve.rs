@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use tokio::time::Instant;
 
@@ -15,6 +16,7 @@ use super::netfilter::is_claimed;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
 use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
@@ -27,7 +29,7 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
     let keeper = match Keeper::claim(egress) {
         // The runner learns the reason from the agent's first line.
         Err(AgentError::Kernel { operation, cause }) if !is_claimed(&cause) => {
-            Err(AgentError::Kernel { operation, cause }.to_string())
+            Err(Arc::new(operation.error(cause)))
         }
         claimed => Ok(claimed?),
     };
@@ -38,7 +40,7 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
 
 struct Node {
     /// The reason if the kernel supports no network fault.
-    keeper: Result<Keeper, String>,
+    keeper: Result<Keeper, Arc<AgentError>>,
     prober: Prober,
     connect_port: u16,
 }
@@ -53,7 +55,7 @@ impl Node {
             gateways: gateways().ok(),
             shaping: match &self.keeper {
                 Ok(keeper) => keeper.shaping().clone(),
-                Err(why) => Shaping::Unfiltered(why.clone()),
+                Err(why) => Shaping::Unfiltered(why.to_string()),
             },
         })
     }
@@ -73,7 +75,7 @@ impl Obedient for Node {
     }
 
     fn obey(&mut self, id: u64, order: Order, say: &Say) {
-        let keeper = self.keeper.as_mut().map_err(|why| why.clone());
+        let keeper = self.keeper.as_mut().map_err(|why| NetworkError::NoPacketFilter(why.clone()));
         let result = match order {
             Order::Hold(links) => keeper.and_then(|k| k.hold(links)).map(|()| Done::Held),
             Order::Resolve(dns) => keeper.and_then(|k| k.resolve(dns)).map(|()| Done::Held),
@@ -83,9 +85,9 @@ impl Obedient for Node {
             Order::Beat => keeper.map_or(Ok(()), Keeper::refresh).map(|()| Done::Beaten),
             Order::Count => keeper.and_then(Keeper::count).map(Done::Counted),
             Order::Watch(watched) => keeper.and_then(|k| k.watch(&watched)).map(Done::Watched),
-            Order::Callers { port } => callers(port)
-                .map(Done::Callers)
-                .map_err(|why| format!("cannot list the connections: {why}")),
+            Order::Callers { port } => {
+                callers(port).map(Done::Callers).map_err(NetworkError::ListConnections)
+            }
             Order::Heard { probe } => {
                 let times = self.prober.heard(probe);
                 Ok(Done::Heard { over: times.over(), one_way: times.each })
@@ -94,7 +96,7 @@ impl Obedient for Node {
                 let say = say.clone();
                 runtime::spawn(async move {
                     let (how, took) = connect::connect(to, wait).await;
-                    say.answer(id, Ok(Done::Connected { how, took }));
+                    say.succeed(id, Done::Connected { how, took });
                 });
                 return;
             }
@@ -117,7 +119,7 @@ impl Obedient for Node {
                     let (sent, times) = prober.probe(&probe).await;
                     let (over, round_trips) = (times.over(), times.each);
                     let done = Done::Probed { sent, round_trips, over };
-                    say.answer(id, Ok(done));
+                    say.succeed(id, done);
                 });
                 return;
             }
@@ -127,12 +129,12 @@ impl Obedient for Node {
 }
 
 /// Resolves a host. The container shares the node's resolv.conf and hosts file.
-async fn addresses_of(host: &str) -> Result<Done, String> {
+async fn addresses_of(host: &str) -> Result<Done, NetworkError> {
     let found = tokio::net::lookup_host((host, 0)).await;
-    let found = found.map_err(|e| format!("cannot resolve `{host}`: {e}"))?;
+    let found = found.map_err(|cause| NetworkError::ResolveHost { host: host.into(), cause })?;
     let addresses: BTreeSet<IpAddr> = found.map(|address| address.ip().to_canonical()).collect();
     match addresses.is_empty() {
-        true => Err(format!("`{host}` has no address")),
+        true => Err(NetworkError::NoAddress { host: host.into() }),
         false => Ok(Done::Addresses(addresses)),
     }
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::error::CgroupError;
 use firedrill_check::quantity::{Bytes, Cpus, Throughput};
 use firedrill_core::condition::{Limit, Resources};
 
@@ -62,14 +63,14 @@ pub struct Cgroup {
 impl Cgroup {
     /// Returns the control groups of the process with these `memberships` (its `/proc/PID/cgroup`), below this mount.
     /// `blocks` is the kernel's list of block devices (`/sys/block`).
-    pub fn of(memberships: &str, mount: &Path, blocks: &Path) -> Result<Cgroup, String> {
+    pub fn of(memberships: &str, mount: &Path, blocks: &Path) -> Result<Cgroup, CgroupError> {
         let mut folders = BTreeMap::new();
         for line in memberships.lines() {
             let mut parts = line.splitn(3, ':');
             let (_, controllers, path) = (parts.next(), parts.next(), parts.next());
             let (Some(controllers), Some(path)) = (controllers, path) else { continue };
             if path.split('/').any(|part| part == "..") {
-                return Err(format!("its control group {path} is not visible to the agent"));
+                return Err(CgroupError::NotVisible(path.into()));
             }
             let path = path.trim_start_matches('/');
             if controllers.is_empty() {
@@ -90,10 +91,10 @@ impl Cgroup {
             }
         }
         if folders.values().any(|folder| folder == mount) {
-            return Err("it has no separate control group".into());
+            return Err(CgroupError::RootGroup);
         }
         match folders.is_empty() {
-            true => Err(format!("found no separate control group below {}", mount.display())),
+            true => Err(CgroupError::NotFound(mount.into())),
             false => Ok(Cgroup { folders, disks: disks(blocks) }),
         }
     }
@@ -130,7 +131,7 @@ impl Cgroup {
 
     /// Returns the limits under this load: for each, the stricter of its own and the requested one. Fails if the
     /// kernel lacks such a limit.
-    pub fn limited(&self, own: &Limits, load: &Resources) -> Result<Limits, String> {
+    pub fn limited(&self, own: &Limits, load: &Resources) -> Result<Limits, CgroupError> {
         // Without `..`: a new limit must be set here.
         let Resources {
             cpu_workers: _,
@@ -150,8 +151,7 @@ impl Cgroup {
             limit_memory(&mut limits, memory)?;
         }
         if let Some(most) = process_limit {
-            let own =
-                limits.get(PROCESSES).ok_or_else(|| missing("limit its processes", "pids"))?;
+            let own = limits.get(PROCESSES).ok_or_else(|| missing("processes", "pids"))?;
             let least = own.parse::<u32>().map_or(most, |own| own.min(most));
             limits.insert(PROCESSES.into(), least.to_string());
         }
@@ -169,15 +169,15 @@ impl Cgroup {
         key: &str,
         v1: &str,
         most: Throughput,
-    ) -> Result<(), String> {
+    ) -> Result<(), CgroupError> {
         let most = most.bytes_per_second();
         let (file, first) = match (limits.contains_key(v1), limits.contains_key(V2_IO)) {
             (true, _) => (v1, true),
             (false, true) => (V2_IO, false),
-            _ => return Err(missing("limit its disk throughput", "blkio or io")),
+            _ => return Err(missing("disk throughput", "blkio or io")),
         };
         if self.disks.is_empty() {
-            return Err("this machine has no disk that supports a limit".into());
+            return Err(CgroupError::NoDisk);
         }
         let mut lines = devices(limits.get(file).map_or("", String::as_str));
         for disk in &self.disks {
@@ -198,7 +198,7 @@ impl Cgroup {
     }
 
     /// Applies these limits. Other limits stay unchanged. The error names the file that the kernel rejected.
-    pub fn set(&self, limits: &Limits) -> Result<(), String> {
+    pub fn set(&self, limits: &Limits) -> Result<(), CgroupError> {
         let now = self.limits();
         for (_, name) in FILES {
             let (Some(wanted), Some(path)) = (limits.get(name), self.file(name)) else { continue };
@@ -206,11 +206,11 @@ impl Cgroup {
             if present == wanted {
                 continue;
             }
-            let refused = |text: &str| {
-                let (text, name) = (text.to_string(), name.to_string());
-                move |why: std::io::Error| format!("the kernel rejected `{text}` for {name}: {why}")
+            let write = |value: &str| {
+                let rejected =
+                    |cause| CgroupError::Rejected { file: name, value: value.into(), cause };
+                fs::write(&path, value).map_err(rejected)
             };
-            let write = |text: &str| fs::write(&path, text).map_err(refused(text));
             if ![V1_READ, V1_WRITE, V2_IO].contains(&name) {
                 write(wanted)?;
                 continue;
@@ -230,7 +230,7 @@ impl Cgroup {
 
     /// Restores the original limits, except in files that no longer contain the value in `set`, because another
     /// program has written to them since. Returns these files.
-    pub fn give_back(&self, own: &Limits, set: &Limits) -> Result<Vec<String>, String> {
+    pub fn give_back(&self, own: &Limits, set: &Limits) -> Result<Vec<String>, CgroupError> {
         let now = self.limits();
         let is_own = |file: &String| now.get(file) == own.get(file);
         let (back, others): (Limits, Limits) =
@@ -240,27 +240,26 @@ impl Cgroup {
     }
 
     /// Moves a process of this namespace into these control groups, so that its resource use counts there.
-    pub fn take_in(&self, pid: u32) -> Result<(), String> {
+    pub fn take_in(&self, pid: u32) -> Result<(), CgroupError> {
         for (controller, folder) in &self.folders {
             if controller == "freezer" {
                 continue; // a process in a frozen group (cgroup v1) cannot be killed
             }
             if fs::read_to_string(folder.join("cgroup.freeze")).is_ok_and(|t| t.trim() == "1") {
-                return Err("the node is frozen, so no process can run in it".into());
+                return Err(CgroupError::Frozen);
             }
-            fs::write(folder.join("cgroup.procs"), pid.to_string()).map_err(|why| {
-                format!("{} does not accept more processes: {why}", folder.display())
-            })?;
+            fs::write(folder.join("cgroup.procs"), pid.to_string())
+                .map_err(|cause| CgroupError::AddProcess { folder: folder.clone(), cause })?;
         }
         Ok(())
     }
 }
 
-fn missing(what: &str, controller: &str) -> String {
-    format!("its control group cannot {what}: the kernel does not have the controller {controller}")
+fn missing(resource: &'static str, controller: &'static str) -> CgroupError {
+    CgroupError::MissingController { resource, controller }
 }
 
-fn limit_cpu(limits: &mut Limits, cpus: Cpus) -> Result<(), String> {
+fn limit_cpu(limits: &mut Limits, cpus: Cpus) -> Result<(), CgroupError> {
     let quota = |period: u64| (u64::from(cpus.thousandths()) * period / 1000).max(1000);
     if let Some(own) = limits.get(V1_QUOTA).cloned() {
         let period = limits.get(V1_PERIOD).and_then(|p| p.parse().ok()).unwrap_or(PERIOD_US);
@@ -269,7 +268,7 @@ fn limit_cpu(limits: &mut Limits, cpus: Cpus) -> Result<(), String> {
         limits.insert(V1_QUOTA.into(), quota.to_string());
         return Ok(());
     }
-    let own = limits.get(V2_CPU).ok_or_else(|| missing("limit its CPUs", "cpu"))?;
+    let own = limits.get(V2_CPU).ok_or_else(|| missing("CPUs", "cpu"))?;
     let (own, period) = own.split_once(' ').unwrap_or((own, ""));
     let period = period.parse().unwrap_or(PERIOD_US);
     let quota = own.parse::<u64>().map_or(quota(period), |own| own.min(quota(period)));
@@ -277,10 +276,10 @@ fn limit_cpu(limits: &mut Limits, cpus: Cpus) -> Result<(), String> {
     Ok(())
 }
 
-fn limit_memory(limits: &mut Limits, most: Bytes) -> Result<(), String> {
+fn limit_memory(limits: &mut Limits, most: Bytes) -> Result<(), CgroupError> {
     let files = [V1_MEMORY, V2_MEMORY];
     let file = files.into_iter().find(|file| limits.contains_key(*file));
-    let file = file.ok_or_else(|| missing("limit its memory", "memory"))?;
+    let file = file.ok_or_else(|| missing("memory", "memory"))?;
     // The kernel counts in pages.
     let most = (most.count() / 4096 * 4096).max(4096);
     let own = limits.get(file).and_then(|own| own.parse::<u64>().ok());
@@ -443,11 +442,12 @@ mod tests {
     fn missing_group_or_controller_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let [group, _] = trees(folder.path());
-        let of = |text: &str| Cgroup::of(text, folder.path(), folder.path()).unwrap_err();
+        let of =
+            |text: &str| Cgroup::of(text, folder.path(), folder.path()).unwrap_err().to_string();
         assert!(of("1:cpu:/elsewhere\n").contains("no separate control group"), "not found");
         assert!(of("1:cpu:/../x\n").contains("not visible"));
         let mut own = group.limits();
         own.remove(V1_QUOTA);
-        assert!(group.limited(&own, &load()).unwrap_err().contains("controller cpu"));
+        assert!(group.limited(&own, &load()).unwrap_err().to_string().contains("controller cpu"));
     }
 }

@@ -15,6 +15,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::protocol::Room;
+use crate::error::{DiskError, OrderError};
 use firedrill_check::quantity::Bytes;
 use firedrill_core::condition::Disk;
 
@@ -30,7 +31,7 @@ pub(super) struct Filler {
     root: PathBuf,
     full: BTreeMap<String, Filled>,
     /// File systems that were not full for a while, with the first reason.
-    lapses: BTreeMap<String, String>,
+    lapses: BTreeMap<String, DiskError>,
 }
 
 #[derive(Debug)]
@@ -46,10 +47,10 @@ impl Filler {
     }
 
     /// Fills exactly these file systems, and frees the others.
-    pub(super) fn hold(&mut self, disk: &Disk) -> Result<(), String> {
+    pub(super) fn hold(&mut self, disk: &Disk) -> Result<(), OrderError> {
         self.full.retain(|folder, _| disk.full.contains_key(folder));
         for (folder, at_most) in &disk.full {
-            let failed = |why: String| format!("cannot fill {folder}: {why}");
+            let failed = |cause| OrderError::Fill { folder: folder.clone(), cause };
             if !self.full.contains_key(folder) {
                 let file = nameless(&self.root, folder).map_err(failed)?;
                 let filled = Filled { file, length: 0, at_most: 0 };
@@ -92,7 +93,7 @@ impl Filler {
     pub(super) fn measure(
         &self,
         folders: &BTreeSet<String>,
-    ) -> Result<BTreeMap<String, Room>, String> {
+    ) -> Result<BTreeMap<String, Room>, OrderError> {
         let room = |folder: &String| {
             let filled = self.full.get(folder);
             let probe = nameless(&self.root, folder);
@@ -102,12 +103,13 @@ impl Filler {
                 // There was not even space to create a file.
                 Err(_) => filled.is_some(),
             };
-            let available = match (filled, &probe) {
+            let available = match (filled, probe) {
                 (Some(filled), _) => available(&filled.file),
-                (None, Ok(file)) => available(file),
-                (None, Err(why)) => Err(why.clone()),
+                (None, Ok(file)) => available(&file),
+                (None, Err(why)) => Err(why),
             };
-            let available = available.map_err(|why| format!("{folder}: {why}"))?;
+            let available = available
+                .map_err(|cause| OrderError::InspectFolder { folder: folder.clone(), cause })?;
             let filled = filled.map_or(0, |filled| filled.length);
             Ok((folder.clone(), Room { filled, available, refused }))
         };
@@ -123,14 +125,11 @@ fn none() -> FallocateFlags {
 
 impl Filled {
     /// Allocates the free space in ever smaller pieces, until no block is left.
-    fn fill(&mut self) -> Result<(), String> {
+    fn fill(&mut self) -> Result<(), DiskError> {
         let room = available(&self.file)?;
         if self.length + room > self.at_most {
-            let (room, most) = (Bytes::of(room), Bytes::of(self.at_most));
-            return Err(format!(
-                "{room} are free, but `at_most` allows only {most} to be filled; mount a separate \
-                 file system of limited size there"
-            ));
+            let (free, at_most) = (Bytes::of(room), Bytes::of(self.at_most));
+            return Err(DiskError::TooMuchFreeSpace { free, at_most });
         }
         let mut piece = room.max(BLOCK);
         while piece >= BLOCK {
@@ -142,7 +141,7 @@ impl Filled {
                 Ok(()) => self.length += piece,
                 Err(Errno::NOSPC) => piece /= 2,
                 Err(Errno::INTR) => {}
-                Err(why) => return Err(why.to_string()),
+                Err(why) => return Err(DiskError::System(why)),
             }
         }
         Ok(())
@@ -150,28 +149,23 @@ impl Filled {
 }
 
 /// Returns the free space in bytes, without the space reserved for root.
-fn available(file: &File) -> Result<u64, String> {
-    let stat = fstatvfs(file).map_err(|why| why.to_string())?;
+fn available(file: &File) -> Result<u64, DiskError> {
+    let stat = fstatvfs(file).map_err(DiskError::System)?;
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
-fn said(what: &str) -> impl Fn(Errno) -> String {
-    move |why| format!("{what}: {why}")
-}
-
 /// Opens a folder of the node. Symbolic links are resolved within the node's root.
-pub(super) fn folder(root: &Path, path: &str) -> Result<OwnedFd, String> {
+pub(super) fn folder(root: &Path, path: &str) -> Result<OwnedFd, DiskError> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let top =
-        open(root, flags, Mode::empty()).map_err(said("cannot open the node's root folder"))?;
+    let top = open(root, flags, Mode::empty()).map_err(DiskError::OpenRoot)?;
     let within = ResolveFlags::IN_ROOT;
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    openat2(&top, path, flags, Mode::empty(), within).map_err(said("no such folder"))
+    openat2(&top, path, flags, Mode::empty(), within).map_err(DiskError::OpenFolder)
 }
 
 /// Creates an unnamed file on the file system of a folder of the node.
-fn nameless(root: &Path, path: &str) -> Result<File, String> {
-    nameless_in(&folder(root, path)?).map_err(said("cannot create a file there"))
+fn nameless(root: &Path, path: &str) -> Result<File, DiskError> {
+    nameless_in(&folder(root, path)?).map_err(DiskError::CreateFile)
 }
 
 /// Returns true if a file can be created in a folder of the node, or could be if there were space.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{StatVfs, fstatfs, fstatvfs, statvfs};
 
 use super::disk::folder;
+use crate::error::DiskError;
 
 /// A file that the container engine mounts into each container from its own data.
 const OF_ENGINE: &str = "/etc/hostname";
@@ -19,22 +20,23 @@ const OVERLAY: i64 = 0x794c_7630;
 const EMPTY: u64 = 24;
 
 /// Returns why other programs need the file system of this folder; `None` if it belongs to the node alone.
-pub(super) fn shared(root: &Path, path: &str) -> Result<Option<String>, String> {
+pub(super) fn shared(root: &Path, path: &str) -> Result<Option<String>, DiskError> {
     let opened = File::from(folder(root, path)?);
-    let why = |e: rustix::io::Errno| e.to_string();
-    let here = fstatvfs(&opened).map_err(why)?;
-    let engine = statvfs(OF_ENGINE).map_err(why)?;
+
+    let here = fstatvfs(&opened).map_err(DiskError::System)?;
+    let engine = statvfs(OF_ENGINE).map_err(DiskError::System)?;
     // With a quota, the reported size differs from that of the disk.
     let as_large = |a: &StatVfs, b: &StatVfs| a.f_blocks * a.f_frsize == b.f_blocks * b.f_frsize;
     let has_quota = !as_large(&here, &engine);
     #[allow(clippy::unnecessary_cast)] // the field's type depends on the architecture
-    let is_overlay = fstatfs(&opened).map_err(why)?.f_type as i64 == OVERLAY;
+    let is_overlay = fstatfs(&opened).map_err(DiskError::System)?.f_type as i64 == OVERLAY;
     let device = |found: std::io::Result<fs::Metadata>| found.map(|m| m.dev()).ok();
     if is_overlay || device(opened.metadata()) == device(fs::metadata(OF_ENGINE)) {
         return Ok((!has_quota).then(|| "it is on the disk with the engine's data".into()));
     }
-    let mounts = fs::read_to_string(MOUNTS).map_err(|e| format!("{MOUNTS}: {e}"))?;
-    let mount = Mount::of(&opened, &mounts).ok_or("its mount was not found")?;
+    let mounts = fs::read_to_string(MOUNTS)
+        .map_err(|cause| DiskError::ReadMounts { path: MOUNTS, cause })?;
+    let mount = Mount::of(&opened, &mounts).ok_or(DiskError::MountNotFound)?;
     if mount.is_whole {
         return Ok(None);
     }

@@ -20,7 +20,9 @@ mod serve;
 mod stress;
 mod time;
 
-pub use cgroup::{Cgroup, Limits, files_of};
+pub use crate::error::CgroupError;
+pub use cgroup::Limits;
+pub(crate) use cgroup::files_of;
 pub use reading::{Reads, run_reader};
 pub use serve::{CGROUPS, restore_limits, serve};
 pub use stress::run_stress;

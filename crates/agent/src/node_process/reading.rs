@@ -20,6 +20,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, timeout_at};
 
 use super::cgroup::Cgroup;
+use crate::error::ReadRateError;
 use firedrill_check::quantity::{Bytes, Throughput};
 
 /// Duration of the read at the exact limit.
@@ -79,36 +80,35 @@ fn sample(limit: Throughput) -> u64 {
 
 /// Measures reads in control groups with this limit on their disks. The error says why no comparison with the limit
 /// is possible.
-pub(super) async fn measure(group: &Cgroup, limit: Throughput) -> Result<Reads, String> {
+pub(super) async fn measure(group: &Cgroup, limit: Throughput) -> Result<Reads, ReadRateError> {
     let bytes = sample(limit);
-    if !(BLOCK as u64 * PIECES..=BYTES_MAX).contains(&bytes) {
-        let few = if bytes > BYTES_MAX { "high" } else { "low" };
-        return Err(format!("a limit of {limit} is too {few} for a short measurement"));
+    if bytes > BYTES_MAX {
+        return Err(ReadRateError::LimitTooHigh(limit));
+    }
+    if bytes < BLOCK as u64 * PIECES {
+        return Err(ReadRateError::LimitTooLow(limit));
     }
     let before = charged(group)?;
     let reads = read(group, piece(limit), bytes).await?;
     let charged = charged(group)?.saturating_sub(before);
     match charged >= reads.bytes {
         true => Ok(reads),
-        false => Err("the agent cannot read from a disk that has the limit".into()),
+        false => Err(ReadRateError::OtherDisk),
     }
 }
 
-async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, String> {
-    let lost = |e: std::io::Error| format!("the reading process ended: {e}");
-    let own =
-        std::env::current_exe().map_err(|e| format!("cannot find the agent's binary: {e}"))?;
+async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, ReadRateError> {
+    let own = std::env::current_exe().map_err(ReadRateError::FindBinary)?;
     let mut command = Command::new(own);
     command.arg("agent-reads").arg(piece.to_string()).arg(bytes.to_string());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     // On drop the child is killed but not waited for: a throttled read cannot be interrupted.
-    let mut child: Child =
-        command.spawn().map_err(|e| format!("cannot start the reading process: {e}"))?;
-    group.take_in(child.id().ok_or("the reading process exited immediately")?)?;
+    let mut child: Child = command.spawn().map_err(ReadRateError::Spawn)?;
+    group.take_in(child.id().ok_or(ReadRateError::ExitedImmediately)?)?;
     let (Some(input), Some(output)) = (child.stdin.as_mut(), child.stdout.take()) else {
-        return Err("the reading process has no standard input or output".into());
+        return Err(ReadRateError::NoPipes);
     };
-    input.write_all(b"go\n").await.map_err(lost)?;
+    input.write_all(b"go\n").await.map_err(ReadRateError::Lost)?;
     let mut lines = BufReader::new(output).lines();
     let mut deadline = Instant::now() + STARTING;
     let (mut began, mut reads) = (None, Reads { bytes: 0, took: PATIENCE });
@@ -118,9 +118,9 @@ async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, String> {
             // The reader is finished, or the time limit has passed.
             Ok(Ok(None)) if reads.bytes > 0 => break,
             Err(_) => break,
-            Ok(ended) => return Err(ended.err().map_or("the reading process ended".into(), lost)),
+            Ok(ended) => return Err(ended.err().map_or(ReadRateError::Ended, ReadRateError::Lost)),
         };
-        let count: u64 = line.parse().map_err(|_| line)?;
+        let count: u64 = line.parse().map_err(|_| ReadRateError::UnexpectedOutput(line))?;
         match began {
             None => {
                 began = Some(Instant::now());
@@ -135,12 +135,12 @@ async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, String> {
 }
 
 /// Returns how many bytes these control groups have read from the disks that can be limited.
-fn charged(group: &Cgroup) -> Result<u64, String> {
+fn charged(group: &Cgroup) -> Result<u64, ReadRateError> {
     let files = [("blkio", "blkio.throttle.io_service_bytes"), ("io", "io.stat")];
     let mut texts = files.into_iter().filter_map(|(controller, file)| {
         std::fs::read_to_string(group.folder(controller)?.join(file)).ok()
     });
-    let text = texts.next().ok_or("the kernel does not report how much the node reads")?;
+    let text = texts.next().ok_or(ReadRateError::NoStatistics)?;
     Ok(counted(&text, group.disks()))
 }
 
@@ -158,19 +158,19 @@ fn counted(text: &str, disks: &[String]) -> u64 {
 
 /// Main function of the reader process: reads this executable in pieces, past the page cache, and prints a line for
 /// each.
-pub fn run_reader(piece: usize, bytes: u64) -> Result<(), String> {
+pub fn run_reader(piece: usize, bytes: u64) -> std::io::Result<()> {
     let parent = getppid();
-    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
+    set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have exited before the call above.
     if getppid() != parent {
         return Ok(());
     }
-    std::io::stdin().lock().read_line(&mut String::new()).map_err(|e| e.to_string())?;
+    std::io::stdin().lock().read_line(&mut String::new())?;
     // If the file system does not support direct reads, the first read fails.
     let direct = OFlags::DIRECT.bits().cast_signed();
     let program = OpenOptions::new().read(true).custom_flags(direct).open("/proc/self/exe");
-    let said = |e: std::io::Error| e.to_string();
-    read_pieces(&program.map_err(said)?, piece, bytes, &mut std::io::stdout()).map_err(said)
+
+    read_pieces(&program?, piece, bytes, &mut std::io::stdout())
 }
 
 fn read_pieces(
@@ -225,7 +225,7 @@ mod tests {
             ("1GB/s", "too high"),
             ("1MB/s", "does not report how much the node reads"),
         ] {
-            let why = measure(&group, limit(text)).await.unwrap_err();
+            let why = measure(&group, limit(text)).await.unwrap_err().to_string();
             assert!(why.contains(said), "{text}: {why}");
         }
     }

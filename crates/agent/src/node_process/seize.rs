@@ -14,6 +14,7 @@ use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
 
 use super::protocol::Standstill;
+use crate::error::TraceError;
 
 /// Timeout for threads to stop. A thread in an uninterruptible system call stops only when the call returns.
 const STOPPING: Duration = Duration::from_secs(2);
@@ -33,7 +34,7 @@ pub(super) struct Grip {
 
 impl Grip {
     /// Stops all processes whose ID `chosen` accepts.
-    pub(super) fn of(chosen: impl Fn(i32) -> bool + Send + 'static) -> Result<Grip, String> {
+    pub(super) fn of(chosen: impl Fn(i32) -> bool + Send + 'static) -> Result<Grip, TraceError> {
         let (release, until) = mpsc::channel::<()>();
         let (tell, told) = mpsc::channel();
         // Only the thread that attached to the processes can detach from them.
@@ -44,9 +45,8 @@ impl Grip {
                 let _ = until.recv(); // blocks until the sender is dropped
             }
         });
-        let tracer =
-            tracer.map_err(|e| format!("cannot start the thread that stops processes: {e}"))?;
-        let threads = told.recv().map_err(|_| "the tracing thread panicked".to_string())??;
+        let tracer = tracer.map_err(TraceError::StartThread)?;
+        let threads = told.recv().map_err(|_| TraceError::Panicked)??;
         Ok(Grip { threads, release: Some(release), tracer: Some(tracer) })
     }
 
@@ -68,7 +68,7 @@ impl Drop for Grip {
 }
 
 /// Stops all threads of the chosen processes, including those created meanwhile.
-fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, String> {
+fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceError> {
     let mut seized = BTreeSet::new();
     loop {
         let new: Vec<i32> = threads(chosen).into_iter().filter(|t| !seized.contains(t)).collect();
@@ -82,7 +82,7 @@ fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, String> {
             match stopped {
                 // The thread ended meanwhile.
                 Err(nix::errno::Errno::ESRCH) => {}
-                Err(e) => return Err(format!("cannot stop process {thread}: {e}")),
+                Err(cause) => return Err(TraceError::Stop { pid: thread, cause }),
                 Ok(()) => {}
             }
             seized.insert(thread);
@@ -92,7 +92,7 @@ fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, String> {
     let runs = |thread: &&i32| state(**thread).is_some_and(|state| state != TRACED);
     while let Some(thread) = seized.iter().find(runs) {
         if Instant::now() >= deadline {
-            return Err(format!("process {thread} did not stop within {STOPPING:?}"));
+            return Err(TraceError::StopTimeout { pid: *thread, timeout: STOPPING });
         }
         std::thread::sleep(LOOK);
     }
@@ -136,11 +136,11 @@ pub(super) fn is_of_others(process: i32) -> bool {
 
 /// Kills a process, as SIGKILL does, even the first of this namespace. With `PTRACE_O_EXITKILL` the kernel kills a
 /// process when its tracer ends.
-pub(super) fn kill(process: i32) -> Result<(), String> {
+pub(super) fn kill(process: i32) -> Result<(), TraceError> {
     let pid = Pid::from_raw(process);
     let tracer = std::thread::spawn(move || ptrace::seize(pid, Options::PTRACE_O_EXITKILL));
-    let seized = tracer.join().map_err(|_| "the tracing thread panicked".to_string())?;
-    seized.map_err(|e| format!("cannot kill process {process}: {e}"))
+    let seized = tracer.join().map_err(|_| TraceError::Panicked)?;
+    seized.map_err(|cause| TraceError::Kill { pid: process, cause })
 }
 
 #[cfg(test)]

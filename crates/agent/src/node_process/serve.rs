@@ -20,6 +20,7 @@ use super::stress::{Stress, is_stress};
 use super::time::Timekeeper;
 use crate::AgentError;
 use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::error::{CgroupError, OrderError};
 use firedrill_core::condition::{ClockSkew, Resources};
 use firedrill_core::runtime;
 
@@ -109,7 +110,7 @@ impl Default for Node {
 }
 
 impl Node {
-    async fn obey(&mut self, order: Order) -> Result<Done, String> {
+    async fn obey(&mut self, order: Order) -> Result<Done, OrderError> {
         match order {
             Order::Beat => Ok(Done::Beaten),
             Order::Limits => {
@@ -118,13 +119,13 @@ impl Node {
             }
             Order::Foresee { load, own } => {
                 let group = group()?;
-                let own = self.own(&group, own);
+                let own = self.updated_original(&group, own);
                 Ok(Done::Foreseen { set: group.limited(&own, &load)?, own })
             }
             Order::Grounds(folders) => {
                 let shared = |folder: String| match ground::shared(Path::new(NODE), &folder) {
                     Ok(why) => why.map(|why| Ok((folder, why))),
-                    Err(why) => Some(Err(format!("{folder}: {why}"))),
+                    Err(cause) => Some(Err(OrderError::InspectFolder { folder, cause })),
                 };
                 folders.into_iter().filter_map(shared).collect::<Result<_, _>>().map(Done::Grounds)
             }
@@ -148,13 +149,14 @@ impl Node {
             }
             Order::Crash => {
                 self.grip = None; // only one thread can trace a process
-                seize::kill(FIRST).map(|()| Done::Beaten)
+                seize::kill(FIRST)?;
+                Ok(Done::Beaten)
             }
             Order::Measure { folders } => self.measure(&folders).await.map(Done::Measured),
         }
     }
 
-    fn halt(&mut self, halted: bool) -> Result<Vec<String>, String> {
+    fn halt(&mut self, halted: bool) -> Result<Vec<String>, OrderError> {
         if !halted {
             self.grip = None;
         } else if self.grip.is_none() {
@@ -164,7 +166,7 @@ impl Node {
     }
 
     /// Returns the node's original limits, updated with changes that other programs made.
-    fn own(&mut self, group: &Cgroup, mut had: Limits) -> Limits {
+    fn updated_original(&mut self, group: &Cgroup, mut had: Limits) -> Limits {
         let now = group.limits();
         let changed = self.set.iter().filter_map(|(file, set)| {
             now.get(file).filter(|now| *now != set).map(|now| (file.clone(), now.clone()))
@@ -176,14 +178,14 @@ impl Node {
         had
     }
 
-    async fn load(&mut self, load: Resources, own: Limits) -> Result<Vec<String>, String> {
+    async fn load(&mut self, load: Resources, own: Limits) -> Result<Vec<String>, OrderError> {
         let group = seen_group()?;
         let own = match &group {
-            Some(group) => self.own(group, own),
+            Some(group) => self.updated_original(group, own),
             None => own,
         };
         let mut lapses = vec![];
-        lapses.extend(self.stress.as_mut().and_then(Stress::ended));
+        lapses.extend(self.stress.as_mut().and_then(Stress::early_exit).map(|e| e.to_string()));
         let stress = |load: &Resources| (load.cpu_workers, load.cpu_share, load.memory);
         let same = stress(&self.load) == stress(&load) && lapses.is_empty();
         // Store the load before applying it: if it fails halfway, it must still be measured and restored.
@@ -191,7 +193,7 @@ impl Node {
         let limits = match &group {
             Some(group) => Some(group.limited(&own, &load)?),
             None if load.has_limits() => {
-                return Err("its resource limits are not visible to the agent".into());
+                return Err(OrderError::LimitsNotVisible);
             }
             None => None,
         };
@@ -209,7 +211,7 @@ impl Node {
         Ok(lapses)
     }
 
-    async fn measure(&mut self, folders: &BTreeSet<String>) -> Result<Measured, String> {
+    async fn measure(&mut self, folders: &BTreeSet<String>) -> Result<Measured, OrderError> {
         let rooms = self.filler.measure(folders)?;
         let clocks = self.time.measure().await?;
         let standstill = self.grip.as_ref().map(Grip::measure);
@@ -218,12 +220,13 @@ impl Node {
             measured.asked = Some(group.limited(own, &self.load)?);
             measured.limits = Some(group.limits());
             if let Some(limit) = self.load.read_limit {
-                measured.reads = Some(reading::measure(&group, limit).await);
+                measured.reads =
+                    Some(reading::measure(&group, limit).await.map_err(|e| e.to_string()));
             }
         }
         if let Some(stress) = &mut self.stress {
-            if let Some(ended) = stress.ended() {
-                return Err(ended);
+            if let Some(error) = stress.early_exit() {
+                return Err(error.into());
             }
             (measured.stress_cpus, measured.stress_memory) = stress.measure().await;
         }
@@ -242,14 +245,14 @@ impl Node {
 
 /// Returns the control groups if they are mounted. Without them, the load runs in the agent's own groups, which it
 /// shares with the node's pod.
-fn seen_group() -> Result<Option<Cgroup>, String> {
+fn seen_group() -> Result<Option<Cgroup>, CgroupError> {
     if Path::new(CGROUPS).is_dir() { group().map(Some) } else { Ok(None) }
 }
 
 /// Returns the control groups of the node's first process.
-fn group() -> Result<Cgroup, String> {
-    let memberships = std::fs::read_to_string("/proc/1/cgroup")
-        .map_err(|e| format!("cannot read the node's control groups: {e}"))?;
+fn group() -> Result<Cgroup, CgroupError> {
+    let memberships =
+        std::fs::read_to_string("/proc/1/cgroup").map_err(CgroupError::ReadMemberships)?;
     Cgroup::of(&memberships, Path::new(CGROUPS), Path::new("/sys/block"))
 }
 
@@ -260,7 +263,7 @@ pub fn restore_limits(
     own: &Limits,
     set: Option<&Limits>,
     patience: Duration,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, CgroupError> {
     let began = Instant::now();
     loop {
         let group = group()?;

@@ -13,6 +13,7 @@ use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use super::cgroup::Cgroup;
+use crate::error::StressError;
 use firedrill_check::quantity::Ratio;
 use firedrill_core::condition::Resources;
 
@@ -45,46 +46,38 @@ pub(super) fn is_stress(load: &Resources) -> bool {
 impl Stress {
     /// Starts a stress process in these control groups, or in the agent's own, and waits until it has allocated its
     /// memory.
-    pub(super) async fn start(load: &Resources, group: Option<&Cgroup>) -> Result<Stress, String> {
-        let own =
-            std::env::current_exe().map_err(|e| format!("cannot find the agent's binary: {e}"))?;
+    pub(super) async fn start(
+        load: &Resources,
+        group: Option<&Cgroup>,
+    ) -> Result<Stress, StressError> {
+        let own = std::env::current_exe().map_err(StressError::FindBinary)?;
         let mut command = Command::new(own);
         command.arg("agent-stress").arg(load.cpu_workers.to_string());
         command.arg(load.cpu_share.fraction().to_string());
         command.arg(load.memory.map_or(0, |memory| memory.count()).to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut child =
-            command.spawn().map_err(|e| format!("cannot start the stress process: {e}"))?;
-        let pid = child.id().ok_or("the stress process exited immediately")?;
+        let mut child = command.spawn().map_err(StressError::Spawn)?;
+        let pid = child.id().ok_or(StressError::ExitedImmediately)?;
         group.map_or(Ok(()), |group| group.take_in(pid))?;
         let (Some(input), Some(output)) = (child.stdin.as_mut(), child.stdout.take()) else {
-            return Err("the stress process has no standard input or output".into());
+            return Err(StressError::NoPipes);
         };
-        input.write_all(b"go\n").await.map_err(|e| format!("the stress process ended: {e}"))?;
+        input.write_all(b"go\n").await.map_err(StressError::Lost)?;
         let mut line = String::new();
         let mut output = BufReader::new(output);
         let said = timeout(HOLDING, output.read_line(&mut line)).await;
         match said {
             Ok(Ok(_)) if line.trim() == READY => Ok(Stress { child, pid, load: load.clone() }),
-            Ok(_) => Err(match child.wait().await.map(|status| status.to_string()) {
-                Ok(how) => format!(
-                    "the stress process ended ({how}): the node's memory limit is too low for it"
-                ),
-                Err(why) => format!("the stress process ended: {why}"),
-            }),
-            Err(_) => {
-                Err(format!("the stress process did not allocate its memory within {HOLDING:?}"))
+            Ok(_) => {
+                Err(child.wait().await.map_or_else(StressError::Lost, StressError::OutOfMemory))
             }
+            Err(_) => Err(StressError::Timeout(HOLDING)),
         }
     }
 
-    /// Returns a message if the process has ended.
-    pub(super) fn ended(&mut self) -> Option<String> {
-        let how = self.child.try_wait().ok()??;
-        Some(format!(
-            "the stress process ended too early ({how}): memory ran out, or another process \
-             killed it"
-        ))
+    /// Returns an error if the process has ended.
+    pub(super) fn early_exit(&mut self) -> Option<StressError> {
+        self.child.try_wait().ok()?.map(StressError::EndedEarly)
     }
 
     /// Returns the number of processors it uses and the bytes it holds.
@@ -124,17 +117,17 @@ fn resident(pid: u32) -> Option<u64> {
 }
 
 /// Main function of the stress process. Runs until its input or its parent ends.
-pub fn run_stress(workers: u32, share: f64, memory: usize) -> Result<(), String> {
+pub fn run_stress(workers: u32, share: f64, memory: usize) -> std::io::Result<()> {
     let parent = getppid();
-    set_parent_process_death_signal(Some(Signal::KILL)).map_err(|e| e.to_string())?;
+    set_parent_process_death_signal(Some(Signal::KILL))?;
     // The parent may have exited before the call above.
     if getppid() != parent {
         return Ok(());
     }
     let mut input = std::io::stdin().lock();
-    input.read_line(&mut String::new()).map_err(|e| e.to_string())?;
+    input.read_line(&mut String::new())?;
     // If memory runs out, the kernel must kill this process first.
-    std::fs::write("/proc/self/oom_score_adj", "1000").map_err(|e| e.to_string())?;
+    std::fs::write("/proc/self/oom_score_adj", "1000")?;
     let mut held = vec![0u8; memory];
     for page in held.iter_mut().step_by(PAGE) {
         *page = 1; // the kernel allocates a page on the first write
@@ -144,7 +137,7 @@ pub fn run_stress(workers: u32, share: f64, memory: usize) -> Result<(), String>
         std::thread::spawn(move || compute(share));
     }
     let mut output = std::io::stdout().lock();
-    writeln!(output, "{READY}").and_then(|()| output.flush()).map_err(|e| e.to_string())?;
+    writeln!(output, "{READY}").and_then(|()| output.flush())?;
     let _ = input.read_to_end(&mut vec![]);
     drop(std::hint::black_box(held));
     Ok(())

@@ -11,6 +11,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::clock::{ClockSkewer, Held, Witness};
 use super::protocol::Clocks;
+use crate::error::SkewError;
 use firedrill_core::condition::ClockSkew;
 
 /// How long processes see the wrong time after the last renewal.
@@ -44,7 +45,7 @@ impl Aside {
     async fn run<T: Send + 'static>(
         &mut self,
         job: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, String> {
+    ) -> Result<T, SkewError> {
         if let Some(before) = &mut self.latest {
             let _ = before.await; // its caller has already received any error
             self.latest = None;
@@ -52,7 +53,7 @@ impl Aside {
         let (tell, told) = oneshot::channel();
         // The caller may be gone.
         self.latest = Some(spawn_blocking(move || drop(tell.send(job()))));
-        told.await.map_err(|_| "the thread that skews clocks panicked".to_string())
+        told.await.map_err(|_| SkewError::Panicked)
     }
 }
 
@@ -62,12 +63,12 @@ impl Timekeeper {
     }
 
     /// Replaces the clock offset of all processes.
-    pub(super) async fn hold(&mut self, skew: ClockSkew) -> Result<(), String> {
+    pub(super) async fn hold(&mut self, skew: ClockSkew) -> Result<(), SkewError> {
         if self.skewer.is_none() && skew.is_none() {
             return Ok(());
         }
         if self.skewer.is_none() {
-            let all = ClockSkewer::new("/proc", |_| true).map_err(|e| e.to_string())?;
+            let all = ClockSkewer::new("/proc", |_| true)?;
             self.skewer = Some(Arc::new(all));
         }
         self.skew = skew;
@@ -75,14 +76,13 @@ impl Timekeeper {
         let held = self.renew().await?;
         match held.refused.first() {
             None => Ok(()),
-            Some(first) => Err(format!(
-                "cannot skew the clock of {} of {} processes; {} (process {}): {}",
-                held.refused.len(),
-                held.refused.len() + held.skewed,
-                first.name,
-                first.pid,
-                first.why
-            )),
+            Some(first) => Err(SkewError::Processes {
+                failed: held.refused.len(),
+                total: held.refused.len() + held.skewed,
+                name: first.name.clone(),
+                pid: first.pid,
+                reason: first.why.clone(),
+            }),
         }
     }
 
@@ -98,45 +98,42 @@ impl Timekeeper {
         std::mem::take(&mut self.lapses)
     }
 
-    fn lapse(&mut self, why: String) {
-        if !self.lapses.contains(&why) {
-            self.lapses.push(why);
+    fn lapse(&mut self, error: SkewError) {
+        let message = error.to_string();
+        if !self.lapses.contains(&message) {
+            self.lapses.push(message);
         }
     }
 
     /// Renews the lease of all processes, and skews new ones.
-    async fn renew(&mut self) -> Result<Held, String> {
+    async fn renew(&mut self) -> Result<Held, SkewError> {
         let Some(skewer) = self.skewer.clone() else { return Ok(Held::default()) };
         let skew = self.skew;
         if self.renewed.is_some_and(|last| last.elapsed() >= LEASE) {
-            self.lapse(format!(
-                "its clock skew was interrupted: it was not renewed within {LEASE:?}"
-            ));
+            self.lapse(SkewError::LeaseExpired(LEASE));
         }
         // Restoring clocks may have to wait for threads.
-        let held = self.aside.run(move || skewer.hold(skew, LEASE)).await?;
-        let held = held.map_err(|e| e.to_string())?;
+        let held = self.aside.run(move || skewer.hold(skew, LEASE)).await??;
         self.renewed = (!skew.is_none()).then(Instant::now);
         Ok(held)
     }
 
     /// Measures the clocks, both from the processes' memory and with a newly started process.
-    pub(super) async fn measure(&mut self) -> Result<Option<Clocks>, String> {
+    pub(super) async fn measure(&mut self) -> Result<Option<Clocks>, SkewError> {
         let Some(skewer) = self.skewer.clone() else { return Ok(None) };
         let skew = self.skew;
         let measured = self.aside.run(move || {
-            let own = std::env::current_exe()
-                .map_err(|e| format!("cannot find the agent's binary: {e}"))?;
+            let own = std::env::current_exe().map_err(SkewError::FindBinary)?;
             let mut witness = Command::new(own);
             witness.arg("clock-witness");
-            let said = |e: std::io::Error| format!("cannot measure the clock: {e}");
-            let mut witness = Witness::start(witness).map_err(said)?;
+
+            let mut witness = Witness::start(witness).map_err(SkewError::Witness)?;
             // After its first answer, the witness has finished exec and has its final vDSO.
-            witness.measure().map_err(said)?;
-            let held = skewer.hold(skew, LEASE).map_err(|e| e.to_string())?;
-            let seen = witness.measure().map_err(said)?;
+            witness.measure().map_err(SkewError::Witness)?;
+            let held = skewer.hold(skew, LEASE)?;
+            let seen = witness.measure().map_err(SkewError::Witness)?;
             let pid = witness.pid();
-            let readings = skewer.measure().map_err(|e| e.to_string())?;
+            let readings = skewer.measure()?;
             let readings: Vec<_> = readings.into_iter().filter(|r| r.pid != pid).collect();
             let odd = readings.iter().filter(|r| r.offset != skew || r.patched == skew.is_none());
             let odd = odd.map(|r| format!("{} (process {}) by {}", r.name, r.pid, r.offset));
@@ -171,7 +168,7 @@ mod tests {
             ends.store(true, Ordering::Relaxed);
         };
         assert!(timeout(Duration::from_millis(10), aside.run(slow)).await.is_err(), "it was quick");
-        assert_eq!(aside.run(move || ended.load(Ordering::Relaxed)).await, Ok(true));
-        assert_eq!(aside.run(|| 7).await, Ok(7), "one that was waited for");
+        assert_eq!(aside.run(move || ended.load(Ordering::Relaxed)).await.ok(), Some(true));
+        assert_eq!(aside.run(|| 7).await.ok(), Some(7), "one that was waited for");
     }
 }

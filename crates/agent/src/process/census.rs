@@ -6,9 +6,9 @@
 
 use std::collections::HashMap;
 use std::fs;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::mark::Mark;
@@ -91,13 +91,13 @@ impl Roster {
     }
     /// Registers a process that was started for a node.
     pub fn add(&self, pid: Pid, started: u64, node: &NodeId) {
-        let mut roots = self.roots.lock().unwrap_or_else(|p| p.into_inner());
+        let mut roots = self.roots.lock();
         roots.retain(|_, (_, owner)| owner != node);
         roots.insert(pid, (started, node.clone()));
     }
     /// Returns the live processes of all nodes.
     pub fn members(&self) -> Vec<Member> {
-        let roots = self.roots.lock().unwrap_or_else(|p| p.into_inner()).clone();
+        let roots = self.roots.lock().clone();
         census(&self.run, &roots)
     }
     /// Returns the live processes of one node.

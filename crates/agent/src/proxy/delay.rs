@@ -4,9 +4,10 @@
 //! Pure: the caller passes the time. Invariant: bytes leave in order of arrival, even with jitter.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use firedrill_check::quantity::Bandwidth;
@@ -104,7 +105,7 @@ impl DelayLine {
     pub(super) fn pop(&mut self, count: usize) {
         self.bytes -= count;
         if self.link.bandwidth.is_some() {
-            self.bucket.lock().unwrap_or_else(|p| p.into_inner()).tokens -= count as f64;
+            self.bucket.lock().tokens -= count as f64;
         }
         if let Some(chunk) = self.chunks.front_mut() {
             chunk.left += count;
@@ -136,7 +137,7 @@ impl DelayLine {
             Some(head) => {
                 let wanted = head.bytes.len() - head.left;
                 let Some(bandwidth) = self.link.bandwidth else { return Next::Bytes(wanted) };
-                let mut bucket = self.bucket.lock().unwrap_or_else(|p| p.into_inner());
+                let mut bucket = self.bucket.lock();
                 bucket.allow(wanted, bandwidth, now)
             }
         }

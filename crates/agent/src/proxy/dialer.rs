@@ -9,8 +9,9 @@
 use std::collections::HashMap;
 use std::fs;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustix::process::Pid;
 
 use super::socket::inode;
@@ -44,7 +45,7 @@ pub struct Claimed {
 
 impl Drop for Claimed {
     fn drop(&mut self) {
-        let mut claims = self.dialers.claims.lock().unwrap_or_else(|p| p.into_inner());
+        let mut claims = self.dialers.claims.lock();
         claims.remove(&self.socket);
     }
 }
@@ -57,12 +58,12 @@ impl Dialers {
 
     /// Assigns the connections from this socket to the peer in `claim`.
     pub fn claim(self: &Arc<Self>, socket: SocketAddr, claim: Claim) -> Claimed {
-        self.claims.lock().unwrap_or_else(|p| p.into_inner()).insert(socket, claim);
+        self.claims.lock().insert(socket, claim);
         Claimed { dialers: self.clone(), socket }
     }
 
     pub(super) fn claimed(&self, dialer: SocketAddr) -> Option<Claim> {
-        self.claims.lock().unwrap_or_else(|p| p.into_inner()).get(&dialer).cloned()
+        self.claims.lock().get(&dialer).cloned()
     }
 
     /// Returns the peer that holds the socket `dialer`, which is connected to `front`. Blocks for less than a
@@ -76,7 +77,7 @@ impl Dialers {
 
     fn holder(&self, inode: u64) -> Option<Member> {
         let link = format!("socket:[{inode}]");
-        let seen = self.seen.lock().unwrap_or_else(|p| p.into_inner()).clone();
+        let seen = self.seen.lock().clone();
         let same = |m: &Member| stat(m.pid).is_some_and(|s| s.started == m.started);
         if let Some(member) = seen.iter().find(|m| has_open(m.pid, &link) && same(m)) {
             return Some(member.clone());
@@ -84,7 +85,7 @@ impl Dialers {
         let members = self.roster.members();
         let mut fresh = members.iter().filter(|m| !seen.contains(m));
         let holder = fresh.find(|m| has_open(m.pid, &link)).cloned();
-        *self.seen.lock().unwrap_or_else(|p| p.into_inner()) = members;
+        *self.seen.lock() = members;
         holder
     }
 }

@@ -4,8 +4,9 @@
 //! from `a`. A node's link to itself is always healthy.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::delay::Bucket;
@@ -50,7 +51,7 @@ impl Switchboard {
     /// Sets the links in one node's condition. The change is in effect when this returns, also for open connections.
     /// Idempotent. Entries for peers outside this run are ignored. Returns the node's previous links.
     pub fn set(&self, node: &NodeId, links: &Links) -> Links {
-        let mut asked = self.asked.lock().unwrap_or_else(|p| p.into_inner());
+        let mut asked = self.asked.lock();
         let previous = asked.insert(node.clone(), links.clone());
         let own = Peer::Node(node.clone());
         for ((from, to), live) in &self.live {
@@ -64,7 +65,7 @@ impl Switchboard {
 
     /// Heals all links.
     pub fn heal(&self) {
-        self.asked.lock().unwrap_or_else(|p| p.into_inner()).clear();
+        self.asked.lock().clear();
         for live in self.live.values() {
             live.link.send_if_modified(|old| std::mem::take(old) != Link::default());
         }
@@ -72,7 +73,7 @@ impl Switchboard {
 
     /// Returns the state of a link that the conditions require.
     pub fn requested(&self, from: &Peer, to: &Peer) -> Link {
-        effective(&self.asked.lock().unwrap_or_else(|p| p.into_inner()), from, to)
+        effective(&self.asked.lock(), from, to)
     }
 
     /// Returns a live link. Peers outside this run have a link that is always healthy.

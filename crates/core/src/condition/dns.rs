@@ -9,6 +9,8 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+pub use crate::error::InvalidPattern;
+
 /// DNS faults. Names that match no pattern resolve normally.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -72,14 +74,6 @@ const PATTERN: &str = concat!(
 const LABEL_MAX: usize = 63;
 /// Maximum length of a name as text: 255 bytes in the encoding of the same section.
 const NAME_MAX: usize = 253;
-
-/// The text is not a valid name pattern.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid name pattern `{0}`: write `*`, `*.example.com` or `db.example.com`, in lower case \
-     and without a trailing dot"
-)]
-pub struct InvalidPattern(String);
 
 impl NamePattern {
     /// Returns the pattern that matches every name.

@@ -7,10 +7,10 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{PoisonError, RwLock};
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use parking_lot::RwLock;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
@@ -86,7 +86,7 @@ pub struct Snapshot {
 impl Snapshot {
     /// Copies the secrets that this process knows.
     pub fn take() -> Snapshot {
-        let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+        let known = KNOWN.read();
         Snapshot { secrets: known.secrets.clone(), ordinary: known.ordinary.clone() }
     }
 
@@ -106,7 +106,7 @@ pub fn exempt(words: impl IntoIterator<Item = String>) {
 }
 
 fn update(change: impl FnOnce(&mut Known)) {
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.write();
     change(&mut known);
     let searched = known.secrets.iter().filter(|value| {
         let least = match value.bytes().all(|b| b.is_ascii_digit()) {
@@ -160,12 +160,12 @@ fn forms(value: &str) -> Vec<(String, bool)> {
 
 /// Whether there is anything to search for.
 pub fn has_known_secrets() -> bool {
-    !KNOWN.read().unwrap_or_else(PoisonError::into_inner).forms.is_empty()
+    !KNOWN.read().forms.is_empty()
 }
 
 /// Returns the positions of known secrets in a text, in order and without overlaps.
 pub fn spans(text: &str) -> Vec<Range<usize>> {
-    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+    let known = KNOWN.read();
     let mut found: Vec<Range<usize>> = vec![];
     for (form, whole_word) in known.forms.iter().filter(|(form, _)| form.len() <= text.len()) {
         for (at, _) in text.match_indices(form.as_str()) {

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
@@ -22,11 +24,11 @@ pub struct NodeAddresses {
 
 impl NodeAddresses {
     fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<IpAddr>>> {
-        self.ip.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ip.lock()
     }
 
     fn hardware(&self) -> MutexGuard<'_, BTreeMap<NodeId, BTreeSet<Mac>>> {
-        self.hardware.lock().unwrap_or_else(PoisonError::into_inner)
+        self.hardware.lock()
     }
 
     /// Records the hardware addresses of a running node. Returns whether they changed.

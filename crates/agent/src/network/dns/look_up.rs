@@ -18,6 +18,7 @@ use super::datagrams::answer_to;
 use super::question::ask;
 use super::resolv_conf::ResolvConf;
 use super::{PORT, streams, upstream};
+use crate::error::DnsError;
 use crate::network::protocol::LookUp;
 
 /// Delay before the query is sent again, in case a datagram was lost.
@@ -28,14 +29,14 @@ const AGAIN: Duration = Duration::from_secs(1);
 pub(in crate::network) async fn look_up(
     name: &str,
     wait: Duration,
-) -> Result<(LookUp, u64), String> {
+) -> Result<(LookUp, u64), DnsError> {
     let began = Instant::now();
     let until = Deadline::now() + wait;
     let conf = ResolvConf::read()?;
     let mut came = LookUp::Silent;
     for candidate in conf.candidates(name) {
         let full: Name<Vec<u8>> =
-            candidate.parse().map_err(|why| format!("invalid name `{candidate}`: {why}"))?;
+            candidate.parse().map_err(|cause| DnsError::InvalidName { name: candidate, cause })?;
         came = of_all(&full, &conf.nameservers, until).await;
         let goes_on = match &came {
             LookUp::Found(addresses) => addresses.is_empty(),

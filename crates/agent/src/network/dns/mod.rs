@@ -30,6 +30,7 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 use self::resolv_conf::ResolvConf;
 use super::netfilter::{Netfilter, Redirection};
+use crate::error::DnsError;
 use firedrill_core::condition::Dns;
 use firedrill_core::runtime;
 pub(super) use look_up::look_up;
@@ -73,7 +74,7 @@ struct Place {
 
 impl Resolvers {
     /// Replaces the active DNS faults with `dns`. On an error the previous faults stay active.
-    pub(super) fn hold(&mut self, dns: Dns, filter: &mut Netfilter) -> Result<(), String> {
+    pub(super) fn hold(&mut self, dns: Dns, filter: &mut Netfilter) -> Result<(), DnsError> {
         let (dns, asked) = match dns.is_healthy() {
             true => (dns, vec![]),
             false => {
@@ -88,7 +89,7 @@ impl Resolvers {
     }
 
     /// Starts a proxy for each of these resolvers, unless it has one.
-    fn take(&mut self, asked: &[IpAddr]) -> Result<(), String> {
+    fn take(&mut self, asked: &[IpAddr]) -> Result<(), DnsError> {
         let mut unreachable = None;
         for resolver in asked {
             if self.places.contains_key(resolver) {
@@ -98,14 +99,12 @@ impl Resolvers {
                 Ok(place) => drop(self.places.insert(*resolver, place)),
                 // Without this address family, no process can reach the resolver anyway.
                 Err(why) if is_without_family(&why) => unreachable = Some((resolver, why)),
-                Err(why) => {
-                    return Err(format!("cannot take the place of resolver {resolver}: {why}"));
-                }
+                Err(cause) => return Err(DnsError::StartProxy { resolver: *resolver, cause }),
             }
         }
         match unreachable {
-            Some((resolver, why)) if !asked.iter().any(|one| self.places.contains_key(one)) => {
-                Err(format!("cannot take the place of any resolver: {resolver}: {why}"))
+            Some((resolver, cause)) if !asked.iter().any(|one| self.places.contains_key(one)) => {
+                Err(DnsError::NoProxy { resolver: *resolver, cause })
             }
             _ => Ok(()),
         }
@@ -116,7 +115,7 @@ impl Resolvers {
         dns: Dns,
         asked: &[IpAddr],
         filter: &mut Netfilter,
-    ) -> Result<(), String> {
+    ) -> Result<(), DnsError> {
         let before: Vec<_> = self.places.values().map(Place::state).collect();
         let dns = Arc::new(dns);
         for (resolver, place) in &mut self.places {
@@ -128,7 +127,7 @@ impl Resolvers {
         }
         filter.redirect(&self.redirections(|_| true)).map_err(|why| {
             self.places.values_mut().zip(before).for_each(|(place, before)| place.set(before));
-            format!("the kernel rejected the redirection of DNS queries: {why}")
+            DnsError::RedirectRejected(why)
         })
     }
 

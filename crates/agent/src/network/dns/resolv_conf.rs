@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 
+use crate::error::DnsError;
 use firedrill_core::condition::{Dns, NamePattern};
 
 const PATH: &str = "/etc/resolv.conf";
@@ -21,14 +22,16 @@ pub(super) struct ResolvConf {
 
 impl ResolvConf {
     /// Reads the file. If it does not exist, processes use the resolver on localhost.
-    pub(super) fn read() -> Result<ResolvConf, String> {
+    pub(super) fn read() -> Result<ResolvConf, DnsError> {
         match std::fs::read_to_string(PATH) {
-            Err(why) if why.kind() != io::ErrorKind::NotFound => Err(format!("{PATH}: {why}")),
+            Err(cause) if cause.kind() != io::ErrorKind::NotFound => {
+                Err(DnsError::ReadConfig { path: PATH, cause })
+            }
             text => ResolvConf::parse(&text.unwrap_or_default()),
         }
     }
 
-    fn parse(text: &str) -> Result<ResolvConf, String> {
+    fn parse(text: &str) -> Result<ResolvConf, DnsError> {
         let mut conf = ResolvConf { nameservers: vec![], search: vec![], ndots: 1 };
         for line in text.lines().filter(|line| !line.starts_with(['#', ';'])) {
             let mut words = line.split_whitespace();
@@ -36,10 +39,7 @@ impl ResolvConf {
                 (Some("nameserver"), mut words) => {
                     let address = words.next().unwrap_or_default();
                     let address: IpAddr = address.parse().map_err(|_| {
-                        format!(
-                            "{PATH}: `nameserver {address}`: the agent can replace only resolvers \
-                             with an address without a zone"
-                        )
+                        DnsError::UnsupportedResolver { path: PATH, address: address.into() }
                     })?;
                     let address = address.to_canonical();
                     if !conf.nameservers.contains(&address) {
@@ -132,7 +132,7 @@ mod tests {
     #[test]
     fn unsupported_address_is_named_in_the_error() {
         for wrong in ["nameserver fe80::1%eth0", "nameserver", "nameserver dns.example"] {
-            let error = ResolvConf::parse(wrong).unwrap_err();
+            let error = ResolvConf::parse(wrong).unwrap_err().to_string();
             assert!(error.contains(wrong), "{error}");
         }
     }

@@ -30,6 +30,7 @@ use super::interfaces::OWN;
 use super::netfilter::Lane as LaneDevices;
 use super::protocol::{Direction, LinkFault};
 use super::shaper::{Sway, Trial};
+use crate::error::NetemError;
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::Link;
 
@@ -47,12 +48,12 @@ const MTU_MAX: u32 = 65_535;
 const JITTER_MAX: Span = Span::millis(2147);
 
 /// Checks that the kernel has everything a lane needs. The error names the missing part.
-pub(super) fn possible() -> Result<(), String> {
+pub(super) fn check_support() -> Result<(), NetemError> {
     let tried = |name: &str| {
-        let index = index_of(name).map_err(|why| why.to_string())?;
+        let index = index_of(name).map_err(NetemError::FindDevice)?;
         let settings = Settings::of(&Link::default(), 1500);
-        qdisc::split(index, &settings).map_err(|why| lacking("sch_tbf", &why))?;
-        qdisc::emulate(index, &settings, Duration::ZERO).map_err(|why| lacking("sch_netem", &why))
+        qdisc::split(index, &settings).map_err(|why| lacking("sch_tbf", why))?;
+        qdisc::emulate(index, &settings, Duration::ZERO).map_err(|why| lacking("sch_netem", why))
     };
     // Try first on a TAP device, which disappears with this process: the kernel may take long to load modules, and a
     // veth pair would remain if the process is killed meanwhile.
@@ -60,25 +61,25 @@ pub(super) fn possible() -> Result<(), String> {
         tried(device.name())?;
     }
     let [entry, exit] = ["-try-i", "-try-o"].map(|end| format!("{OWN}{end}"));
-    make_pair(&entry, &exit).map_err(|why| lacking("veth", &why))?;
+    make_pair(&entry, &exit).map_err(|why| lacking("veth", why))?;
     let tried = tried(&entry);
     let removed = index_of(&entry).and_then(remove);
-    tried.and(removed.map_err(|why| format!("cannot remove a device: {why}")))
+    tried.and(removed.map_err(NetemError::RemoveDevice))
 }
 
-fn lacking(what: &str, why: &io::Error) -> String {
-    match Errno::from_io_error(why) {
-        Some(Errno::NOENT | Errno::OPNOTSUPP) => format!("this kernel does not have {what}"),
-        _ => format!("{what}: {why}"),
+fn lacking(module: &'static str, cause: io::Error) -> NetemError {
+    match Errno::from_io_error(&cause) {
+        Some(Errno::NOENT | Errno::OPNOTSUPP) => NetemError::MissingModule { module },
+        _ => NetemError::Module { module, cause },
     }
 }
 
-/// Returns why the kernel's netem cannot apply this link, with the supported limit, or `None` if it can.
-pub fn cannot(link: &Link) -> Option<String> {
-    let jitter = link.jitter;
-    (jitter.0 > JITTER_MAX.0).then(|| {
-        format!("the kernel's netem supports a `jitter` of at most {JITTER_MAX}, found {jitter}")
-    })
+/// Checks that the kernel's netem can apply this link.
+pub(crate) fn check_link(link: &Link) -> Result<(), NetemError> {
+    match link.jitter.0 > JITTER_MAX.0 {
+        true => Err(NetemError::JitterTooHigh { max: JITTER_MAX, found: link.jitter }),
+        false => Ok(()),
+    }
 }
 
 /// The lanes of this namespace.

@@ -17,9 +17,10 @@ mod tap;
 use std::io;
 use std::num::NonZeroU64;
 use std::os::fd::{AsFd, OwnedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::thread::set_current_timer_slack;
 
@@ -37,7 +38,7 @@ const AT_ONCE: usize = 32;
 const FRAME_MAX: usize = 66 << 10;
 
 /// Checks that a TAP device can be created. `no_netem` is the reason why it is needed.
-pub(super) fn possible(no_netem: String) -> Shaping {
+pub(super) fn check_support(no_netem: String) -> Shaping {
     match Trial::open() {
         Ok(_) => Shaping::Tap(no_netem),
         Err(why) => Shaping::Nothing(format!(
@@ -113,7 +114,7 @@ impl Shaper {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn wake(&self) {

@@ -44,37 +44,12 @@ use rustix::time::{ClockId, clock_gettime};
 use self::process::Memory;
 use self::stub::{State, Stub};
 use self::vdso::Vdso;
+use crate::error::PatchError;
 use firedrill_core::condition::ClockSkew;
 
 pub use self::release::Released;
 pub use self::witness::{Measured, Witness, run_witness};
-
-/// Why clocks cannot be skewed on this machine.
-#[derive(Debug, thiserror::Error)]
-pub enum ClockError {
-    /// The stub exists only for x86-64.
-    #[error("clock skew requires x86_64 nodes, found {0}")]
-    Architecture(&'static str),
-    /// The kernel's time functions differ from the supported ones.
-    #[error("clock skew is not possible on this kernel (Linux {release}): {why}")]
-    Kernel {
-        /// The missing or unexpected part.
-        why: String,
-        /// The kernel release, for the error message.
-        release: String,
-    },
-    /// `/proc` cannot be read.
-    #[error(
-        "cannot read {path}: {source}; check that it belongs to a procfs of the node's PID \
-         namespace"
-    )]
-    Proc {
-        /// The path.
-        path: String,
-        /// The error from the system.
-        source: io::Error,
-    },
-}
+pub use crate::error::{ClockError, VdsoError};
 
 /// A process whose clock could not be skewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,9 +112,7 @@ impl ClockSkewer {
         let stub = Stub::new(&vdso).map_err(on_this_kernel)?;
         let whole = whole::words_are_written_whole().map_err(|e| unread("/proc/self/mem", e))?;
         if !whole {
-            let why =
-                "it does not write memory words atomically, so threads could execute partial code";
-            return Err(on_this_kernel(why.into()));
+            return Err(on_this_kernel(VdsoError::TornWrites));
         }
         Ok(ClockSkewer { proc: proc.into(), whom: Box::new(whom), vdso, stub })
     }
@@ -160,7 +133,11 @@ impl ClockSkewer {
                     held.fresh += usize::from(fresh);
                 }
                 Err(why) => {
-                    held.refused.push(Refusal { pid, name: process::name(&folder), why });
+                    held.refused.push(Refusal {
+                        pid,
+                        name: process::name(&folder),
+                        why: why.to_string(),
+                    });
                 }
             }
         }
@@ -204,10 +181,11 @@ impl ClockSkewer {
         folder: &Path,
         skew: ClockSkew,
         lease: Duration,
-    ) -> Result<Option<bool>, String> {
-        let mut why = String::new();
-        for _ in 0..TRIES {
-            let _turn = process::turn().map_err(|e| in_words(&e))?;
+    ) -> Result<Option<bool>, PatchError> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let _turn = process::turn()?;
             let tried = match self.look(folder) {
                 Ok(None) => return Ok(None),
                 Ok(Some((memory, state))) => self.skew(folder, &memory, &state, skew, lease),
@@ -216,16 +194,16 @@ impl ClockSkewer {
             match tried {
                 Ok(fresh) => return Ok(Some(fresh)),
                 Err(_) if !process::lives(folder) => return Ok(None),
-                Err(error) => why = error,
+                Err(error) if attempts == TRIES => return Err(error),
+                Err(_) => {}
             }
         }
-        Err(why)
     }
 
     /// Reads the state of one process; `None` if it has no vDSO.
-    fn look(&self, folder: &Path) -> Result<Option<(Memory, State)>, String> {
-        let Some(memory) = Memory::open(folder).map_err(|e| in_words(&e))? else { return Ok(None) };
-        let image = memory.read(self.vdso.bytes.len()).map_err(|e| in_words(&e))?;
+    fn look(&self, folder: &Path) -> Result<Option<(Memory, State)>, PatchError> {
+        let Some(memory) = Memory::open(folder)? else { return Ok(None) };
+        let image = memory.read(self.vdso.bytes.len())?;
         let state = self.stub.state(&self.vdso, &image);
         Ok(Some((memory, state)))
     }
@@ -238,16 +216,16 @@ impl ClockSkewer {
         state: &State,
         skew: ClockSkew,
         lease: Duration,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, PatchError> {
         let (turn, diverted) = match state {
             State::Foreign => {
-                return Err("its vDSO is unknown, or was changed by another program".into());
+                return Err(PatchError::ForeignVdso);
             }
             State::Pristine | State::Unfinished => (0, 0),
             State::Ours { turn, diverted, .. } => (*turn, *diverted),
         };
         if process::time_namespace(folder) != process::time_namespace(&self.proc.join("self")) {
-            return Err("it has a separate time namespace".into());
+            return Err(PatchError::TimeNamespace);
         }
         let written = || -> io::Result<()> {
             if !matches!(state, State::Ours { .. }) {
@@ -267,7 +245,7 @@ impl ClockSkewer {
             }
             Ok(())
         };
-        written().map_err(|e| in_words(&e))?;
+        written()?;
         Ok(diverted == 0)
     }
 }
@@ -278,24 +256,15 @@ impl std::fmt::Debug for ClockSkewer {
     }
 }
 
-fn in_words(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::PermissionDenied => {
-            format!("cannot open its memory ({error}): add CAP_SYS_PTRACE, or run as its user")
-        }
-        _ => format!("cannot access its memory: {error}"),
-    }
-}
-
 fn monotonic() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
     let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
     seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).unwrap_or_default()
 }
 
-fn on_this_kernel(why: String) -> ClockError {
+fn on_this_kernel(cause: VdsoError) -> ClockError {
     let release = rustix::system::uname().release().to_string_lossy().into_owned();
-    ClockError::Kernel { why, release }
+    ClockError::Kernel { cause, release }
 }
 
 fn unread(path: &str, source: io::Error) -> ClockError {
@@ -305,7 +274,7 @@ fn unread(path: &str, source: io::Error) -> ClockError {
 fn own_vdso() -> Result<Vdso, ClockError> {
     let maps = "/proc/self/maps";
     let text = fs::read_to_string(maps).map_err(|source| unread(maps, source))?;
-    let missing = || on_this_kernel("it does not map a vDSO into processes".into());
+    let missing = || on_this_kernel(VdsoError::NotMapped);
     let line = text.lines().find(|line| line.ends_with("[vdso]")).ok_or_else(missing)?;
     let address = |hex: &str| usize::from_str_radix(hex, 16).ok();
     let range = line.split(' ').next().and_then(|range| range.split_once('-'));

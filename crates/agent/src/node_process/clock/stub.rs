@@ -18,6 +18,7 @@ use iced_x86::{FlowControl, Instruction};
 
 use super::entry::{self, JUMP, Site, WORD};
 use super::vdso::Vdso;
+use crate::error::VdsoError;
 use firedrill_core::condition::ClockSkew;
 
 const LISTING: &str = include_str!("stub.lst");
@@ -90,20 +91,18 @@ pub enum State {
 
 impl Stub {
     /// Creates the stub for this image. The error says which function was not understood.
-    pub fn new(vdso: &Vdso) -> Result<Stub, String> {
+    pub fn new(vdso: &Vdso) -> Result<Stub, VdsoError> {
         Stub::of_listing(vdso, LISTING)
     }
 
     /// Creates a stub from another listing, so that tests can check that they detect a broken one.
-    pub(super) fn of_listing(vdso: &Vdso, listing: &str) -> Result<Stub, String> {
+    pub(super) fn of_listing(vdso: &Vdso, listing: &str) -> Result<Stub, VdsoError> {
         let room = [&vdso.room, &vdso.wider_room].into_iter().find(|room| room.len() >= SIZE);
-        let base = room
-            .ok_or_else(|| format!("its image has less than {SIZE} bytes of free space"))?
-            .start;
+        let base = room.ok_or(VdsoError::NoSpace(SIZE))?.start;
         let mut stub = Stub { base, bytes: vec![0; SIZE], switches: vec![] };
         stub.put(0, SIZE, MAGIC)
             .and(stub.put(CODE, SIZE, &assembled(listing)?))
-            .ok_or("the replacement code does not fit")?;
+            .ok_or(VdsoError::StubTooLong)?;
         let functions = [
             (
                 "clock_gettime",
@@ -116,7 +115,7 @@ impl Stub {
         ];
         for (n, (name, function, to, trampoline)) in functions.into_iter().enumerate() {
             let Some(function) = function else { continue };
-            let not = || format!("its function {name} has unsupported code");
+            let not = || VdsoError::UnsupportedFunction(name);
             let site = entry::site(&vdso.bytes, &vdso.text, function).ok_or_else(not)?;
             stub.divert(vdso, function, &site, (GATES + n * GATE, to, trampoline))
                 .ok_or_else(not)?;
@@ -235,12 +234,13 @@ fn read_words(stub: &[u8], diverted: usize) -> Option<State> {
 }
 
 /// Assembles a listing: the bytes are in the second column of each line that begins with an address.
-fn assembled(listing: &str) -> Result<Vec<u8>, String> {
+fn assembled(listing: &str) -> Result<Vec<u8>, VdsoError> {
     let mut code = vec![];
     for line in listing.lines() {
         let (bytes, _) = columns(line).unwrap_or_default();
         for byte in bytes.split(' ').filter(|byte| !byte.is_empty()) {
-            code.push(u8::from_str_radix(byte, 16).map_err(|e| format!("`{line}`: {e}"))?);
+            let invalid = |cause| VdsoError::InvalidListing { line: line.into(), cause };
+            code.push(u8::from_str_radix(byte, 16).map_err(invalid)?);
         }
     }
     Ok(code)

@@ -199,8 +199,7 @@ fn role() {
 
 fn witness() -> Witness {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    let arguments =
-        ["--exact", "agent::node_process::clock::tests::role", "--nocapture", "--quiet"];
+    let arguments = ["--exact", "node_process::clock::tests::role", "--nocapture", "--quiet"];
     Witness::start({
         command.args(arguments).env(ROLE, "witness");
         command

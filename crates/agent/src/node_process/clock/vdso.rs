@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use crate::error::VdsoError;
 use object::elf;
 use object::read::elf::{ElfFile64, FileHeader, ProgramHeader};
 use object::{Object, ObjectSection, ObjectSymbol};
@@ -30,20 +31,20 @@ pub struct Vdso {
 
 impl Vdso {
     /// Parses an image. The error names the missing or unexpected part.
-    pub fn parse(bytes: Vec<u8>) -> Result<Vdso, String> {
-        let odd = |e: object::read::Error| format!("its image is not a valid ELF file: {e}");
-        let file = ElfFile64::<object::Endianness>::parse(&*bytes).map_err(odd)?;
+    pub fn parse(bytes: Vec<u8>) -> Result<Vdso, VdsoError> {
+        let file =
+            ElfFile64::<object::Endianness>::parse(&*bytes).map_err(VdsoError::InvalidElf)?;
         let (endian, header) = (file.endian(), file.elf_header());
         if header.e_machine.get(endian) != elf::EM_X86_64 {
-            return Err("its image is not for x86-64".into());
+            return Err(VdsoError::Architecture);
         }
-        let text = file.section_by_name(".text").ok_or("its image has no .text")?;
+        let text = file.section_by_name(".text").ok_or(VdsoError::Missing(".text"))?;
         let text = span(text.address(), text.size(), bytes.len())?;
         let function = |name: &str| {
             let symbol = file.dynamic_symbols().find(|symbol| symbol.name() == Ok(name));
             symbol.map(|s| span(s.address(), s.size(), bytes.len())).transpose()
         };
-        let ends = header.program_headers(endian, &*bytes).map_err(odd)?.iter();
+        let ends = header.program_headers(endian, &*bytes).map_err(VdsoError::InvalidElf)?.iter();
         let ends = ends.filter(|segment| segment.p_type(endian) == elf::PT_LOAD);
         let loaded = ends.map(|s| s.p_offset(endian).saturating_add(s.p_filesz(endian))).max();
         let loaded = usize::try_from(loaded.unwrap_or(u64::MAX)).unwrap_or(usize::MAX);
@@ -57,7 +58,7 @@ impl Vdso {
             |end: usize| end.min(bytes.len()).next_multiple_of(64).min(bytes.len())..bytes.len();
         Ok(Vdso {
             clock_gettime: function("__vdso_clock_gettime")?
-                .ok_or("its image has no __vdso_clock_gettime")?,
+                .ok_or(VdsoError::Missing("__vdso_clock_gettime"))?,
             gettimeofday: function("__vdso_gettimeofday")?,
             time: function("__vdso_time")?,
             room: behind(all),
@@ -69,12 +70,10 @@ impl Vdso {
 }
 
 /// Returns a range of the image. In a vDSO, addresses equal file offsets.
-fn span(start: u64, size: u64, whole: usize) -> Result<Range<usize>, String> {
+fn span(start: u64, size: u64, image_size: usize) -> Result<Range<usize>, VdsoError> {
     let part = usize::try_from(start).ok().zip(usize::try_from(start.saturating_add(size)).ok());
     match part {
-        Some((start, end)) if start < end && end <= whole => Ok(start..end),
-        _ => Err(format!(
-            "its image refers to {size} bytes at {start:#x}, beyond its size of {whole:#x}"
-        )),
+        Some((start, end)) if start < end && end <= image_size => Ok(start..end),
+        _ => Err(VdsoError::OutOfBounds { start, size, image_size }),
     }
 }
