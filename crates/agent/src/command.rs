@@ -30,12 +30,13 @@ const OUTPUT_MAX: u64 = 1 << 20;
 
 /// Formats a command for a shell, quoting arguments where necessary.
 pub fn quote(argv: &[String]) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let word = |word: &String| match !word.is_empty() && word.chars().all(plain) {
-        true => word.clone(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
+    let quote_one = |argument: &String| match !argument.is_empty() && argument.chars().all(is_plain)
+    {
+        true => argument.clone(),
+        false => format!("'{}'", argument.replace('\'', r"'\''")),
     };
-    argv.iter().map(word).collect::<Vec<_>>().join(" ")
+    argv.iter().map(quote_one).collect::<Vec<_>>().join(" ")
 }
 
 /// The environment in which a command runs.
@@ -52,68 +53,64 @@ pub struct CommandEnv {
 }
 
 /// Runs a command to completion on a blocking thread. Dropping the future kills the command's process group.
-pub async fn run(
-    argv: Vec<String>,
-    limit: Duration,
-    around: CommandEnv,
-) -> Result<(), CommandError> {
-    on_thread(argv, limit, around, u64::MAX).await.map(drop)
+pub async fn run(argv: Vec<String>, limit: Duration, env: CommandEnv) -> Result<(), CommandError> {
+    run_on_thread(argv, limit, env, u64::MAX).await.map(drop)
 }
 
 /// Like [`run`], and returns the end of what the command wrote to standard output. The command may write 1 MiB.
 pub async fn output(
     argv: Vec<String>,
     limit: Duration,
-    around: CommandEnv,
+    env: CommandEnv,
 ) -> Result<String, CommandError> {
-    on_thread(argv, limit, around, OUTPUT_MAX).await
+    run_on_thread(argv, limit, env, OUTPUT_MAX).await
 }
 
-async fn on_thread(
+async fn run_on_thread(
     argv: Vec<String>,
     limit: Duration,
-    around: CommandEnv,
+    env: CommandEnv,
     output_max: u64,
 ) -> Result<String, CommandError> {
     let command = quote(&argv);
-    let dropped = Dropped::default();
-    let seen = dropped.0.clone();
+    let guard = CancelOnDrop::default();
+    let is_cancelled = guard.0.clone();
     let task = tokio::task::spawn_blocking(move || {
-        output_blocking(&argv, limit, &around, output_max, &|| seen.load(Ordering::Relaxed))
+        output_blocking(&argv, limit, &env, output_max, &|| is_cancelled.load(Ordering::Relaxed))
     });
     task.await.unwrap_or_else(|e| Err(CommandError::Start { command, cause: LaunchError::Task(e) }))
 }
 
 /// Sets its flag when dropped, to tell the blocking thread that the caller is gone.
 #[derive(Default)]
-struct Dropped(Arc<AtomicBool>);
+struct CancelOnDrop(Arc<AtomicBool>);
 
-impl Drop for Dropped {
+impl Drop for CancelOnDrop {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
 }
 
 /// Like [`run`], but for callers without an async runtime, such as the watchdog. Kills the command as soon as
-/// `give_up` returns true.
+/// `is_cancelled` returns true.
 pub fn run_blocking(
     argv: &[String],
     limit: Duration,
-    around: &CommandEnv,
-    give_up: &dyn Fn() -> bool,
+    env: &CommandEnv,
+    is_cancelled: &dyn Fn() -> bool,
 ) -> Result<(), CommandError> {
-    output_blocking(argv, limit, around, u64::MAX, give_up).map(drop)
+    output_blocking(argv, limit, env, u64::MAX, is_cancelled).map(drop)
 }
 
 fn output_blocking(
     argv: &[String],
     limit: Duration,
-    around: &CommandEnv,
+    env: &CommandEnv,
     output_max: u64,
-    give_up: &dyn Fn() -> bool,
+    is_cancelled: &dyn Fn() -> bool,
 ) -> Result<String, CommandError> {
     let command = quote(argv);
-    if give_up() {
+    if is_cancelled() {
         return Err(CommandError::Cancelled { command });
     }
     let start_error = |cause| CommandError::Start { command: command.clone(), cause };
@@ -122,17 +119,17 @@ fn output_blocking(
     let file = || unnamed_file().map_err(system_error);
     let (output, errors) = (file()?, file()?);
     let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(system_error);
-    let mut child = program(argv, around.guard.as_deref()).map_err(start_error)?;
+    let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
-    around.run.as_ref().map(|run| child.env(process::RUN, run));
-    around.folder.as_ref().map(|folder| child.current_dir(folder));
+    env.run.as_ref().map(|run| child.env(process::RUN, run));
+    env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
     let mut child = child.spawn().map_err(system_error)?;
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {
         let status = child.try_wait();
-        if free_all_but_end(&output) + free_all_but_end(&errors) > output_max {
+        if free_all_but_tail(&output) + free_all_but_tail(&errors) > output_max {
             if matches!(status, Ok(None)) {
                 kill(&mut child);
             }
@@ -145,10 +142,10 @@ fn output_blocking(
                 return Err(CommandError::TimedOut {
                     command,
                     limit,
-                    tail: tail([output, errors]),
+                    tail: output_tail([output, errors]),
                 });
             }
-            Ok(None) if give_up() => {
+            Ok(None) if is_cancelled() => {
                 kill(&mut child);
                 return Err(CommandError::Cancelled { command });
             }
@@ -158,12 +155,12 @@ fn output_blocking(
         pause = (pause * 2).min(Duration::from_millis(50));
     };
     match status.success() {
-        true => Ok(end(output)),
-        false => Err(CommandError::Failed { command, status, tail: tail([output, errors]) }),
+        true => Ok(read_tail(output)),
+        false => Err(CommandError::Failed { command, status, tail: output_tail([output, errors]) }),
     }
 }
 
-fn program(argv: &[String], guard: Option<&Path>) -> Result<Command, LaunchError> {
+fn build_command(argv: &[String], guard: Option<&Path>) -> Result<Command, LaunchError> {
     match (argv, guard) {
         ([], _) => Err(LaunchError::EmptyCommand),
         (argv, Some(guard)) => process::guarded(guard, argv),
@@ -187,8 +184,8 @@ fn unnamed_file() -> std::io::Result<File> {
     Ok(rustix::fs::memfd_create("firedrill-command", flags)?.into())
 }
 
-/// Frees the memory of the output that [`end`] does not read. Returns the length of the file.
-fn free_all_but_end(file: &File) -> u64 {
+/// Frees the memory of the output that [`read_tail`] does not read. Returns the length of the file.
+fn free_all_but_tail(file: &File) -> u64 {
     let length = file.metadata().map_or(0, |metadata| metadata.len());
     let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
     // This fails if there is nothing to free.
@@ -197,17 +194,17 @@ fn free_all_but_end(file: &File) -> u64 {
 }
 
 /// The end of a file.
-fn end(file: File) -> String {
+fn read_tail(file: File) -> String {
     let mut text = [0; TAIL_BYTES];
-    let from = free_all_but_end(&file).saturating_sub(TAIL_BYTES as u64);
+    let from = free_all_but_tail(&file).saturating_sub(TAIL_BYTES as u64);
     // If the output cannot be read, nothing is shown.
     let length = file.read_at(&mut text, from).unwrap_or(0);
     String::from_utf8_lossy(&text[..length]).trim().to_string()
 }
 
 /// What a command wrote, for an error.
-fn tail(files: [File; 2]) -> String {
-    let texts = files.map(end);
+fn output_tail(files: [File; 2]) -> String {
+    let texts = files.map(read_tail);
     let texts: Vec<&str> = texts.iter().map(String::as_str).filter(|t| !t.is_empty()).collect();
     texts.join("\n")
 }
@@ -238,10 +235,10 @@ mod tests {
 
     #[test]
     fn timeout_kills_process_group() {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let error = sh("sleep 60 & sleep 60", 50).unwrap_err();
         assert!(matches!(error, CommandError::TimedOut { .. }), "{error}");
-        assert!(began.elapsed() < Duration::from_secs(30));
+        assert!(started_at.elapsed() < Duration::from_secs(30));
     }
     #[test]
     fn command_is_quoted_for_shell() {

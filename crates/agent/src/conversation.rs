@@ -52,12 +52,12 @@ pub struct Answer<Done> {
 
 /// Sends lines to the agent's output.
 #[derive(Debug, Clone)]
-pub(super) struct Say(UnboundedSender<String>);
+pub(super) struct Responder(UnboundedSender<String>);
 
-impl Say {
+impl Responder {
     /// Queues one line.
-    pub(super) fn say(&self, what: &impl Serialize) {
-        if let Ok(line) = serde_json::to_string(what) {
+    pub(super) fn send(&self, message: &impl Serialize) {
+        if let Ok(line) = serde_json::to_string(message) {
             // Without a writer the agent is about to exit.
             let _ = self.0.send(line + "\n");
         }
@@ -65,11 +65,11 @@ impl Say {
 
     /// Answers the request with this ID. An error crosses the wire as its message.
     pub(super) fn answer(&self, id: u64, result: Result<impl Serialize, impl Display>) {
-        self.say(&Answer { id, result: result.map_err(|error| error.to_string()) });
+        self.send(&Answer { id, result: result.map_err(|error| error.to_string()) });
     }
 
     pub(super) fn succeed(&self, id: u64, done: impl Serialize) {
-        self.say(&Answer { id, result: Ok(done) });
+        self.send(&Answer { id, result: Ok(done) });
     }
 
     pub(super) fn fail(&self, id: u64, error: impl Display) {
@@ -78,12 +78,12 @@ impl Say {
 }
 
 /// Executes an agent's orders.
-pub(super) trait Obedient {
+pub(super) trait OrderHandler {
     /// The orders it supports.
     type Order: for<'de> Deserialize<'de>;
 
     /// Executes an order and answers it, now or later. Must not block.
-    fn obey(&mut self, id: u64, order: Self::Order, say: &Say);
+    fn execute(&mut self, id: u64, order: Self::Order, responder: &Responder);
 
     /// Returns when the next periodic task is due.
     fn due(&self) -> Option<Instant> {
@@ -91,7 +91,7 @@ pub(super) trait Obedient {
     }
 
     /// Runs the periodic tasks that are due.
-    fn do_due(&mut self) {}
+    fn run_due_tasks(&mut self) {}
 }
 
 /// Settings of the connection to an agent.
@@ -105,10 +105,10 @@ pub struct SessionOptions {
 }
 
 /// Minimum time to wait for the first line, if the agent waits for one.
-const UNMET: Duration = Duration::from_secs(15);
+const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Sends the hello, then executes orders until the input ends, the lease expires or SIGTERM arrives.
-pub(super) async fn converse<Node: Obedient>(
+pub(super) async fn run_session<Node: OrderHandler>(
     options: SessionOptions,
     hello: &impl Serialize,
     node: &mut Node,
@@ -117,42 +117,43 @@ pub(super) async fn converse<Node: Obedient>(
 
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|e| KernelOperation::HandleSignals.error(e))?;
-    let (say, answers) = unbounded_channel();
-    let say = Say(say);
-    let mut is_met = !hello_after_input;
-    if is_met {
-        say.say(hello);
+    let (responder, answers) = unbounded_channel();
+    let responder = Responder(responder);
+    let mut has_sent_hello = !hello_after_input;
+    if has_sent_hello {
+        responder.send(hello);
     }
     let mut writer = runtime::spawn(write(answers));
     let codec = LinesCodec::new_with_max_length(LINE_MAX);
     let mut lines = FramedRead::new(tokio::io::stdin(), codec);
     // Before the first line the agent holds no fault, and a busy cluster may take a while to report that it runs.
-    let mut until = Instant::now() + if is_met { lease } else { lease.max(UNMET) };
+    let mut deadline =
+        Instant::now() + if has_sent_hello { lease } else { lease.max(FIRST_LINE_TIMEOUT) };
     loop {
         let due = node.due();
         let line = tokio::select! {
             biased;
             _ = terminate.recv() => return Ok(ExitReason::Terminated),
-            () = sleep_until(until) => return Ok(ExitReason::LeaseExpired),
-            () = sleep_until(due.unwrap_or(until)), if due.is_some() => {
-                node.do_due();
+            () = sleep_until(deadline) => return Ok(ExitReason::LeaseExpired),
+            () = sleep_until(due.unwrap_or(deadline)), if due.is_some() => {
+                node.run_due_tasks();
                 continue;
             }
             _ = &mut writer => return Ok(ExitReason::Terminated),
             line = lines.next() => line,
         };
-        until = Instant::now() + lease;
+        deadline = Instant::now() + lease;
         match line {
-            Some(Ok(_)) if !is_met => {
-                is_met = true;
-                say.say(hello);
+            Some(Ok(_)) if !has_sent_hello => {
+                has_sent_hello = true;
+                responder.send(hello);
             }
             Some(Ok(line)) => match serde_json::from_str::<Request<Node::Order>>(&line) {
-                Ok(Request { id, order }) => node.obey(id, order, &say),
-                Err(why) => say.fail(id_of(&line), RequestError::Invalid(why)),
+                Ok(Request { id, order }) => node.execute(id, order, &responder),
+                Err(cause) => responder.fail(request_id(&line), RequestError::Invalid(cause)),
             },
             Some(Err(LinesCodecError::MaxLineLengthExceeded)) => {
-                say.fail(0, RequestError::TooLong(LINE_MAX));
+                responder.fail(0, RequestError::TooLong(LINE_MAX));
                 // After an error, the decoder returns `None` once and then continues.
                 let _ = lines.next().await;
             }
@@ -162,7 +163,7 @@ pub(super) async fn converse<Node: Obedient>(
 }
 
 /// Returns the ID of a malformed request; 0 if it has none.
-fn id_of(line: &str) -> u64 {
+fn request_id(line: &str) -> u64 {
     #[derive(Deserialize)]
     struct Id {
         id: u64,

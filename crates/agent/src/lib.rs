@@ -1,8 +1,21 @@
-//! Code that runs next to a node: its processes, and the proxies for its links. It applies conditions, and measures
-//! only its own work.
+//! Code that runs next to a node, and the runner's side of it. It applies conditions and measures its own work. It does
+//! not decide which faults to inject, or when.
 //!
-//! It does not decide which faults to inject or when. Only `beside` and `within` need privileges: the other modules
-//! signal processes as their owner, and cut links in user space.
+//! | module | content |
+//! |---|---|
+//! | [`process`] | starts, finds and signals the processes of local nodes |
+//! | [`proxy`] | injects faults into the links between local nodes, in user space |
+//! | [`command`] | runs the user's commands, and ends them with all their children |
+//! | [`conversation`] | the line protocol that all agents speak, with its lease |
+//! | `network` | the agent in a node's network namespace: link and DNS faults |
+//! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
+//! | `control` | the runner's side of both agents: sends orders, and proves their effect |
+//! | `error` | all errors, and their messages |
+//!
+//! `network`, `node_process` and `control` need the feature `agents`. Only the two agents need privileges. They are
+//! separate processes, so that each has only the privileges for its own faults.
+//!
+//! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
 pub mod command;
 #[cfg(feature = "agents")]

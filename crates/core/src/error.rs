@@ -43,4 +43,3 @@ pub struct InvalidPattern(pub(crate) String);
 #[derive(Debug, thiserror::Error)]
 #[error("cannot start the async runtime: {0}")]
 pub struct StartError(pub(crate) io::Error);
-

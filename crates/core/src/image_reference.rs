@@ -75,8 +75,10 @@ impl FromStr for Reference {
 
 fn is_registry(text: &str) -> bool {
     let (host, port) = text.rsplit_once(':').unwrap_or((text, "443"));
-    let of_host = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-';
-    !host.is_empty() && host.chars().all(of_host) && port.parse::<u16>().is_ok_and(|port| port > 0)
+    let is_host_char = |c: char| c.is_ascii_alphanumeric() || c == '.' || c == '-';
+    !host.is_empty()
+        && host.chars().all(is_host_char)
+        && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
 fn is_part(text: &str) -> bool {
@@ -115,9 +117,9 @@ mod tests {
     }
 
     #[test]
-    fn invalid_name_is_refused_with_the_wrong_part() {
+    fn error_names_the_invalid_part() {
         let long = format!("a:{}", "x".repeat(129));
-        for (text, said) in [
+        for (text, expected) in [
             ("agent", "`agent` has no tag"),
             ("localhost:5000/agent", "`localhost:5000/agent` has no tag"),
             ("", "has no tag"),
@@ -131,8 +133,8 @@ mod tests {
             ("host:port/agent:1", "invalid registry `host:port`"),
             ("user@r.example.com/agent:1", "invalid registry `user@r.example.com`"),
         ] {
-            let refused = text.parse::<Reference>().unwrap_err().to_string();
-            assert!(refused.contains(said), "{text}: {refused}");
+            let message = text.parse::<Reference>().unwrap_err().to_string();
+            assert!(message.contains(expected), "{text}: {message}");
         }
     }
 }

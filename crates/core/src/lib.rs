@@ -1,4 +1,12 @@
 //! Types and helpers that all parts of firedrill share.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`condition`] | the faults that a node should have now, and how they combine |
+//! | [`secret`] | references to secrets, and their redaction |
+//! | [`runtime`] | starts async runtimes and tasks; use it instead of `tokio::spawn` |
+//! | [`image_reference`] | parses the names of container images |
+//! | [`model`], [`notification`], [`ssl_mode`] | enums that scenarios share with clients and receivers |
 
 pub mod condition;
 pub mod event;

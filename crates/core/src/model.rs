@@ -29,8 +29,7 @@ pub enum Model {
 }
 
 impl Model {
-    /// The balance of each bank account before the load. [`super::client::Driver::prepare`] opens the accounts with
-    /// it.
+    /// The balance of each bank account before the load. The workload's driver opens the accounts with it.
     pub const OPENING_BALANCE: i64 = firedrill_check::history::OPENING_BALANCE;
 
     /// All models that work on data, which are all except requests.

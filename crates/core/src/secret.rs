@@ -5,8 +5,8 @@
 //! [`Secret::reveal`] does.
 
 pub mod files;
-mod known;
 mod names;
+mod redaction;
 pub mod url;
 
 use std::fmt;
@@ -16,8 +16,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
-pub use known::{Snapshot, exempt, has_known_secrets, remember, scrub, scrub_bytes, spans};
 pub use names::is_secret;
+pub use redaction::{Snapshot, exempt, has_known_secrets, remember, scrub, scrub_bytes, spans};
 pub use url::credentials;
 
 /// Replaces a secret value in output.
@@ -141,13 +141,13 @@ impl<'de> Visitor<'de> for SecretVisitor {
     }
     fn visit_newtype_struct<D: Deserializer<'de>>(self, d: D) -> Result<Secret, D::Error> {
         let reference = Reference::deserialize(d)?;
-        let (what, text) = match &reference {
+        let (expected, text) = match &reference {
             Reference::Env(name) => ("the name of an environment variable", name),
             Reference::File(path) => ("the path of a file", path),
         };
         let is_variable = matches!(reference, Reference::Env(_));
         match text.is_empty() || is_variable && text.contains(['=', '\0']) {
-            true => Err(serde::de::Error::custom(format!("expected {what}, found `{text}`"))),
+            true => Err(serde::de::Error::custom(format!("expected {expected}, found `{text}`"))),
             false => Ok(Secret::from_reference(reference)),
         }
     }
@@ -176,8 +176,8 @@ mod tests {
         let mut secret = Secret::from_reference(Reference::Env("PW".into()));
         secret.resolve("kept-out-of-sight".into());
         for secret in [secret, Secret::literal("kept-out-of-sight")] {
-            let shown = format!("{secret} {secret:?} {}", serde_json::to_string(&secret).unwrap());
-            assert!(!shown.contains("sight"), "{shown}");
+            let output = format!("{secret} {secret:?} {}", serde_json::to_string(&secret).unwrap());
+            assert!(!output.contains("sight"), "{output}");
             assert_eq!(secret.reveal(), Some("kept-out-of-sight"));
         }
     }

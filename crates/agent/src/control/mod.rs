@@ -4,23 +4,23 @@
 //! Invariant: a fault counts as active only after a measurement, not because an agent has confirmed the order. The
 //! targets start the agents.
 
-mod attached;
 mod client_side;
-mod inside;
+mod connection;
 pub mod judge;
 mod kernel;
 mod network;
 mod node_network;
+mod node_process;
 mod resources;
 mod shaping;
 
-pub use attached::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
-pub use inside::{ProcessAgent, ProcessProtocol};
+pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
 pub use kernel::is_old as is_old_kernel;
 pub use network::{Agent, NetworkProtocol};
 pub use node_network::{
     NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork, ProvenRevisions, Topology, Wiring,
 };
+pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::attached::{AgentConnection, Protocol};
+use super::connection::{AgentConnection, Protocol};
 use crate::network::protocol::{Done, Hello, Order};
 
 /// The protocol of a network agent.

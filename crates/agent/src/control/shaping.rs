@@ -21,15 +21,15 @@ pub fn is_networked(condition: &Condition) -> bool {
 
 /// Returns why an agent with this kind of shaping cannot apply a condition, and what would be possible.
 pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> {
-    if let Shaping::Unfiltered(why) = shaping {
-        return is_networked(condition).then(|| format!("no network fault is available: {why}"));
+    if let Shaping::Unfiltered(reason) = shaping {
+        return is_networked(condition).then(|| format!("no network fault is available: {reason}"));
     }
     if !is_shaped(condition) {
         return None;
     }
     match shaping {
-        Shaping::Nothing(why) | Shaping::Unfiltered(why) => {
-            Some(format!("traffic shaping is not available: {why}"))
+        Shaping::Nothing(reason) | Shaping::Unfiltered(reason) => {
+            Some(format!("traffic shaping is not available: {reason}"))
         }
         // The agent's own shaper supports delays of any length, and only delays add up.
         Shaping::Tap(_) => None,
@@ -95,13 +95,14 @@ mod tests {
             (vec![("from", clients(), 1200), ("to", clients(), 1200)], Some("2s 400ms")),
         ] {
             let condition = jitters(&links);
-            let why = cannot_shape(&condition, &Shaping::Netem);
-            let says = |text: &&str| why.as_ref().is_some_and(|why| why.contains(text));
-            assert_eq!(expected.filter(says), expected, "{links:?}: {why:?}");
-            assert_eq!(why.is_some(), expected.is_some(), "{links:?}: {why:?}");
+            let reason = cannot_shape(&condition, &Shaping::Netem);
+            let contains =
+                |text: &&str| reason.as_ref().is_some_and(|reason| reason.contains(text));
+            assert_eq!(expected.filter(contains), expected, "{links:?}: {reason:?}");
+            assert_eq!(reason.is_some(), expected.is_some(), "{links:?}: {reason:?}");
             assert_eq!(cannot_shape(&condition, &Shaping::Tap("no netem".into())), None);
             let nothing = cannot_shape(&condition, &Shaping::Nothing("no tun".into()));
-            assert!(nothing.is_some_and(|why| why.contains("no tun")));
+            assert!(nothing.is_some_and(|reason| reason.contains("no tun")));
         }
         // The node's own agent has no part in this fault.
         let received = jitters(&[("from", n2(), 1200)]);
@@ -110,7 +111,7 @@ mod tests {
         let cut = Condition { links: cut, ..Condition::default() };
         assert_eq!(cannot_shape(&cut, &Shaping::Nothing("no tun".into())), None);
         let old = Shaping::Unfiltered("Linux 5.10".into());
-        assert!(cannot_shape(&cut, &old).is_some_and(|why| why.contains("Linux 5.10")));
+        assert!(cannot_shape(&cut, &old).is_some_and(|reason| reason.contains("Linux 5.10")));
         assert_eq!(cannot_shape(&Condition::default(), &old), None);
     }
 }

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use super::destroy::{BY_FAMILY, FAMILIES, IDENTITY, body, peer};
 use super::netlink::{DUMP, Family, Netlink, REQUEST, Reply};
+use super::reset::{BY_FAMILY, FAMILIES, IDENTITY, body, peer};
 
 /// Returns the peers of all connections to this local port.
 pub(super) fn callers(port: u16) -> io::Result<BTreeSet<SocketAddr>> {
-    let mut socket = Netlink::open(Family::SocketDiagnosis)?;
+    let mut socket = Netlink::open(Family::SockDiag)?;
     let mut found = BTreeSet::new();
     for family in FAMILIES {
         let mut request = socket.messages();

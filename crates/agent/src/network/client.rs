@@ -6,7 +6,7 @@ use super::connect;
 use super::interfaces::addresses;
 use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
-use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
@@ -22,24 +22,24 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
     };
-    converse(options, &hello, &mut Client { prober }).await
+    run_session(options, &hello, &mut Client { prober }).await
 }
 
 struct Client {
     prober: Prober,
 }
 
-impl Obedient for Client {
+impl OrderHandler for Client {
     type Order = Order;
 
-    fn obey(&mut self, id: u64, order: Order, say: &Say) {
-        let say = say.clone();
+    fn execute(&mut self, id: u64, order: Order, responder: &Responder) {
+        let responder = responder.clone();
         match order {
-            Order::Beat => say.succeed(id, Done::Beaten),
+            Order::Beat => responder.succeed(id, Done::Beaten),
             Order::Connect { to, wait } => {
                 runtime::spawn(async move {
                     let (how, took) = connect::connect(to, wait).await;
-                    say.succeed(id, Done::Connected { how, took });
+                    responder.succeed(id, Done::Connected { how, took });
                 });
             }
             Order::Probe(probe) => {
@@ -47,10 +47,10 @@ impl Obedient for Client {
                 runtime::spawn(async move {
                     let (sent, times) = prober.probe(&probe).await;
                     let (over, round_trips) = (times.over(), times.each);
-                    say.succeed(id, Done::Probed { sent, round_trips, over });
+                    responder.succeed(id, Done::Probed { sent, round_trips, over });
                 });
             }
-            _ => say.fail(id, NetworkError::ProbesOnly),
+            _ => responder.fail(id, NetworkError::ProbesOnly),
         }
     }
 }

@@ -12,7 +12,7 @@ use super::protocol::Connect;
 use firedrill_core::runtime;
 
 /// Delay before the next `accept` after an error.
-const PAUSE: Duration = Duration::from_millis(100);
+const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Accepts connections on a free port of every address and closes them immediately. Returns the port.
 pub(super) async fn accept_all() -> io::Result<u16> {
@@ -24,7 +24,7 @@ pub(super) async fn accept_all() -> io::Result<u16> {
     runtime::spawn(async move {
         loop {
             if listener.accept().await.is_err() {
-                sleep(PAUSE).await;
+                sleep(ERROR_BACKOFF).await;
             }
         }
     });
@@ -33,13 +33,13 @@ pub(super) async fn accept_all() -> io::Result<u16> {
 
 /// Connects to an address. Returns the outcome and the duration in nanoseconds.
 pub async fn connect(to: SocketAddr, wait: Duration) -> (Connect, u64) {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let how = match timeout(wait, TcpStream::connect(to)).await {
         Ok(Ok(_)) => Connect::Accepted,
-        Ok(Err(why)) if is_refusal(why.kind()) => Connect::Refused,
+        Ok(Err(cause)) if is_refusal(cause.kind()) => Connect::Refused,
         Ok(Err(_)) | Err(_) => Connect::Silent,
     };
-    (how, u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    (how, u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }
 
 /// Returns true if the peer, or a firewall on its behalf, refused the connection. An unreachable network is not a
@@ -55,12 +55,12 @@ mod tests {
     #[tokio::test]
     async fn listening_port_accepts_and_free_port_refuses() {
         let port = accept_all().await.unwrap();
-        let patience = Duration::from_secs(60);
+        let time_limit = Duration::from_secs(60);
         for _ in 0..2 {
-            let (how, _) = connect((Ipv4Addr::LOCALHOST, port).into(), patience).await;
+            let (how, _) = connect((Ipv4Addr::LOCALHOST, port).into(), time_limit).await;
             assert_eq!(how, Connect::Accepted);
         }
         let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap().local_addr().unwrap();
-        assert_eq!(connect(free, patience).await.0, Connect::Refused);
+        assert_eq!(connect(free, time_limit).await.0, Connect::Refused);
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 
 use rustix::io::Errno;
 
-use super::interfaces::{OWN, all};
+use super::interfaces::{DEVICE_PREFIX, all};
 use super::netlink::{ACK, CREATE, EXCLUSIVE, Family, Messages, Netlink, REQUEST};
 
 const NEW_LINK: u16 = 16;
@@ -33,24 +33,24 @@ const REVERSE_PATH: u16 = 8;
 const ANY_DEVICE: u32 = 2;
 /// A new address: IPv4, /32, permanent, host scope. It is a loopback address, so it attracts no traffic.
 const NEW_ADDRESS: u16 = 20;
-const OF_HOST: [u8; 4] = [2, 32, 0x80, 254];
+const HOST_ADDRESS_HEADER: [u8; 4] = [2, 32, 0x80, 254];
 const ADDRESSES: [u16; 2] = [1, 2];
-const NOWHERE: [u8; 4] = [127, 70, 68, 1];
+const PLACEHOLDER_ADDRESS: [u8; 4] = [127, 70, 68, 1];
 
 /// Allows a device to receive packets whose replies leave through another device. With `rp_filter`, the kernel allows
 /// this only in loose mode, and only on a device that has an address.
-pub(super) fn receive_for_others(index: u32) -> io::Result<()> {
+pub(super) fn allow_asymmetric_routing(index: u32) -> io::Result<()> {
     let mut socket = Netlink::open(Family::Route)?;
     let mut request = socket.messages();
     request.message(NEW_LINK, REQUEST | ACK, &header(index, 0));
     let any = |r: &mut Messages| r.attribute(REVERSE_PATH, &ANY_DEVICE.to_ne_bytes());
     request.nest(AF_SPEC, |r| r.nest(INET, |r| r.nest(SETTINGS, any)));
-    socket.tell(request)?;
+    socket.execute(request)?;
     let mut request = socket.messages();
-    let header = [OF_HOST, index.to_ne_bytes()].concat();
+    let header = [HOST_ADDRESS_HEADER, index.to_ne_bytes()].concat();
     request.message(NEW_ADDRESS, REQUEST | ACK | CREATE, &header);
-    ADDRESSES.into_iter().for_each(|own| request.attribute(own, &NOWHERE));
-    socket.tell(request)
+    ADDRESSES.into_iter().for_each(|kind| request.attribute(kind, &PLACEHOLDER_ADDRESS));
+    socket.execute(request)
 }
 
 /// Brings up one of the agent's devices. It gets the MTU of the interface whose frames it carries, a queue that can
@@ -61,16 +61,16 @@ pub(super) fn bring_up(index: u32, mtu: u32, queue: u32) -> io::Result<()> {
     request.message(NEW_LINK, REQUEST | ACK, &header(index, 0));
     request.nest(AF_SPEC, |r| r.nest(INET6, |r| r.attribute(ADDRESS_MODE, &[NO_ADDRESS])));
     // A kernel without IPv6 rejects the request, and assigns no address either.
-    let _ = socket.tell(request);
+    let _ = socket.execute(request);
     let mut request = socket.messages();
     request.message(NEW_LINK, REQUEST | ACK, &header(index, UP));
     request.attribute(MTU, &mtu.to_ne_bytes());
     request.attribute(QUEUE, &queue.to_ne_bytes());
-    socket.tell(request)
+    socket.execute(request)
 }
 
 /// Creates a veth pair: each device receives what the other sends (veth(4)).
-pub(super) fn make_pair(one: &str, other: &str) -> io::Result<()> {
+pub(super) fn create_veth_pair(one: &str, other: &str) -> io::Result<()> {
     let mut socket = Netlink::open(Family::Route)?;
     let mut request = socket.messages();
     request.message(NEW_LINK, REQUEST | ACK | CREATE | EXCLUSIVE, &header(0, 0));
@@ -84,7 +84,7 @@ pub(super) fn make_pair(one: &str, other: &str) -> io::Result<()> {
             });
         });
     });
-    socket.tell(request)
+    socket.execute(request)
 }
 
 /// Removes a device, its peer and all frames queued in it. A missing device is not an error.
@@ -92,9 +92,9 @@ pub(super) fn remove(index: u32) -> io::Result<()> {
     let mut socket = Netlink::open(Family::Route)?;
     let mut request = socket.messages();
     request.message(DELETE_LINK, REQUEST | ACK, &header(index, 0));
-    match socket.tell(request) {
-        Err(why) if Errno::from_io_error(&why) == Some(Errno::NODEV) => Ok(()),
-        told => told,
+    match socket.execute(request) {
+        Err(cause) if Errno::from_io_error(&cause) == Some(Errno::NODEV) => Ok(()),
+        result => result,
     }
 }
 
@@ -102,10 +102,10 @@ pub(super) fn remove(index: u32) -> io::Result<()> {
 ///
 /// The caller must have claimed the namespace: otherwise the devices may belong to a running agent.
 pub(super) fn sweep() -> io::Result<usize> {
-    let own: Vec<u32> =
-        all()?.iter().filter(|i| i.name.starts_with(OWN)).map(|i| i.index).collect();
-    own.iter().try_for_each(|index| remove(*index))?;
-    Ok(own.len())
+    let indexes: Vec<u32> =
+        all()?.iter().filter(|i| i.name.starts_with(DEVICE_PREFIX)).map(|i| i.index).collect();
+    indexes.iter().try_for_each(|index| remove(*index))?;
+    Ok(indexes.len())
 }
 
 /// Returns the index of the device with this name.

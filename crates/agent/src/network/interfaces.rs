@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use super::netlink::{DUMP, Family, Netlink, REQUEST, Reply};
 
 /// Prefix of the names of the agent's own devices; the kernel limits names to 15 bytes.
-pub(super) const OWN: &str = "firedrill";
+pub(super) const DEVICE_PREFIX: &str = "firedrill";
 
 const NEW_LINK: u16 = 16;
 const GET_LINK: u16 = 18;
@@ -29,7 +29,7 @@ pub(super) struct Interface {
 
 /// Returns all interfaces except loopback and the agent's own.
 pub(super) fn interfaces() -> io::Result<Vec<Interface>> {
-    Ok(all()?.into_iter().filter(|interface| !interface.name.starts_with(OWN)).collect())
+    Ok(all()?.into_iter().filter(|interface| !interface.name.starts_with(DEVICE_PREFIX)).collect())
 }
 
 /// Returns all interfaces except loopback.

@@ -5,26 +5,36 @@
 //!
 //! The agent needs NET_ADMIN, and `/dev/net/tun` to shape traffic. It needs no shell, no `/proc` and no `/sys`. It
 //! reads the node's resolvers from `/etc/resolv.conf`. It knows only addresses, not the names of nodes and zones.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`protocol`], `serve`, `client` | the orders, and the main loops that execute them |
+//! | `faults` | the active faults; configures the four modules below |
+//! | `netfilter` | cuts, refusals and independent loss; forwards frames to the shapers |
+//! | `netem` | delays, limits and random faults, if the kernel has netem |
+//! | `shaper` | the same in user space, because many kernels have no netem |
+//! | `dns` | DNS faults |
+//! | [`probe`], [`connect`] | measurements of links |
 
 mod callers;
 mod client;
 pub mod connect;
-mod destroy;
 mod devices;
 mod dns;
+mod faults;
 mod gateways;
 mod interfaces;
-mod keeper;
 mod netem;
 mod netfilter;
 mod netlink;
 pub mod probe;
 pub mod protocol;
+mod reset;
 mod serve;
 mod shaper;
 
 pub use client::serve_client;
+pub use faults::{shaping, sweep};
 pub use interfaces::addresses;
-pub use keeper::{shaping, sweep};
 pub(crate) use netem::check_link as check_netem_link;
 pub use serve::serve;

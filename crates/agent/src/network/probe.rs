@@ -21,18 +21,18 @@ use super::protocol::Probe;
 /// Maximum number of recorded arrivals over all probes. The oldest probe's arrivals are removed first.
 const ARRIVALS_MAX: usize = 4096;
 /// Interval at which the listening thread checks whether it is still needed.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RECEIVE_BUFFER: usize = 1 << 20;
 
 /// Returns the monotonic clock in nanoseconds.
-pub fn now() -> u64 {
+fn now() -> u64 {
     let time = clock_gettime(ClockId::Monotonic);
     time.tv_sec.cast_unsigned() * 1_000_000_000 + time.tv_nsec.cast_unsigned()
 }
 
 /// A probe datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Datagram {
+pub(crate) struct Datagram {
     /// True on the way back.
     pub echo: bool,
     /// ID of the probe.
@@ -74,15 +74,23 @@ impl Datagram {
         if bytes.len() < Datagram::LENGTH || !bytes.starts_with(&MAGIC) {
             return None;
         }
-        let short = |at: usize| Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
-        let long = |at: usize| Some(u64::from_be_bytes(bytes.get(at..at + 8)?.try_into().ok()?));
-        let (answer, echo) = ((short(4)? >> 16) as u16, short(4)? & 0xffff);
+        let read_u32 =
+            |at: usize| Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?));
+        let read_u64 =
+            |at: usize| Some(u64::from_be_bytes(bytes.get(at..at + 8)?.try_into().ok()?));
+        let (answer, echo) = ((read_u32(4)? >> 16) as u16, read_u32(4)? & 0xffff);
         let echo = match echo {
             0 => false,
             1 => true,
             _ => return None,
         };
-        Some(Datagram { echo, sequence: short(8)?, probe: long(12)?, sent: long(20)?, answer })
+        Some(Datagram {
+            echo,
+            sequence: read_u32(8)?,
+            probe: read_u64(12)?,
+            sent: read_u64(20)?,
+            answer,
+        })
     }
 }
 
@@ -96,14 +104,14 @@ pub struct Prober {
 #[derive(Debug)]
 struct Shared {
     socket: UdpSocket,
-    seen: Mutex<Seen>,
-    news: Notify,
+    received: Mutex<Received>,
+    echo_arrived: Notify,
     /// Whether to echo the probes of others.
     echoes: bool,
 }
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Received {
     arrivals: Arrivals,
     /// The echoes of this prober's running probes.
     echoes: HashMap<u64, Echoes>,
@@ -126,12 +134,12 @@ pub struct Times {
 }
 
 impl Times {
-    fn note(&mut self, took: u64, arrived: u64) {
+    fn record(&mut self, elapsed: u64, arrived: u64) {
         if self.each.is_empty() {
             self.first = arrived;
         }
         self.last = arrived;
-        self.each.push(took);
+        self.each.push(elapsed);
     }
 
     /// Returns the time from the first arrival to the last.
@@ -148,21 +156,21 @@ struct Arrivals {
 }
 
 impl Arrivals {
-    fn note(&mut self, probe: u64, one_way: u64, arrived: u64) {
+    fn record(&mut self, probe: u64, one_way: u64, arrived: u64) {
         while self.count >= ARRIVALS_MAX {
             match self.probes.front() {
                 // If a single probe fills the limit, its first arrivals are kept.
-                Some((number, _)) if *number == probe => return,
+                Some((id, _)) if *id == probe => return,
                 Some((_, times)) => self.count -= times.each.len(),
                 None => return,
             }
             self.probes.pop_front();
         }
-        match self.probes.iter_mut().rev().find(|(number, _)| *number == probe) {
-            Some((_, times)) => times.note(one_way, arrived),
+        match self.probes.iter_mut().rev().find(|(id, _)| *id == probe) {
+            Some((_, times)) => times.record(one_way, arrived),
             None => {
                 let mut times = Times::default();
-                times.note(one_way, arrived);
+                times.record(one_way, arrived);
                 self.probes.push_back((probe, times));
             }
         }
@@ -184,10 +192,14 @@ impl Prober {
     fn open(echoes: bool) -> io::Result<Prober> {
         let socket = dual_stack().or_else(|_| UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)))?;
         set_socket_recv_buffer_size(&socket, RECEIVE_BUFFER)?;
-        socket.set_read_timeout(Some(LOOK))?;
+        socket.set_read_timeout(Some(POLL_INTERVAL))?;
         let port = socket.local_addr()?.port();
-        let shared =
-            Arc::new(Shared { socket, seen: Mutex::default(), news: Notify::new(), echoes });
+        let shared = Arc::new(Shared {
+            socket,
+            received: Mutex::default(),
+            echo_arrived: Notify::new(),
+            echoes,
+        });
         let listening = Arc::downgrade(&shared);
         let thread = std::thread::Builder::new().name("prober".into());
         thread.spawn(move || while listen(&listening) {})?;
@@ -200,46 +212,46 @@ impl Prober {
     }
 
     /// Returns the one-way times of a probe's datagrams that arrived here.
-    pub fn heard(&self, probe: u64) -> Times {
-        let seen = self.shared.seen();
-        let mut probes = seen.arrivals.probes.iter();
-        probes
-            .find(|(number, _)| *number == probe)
-            .map_or_else(Times::default, |(_, times)| times.clone())
+    pub fn arrivals(&self, probe: u64) -> Times {
+        let received = self.shared.received();
+        let mut probes = received.arrivals.probes.iter();
+        probes.find(|(id, _)| *id == probe).map_or_else(Times::default, |(_, times)| times.clone())
     }
 
     /// Sends a probe. Returns the number of datagrams sent, and the round-trip times of the echoes that arrived in
     /// time. A datagram that the kernel refuses to send counts as sent but not answered: a refusal is also a cut.
     pub async fn probe(&self, probe: &Probe) -> (u32, Times) {
-        self.shared.seen().echoes.insert(probe.probe, Echoes::default());
+        self.shared.received().echoes.insert(probe.probe, Echoes::default());
         let begin = Instant::now();
         let to = self.reachable(probe.to);
         for sequence in 0..probe.count {
             sleep_until(begin + probe.every * sequence).await;
-            let (number, answer) = (probe.probe, probe.answer);
-            let datagram = Datagram { echo: false, probe: number, sequence, sent: now(), answer };
+            let (id, answer) = (probe.probe, probe.answer);
+            let datagram = Datagram { echo: false, probe: id, sequence, sent: now(), answer };
             let bytes = datagram.padded(probe.padding);
             let _ = self.shared.socket.send_to(&bytes, to);
         }
-        let until = Instant::now() + probe.wait;
-        let complete = |seen: &Seen| {
-            let echoes = seen.echoes.get(&probe.probe);
+        let deadline = Instant::now() + probe.wait;
+        let complete = |received: &Received| {
+            let echoes = received.echoes.get(&probe.probe);
             echoes.is_none_or(|echoes| echoes.sequences.len() >= probe.count as usize)
         };
         loop {
             // Subscribe before the check, so that no notification is missed in between.
-            let news = self.shared.news.notified();
-            if complete(&self.shared.seen()) || timeout_at(until, news).await.is_err() {
+            let echo_arrived = self.shared.echo_arrived.notified();
+            if complete(&self.shared.received())
+                || timeout_at(deadline, echo_arrived).await.is_err()
+            {
                 break;
             }
         }
-        let echoes = self.shared.seen().echoes.remove(&probe.probe).unwrap_or_default();
+        let echoes = self.shared.received().echoes.remove(&probe.probe).unwrap_or_default();
         (probe.count, echoes.times)
     }
 
     /// Maps an IPv4 address to IPv6 if the socket is dual-stack.
     fn reachable(&self, to: SocketAddr) -> SocketAddr {
-        match (to.ip(), self.shared.socket.local_addr().map(|own| own.is_ipv6())) {
+        match (to.ip(), self.shared.socket.local_addr().map(|local| local.is_ipv6())) {
             (IpAddr::V4(v4), Ok(true)) => (v4.to_ipv6_mapped(), to.port()).into(),
             (ip, _) => (ip.to_canonical(), to.port()).into(),
         }
@@ -247,8 +259,8 @@ impl Prober {
 }
 
 impl Shared {
-    fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock()
+    fn received(&self) -> MutexGuard<'_, Received> {
+        self.received.lock()
     }
 }
 
@@ -258,24 +270,24 @@ fn listen(shared: &Weak<Shared>) -> bool {
     let mut buffer = [0; Datagram::LENGTH + Datagram::PADDING_MAX as usize];
     let Ok((count, from)) = shared.socket.recv_from(&mut buffer) else { return true };
     let arrived = now();
-    let came = buffer.get(..count).unwrap_or_default();
-    let Some(datagram) = Datagram::decode(came) else { return true };
-    let took = arrived.saturating_sub(datagram.sent);
+    let bytes = buffer.get(..count).unwrap_or_default();
+    let Some(datagram) = Datagram::decode(bytes) else { return true };
+    let elapsed = arrived.saturating_sub(datagram.sent);
     if !datagram.echo {
         if !shared.echoes {
             return true;
         }
         // Record the arrival before sending the echo: the prober may ask for arrivals as soon as it has the echo.
-        shared.seen().arrivals.note(datagram.probe, took, arrived);
+        shared.received().arrivals.record(datagram.probe, elapsed, arrived);
         let echo = Datagram { echo: true, ..datagram };
         let _ = shared.socket.send_to(&echo.padded(datagram.answer), from);
         return true;
     }
-    if let Some(echoes) = shared.seen().echoes.get_mut(&datagram.probe) {
+    if let Some(echoes) = shared.received().echoes.get_mut(&datagram.probe) {
         echoes.sequences.insert(datagram.sequence);
-        echoes.times.note(took, arrived);
+        echoes.times.record(elapsed, arrived);
     }
-    shared.news.notify_waiters();
+    shared.echo_arrived.notify_waiters();
     true
 }
 
@@ -313,7 +325,7 @@ mod tests {
     fn arrivals_are_bounded_and_oldest_probe_is_removed_first() {
         let mut arrivals = Arrivals::default();
         for probe in 0..10_u64 {
-            (0..1000).for_each(|time| arrivals.note(probe, time, time));
+            (0..1000).for_each(|time| arrivals.record(probe, time, time));
         }
         assert!(arrivals.count <= ARRIVALS_MAX);
         assert_eq!(
@@ -321,7 +333,7 @@ mod tests {
             arrivals.probes.iter().map(|(_, t)| t.each.len()).sum::<usize>()
         );
         assert!(arrivals.probes.iter().all(|(probe, _)| *probe >= 6), "{:?}", arrivals.probes);
-        (0..10_000).for_each(|time| arrivals.note(99, time, time));
+        (0..10_000).for_each(|time| arrivals.record(99, time, time));
         assert!(arrivals.count <= ARRIVALS_MAX);
     }
 
@@ -339,9 +351,9 @@ mod tests {
         };
         let (sent, Times { each: round_trips, .. }) = one.probe(&probe(Ipv4Addr::LOCALHOST)).await;
         assert_eq!((sent, round_trips.len()), (5, 5));
-        let one_way = other.heard(7).each;
+        let one_way = other.arrivals(7).each;
         assert_eq!(one_way.len(), 5);
         assert!(one_way.iter().zip(&round_trips).all(|(there, both)| there <= both));
-        assert_eq!((one.heard(7), other.heard(8)), Default::default());
+        assert_eq!((one.arrivals(7), other.arrivals(8)), Default::default());
     }
 }

@@ -63,7 +63,7 @@ pub struct Cgroup {
 impl Cgroup {
     /// Returns the control groups of the process with these `memberships` (its `/proc/PID/cgroup`), below this mount.
     /// `blocks` is the kernel's list of block devices (`/sys/block`).
-    pub fn of(memberships: &str, mount: &Path, blocks: &Path) -> Result<Cgroup, CgroupError> {
+    pub fn find(memberships: &str, mount: &Path, blocks: &Path) -> Result<Cgroup, CgroupError> {
         let mut folders = BTreeMap::new();
         for line in memberships.lines() {
             let mut parts = line.splitn(3, ':');
@@ -131,7 +131,7 @@ impl Cgroup {
 
     /// Returns the limits under this load: for each, the stricter of its own and the requested one. Fails if the
     /// kernel lacks such a limit.
-    pub fn limited(&self, own: &Limits, load: &Resources) -> Result<Limits, CgroupError> {
+    pub fn limits_under(&self, original: &Limits, load: &Resources) -> Result<Limits, CgroupError> {
         // Without `..`: a new limit must be set here.
         let Resources {
             cpu_workers: _,
@@ -143,22 +143,22 @@ impl Cgroup {
             read_limit,
             write_limit,
         } = *load;
-        let mut limits = own.clone();
+        let mut limits = original.clone();
         if let Some(cpus) = cpu_limit {
             limit_cpu(&mut limits, cpus)?;
         }
         if let Some(memory) = memory_limit {
             limit_memory(&mut limits, memory)?;
         }
-        if let Some(most) = process_limit {
-            let own = limits.get(PROCESSES).ok_or_else(|| missing("processes", "pids"))?;
-            let least = own.parse::<u32>().map_or(most, |own| own.min(most));
-            limits.insert(PROCESSES.into(), least.to_string());
+        if let Some(limit) = process_limit {
+            let original = limits.get(PROCESSES).ok_or_else(|| missing("processes", "pids"))?;
+            let stricter = original.parse::<u32>().map_or(limit, |original| original.min(limit));
+            limits.insert(PROCESSES.into(), stricter.to_string());
         }
         let disk = [("rbps", V1_READ, read_limit), ("wbps", V1_WRITE, write_limit)];
-        for (key, file, most) in disk {
-            let Some(most) = most else { continue };
-            self.limit_disks(&mut limits, key, file, most)?;
+        for (key, file, limit) in disk {
+            let Some(limit) = limit else { continue };
+            self.limit_disks(&mut limits, key, file, limit)?;
         }
         Ok(limits)
     }
@@ -168,10 +168,10 @@ impl Cgroup {
         limits: &mut Limits,
         key: &str,
         v1: &str,
-        most: Throughput,
+        limit: Throughput,
     ) -> Result<(), CgroupError> {
-        let most = most.bytes_per_second();
-        let (file, first) = match (limits.contains_key(v1), limits.contains_key(V2_IO)) {
+        let limit = limit.bytes_per_second();
+        let (file, is_v1) = match (limits.contains_key(v1), limits.contains_key(V2_IO)) {
             (true, _) => (v1, true),
             (false, true) => (V2_IO, false),
             _ => return Err(missing("disk throughput", "blkio or io")),
@@ -182,12 +182,12 @@ impl Cgroup {
         let mut lines = devices(limits.get(file).map_or("", String::as_str));
         for disk in &self.disks {
             let settings = lines.entry(disk.clone()).or_default();
-            match first {
+            match is_v1 {
                 true => {
-                    let own = settings.parse::<u64>().ok().filter(|own| *own > 0);
-                    *settings = own.map_or(most, |own| own.min(most)).to_string();
+                    let original = settings.parse::<u64>().ok().filter(|original| *original > 0);
+                    *settings = original.map_or(limit, |original| original.min(limit)).to_string();
                 }
-                false => *settings = with_setting(settings, key, most),
+                false => *settings = with_setting(settings, key, limit),
             }
         }
         let text = lines.iter().map(|(disk, settings)| format!("{disk} {settings}"));
@@ -199,11 +199,13 @@ impl Cgroup {
 
     /// Applies these limits. Other limits stay unchanged. The error names the file that the kernel rejected.
     pub fn set(&self, limits: &Limits) -> Result<(), CgroupError> {
-        let now = self.limits();
+        let current = self.limits();
         for (_, name) in FILES {
-            let (Some(wanted), Some(path)) = (limits.get(name), self.file(name)) else { continue };
-            let present = now.get(name).map_or("", String::as_str);
-            if present == wanted {
+            let (Some(requested), Some(path)) = (limits.get(name), self.file(name)) else {
+                continue;
+            };
+            let present = current.get(name).map_or("", String::as_str);
+            if present == requested {
                 continue;
             }
             let write = |value: &str| {
@@ -212,16 +214,16 @@ impl Cgroup {
                 fs::write(&path, value).map_err(rejected)
             };
             if ![V1_READ, V1_WRITE, V2_IO].contains(&name) {
-                write(wanted)?;
+                write(requested)?;
                 continue;
             }
-            let (wanted, present) = (devices(wanted), devices(present));
-            for gone in present.keys().filter(|disk| !wanted.contains_key(*disk)) {
+            let (requested, present) = (devices(requested), devices(present));
+            for removed in present.keys().filter(|disk| !requested.contains_key(*disk)) {
                 let none =
                     if name == V2_IO { "rbps=max wbps=max riops=max wiops=max" } else { "0" };
-                write(&format!("{gone} {none}"))?;
+                write(&format!("{removed} {none}"))?;
             }
-            for (disk, settings) in wanted.iter().filter(|(d, s)| present.get(*d) != Some(*s)) {
+            for (disk, settings) in requested.iter().filter(|(d, s)| present.get(*d) != Some(*s)) {
                 write(&format!("{disk} {settings}"))?;
             }
         }
@@ -230,17 +232,17 @@ impl Cgroup {
 
     /// Restores the original limits, except in files that no longer contain the value in `set`, because another
     /// program has written to them since. Returns these files.
-    pub fn give_back(&self, own: &Limits, set: &Limits) -> Result<Vec<String>, CgroupError> {
-        let now = self.limits();
-        let is_own = |file: &String| now.get(file) == own.get(file);
-        let (back, others): (Limits, Limits) =
-            own.clone().into_iter().partition(|(file, _)| now.get(file) == set.get(file));
-        self.set(&back)?;
-        Ok(others.into_keys().filter(|file| !is_own(file)).collect())
+    pub fn restore(&self, original: &Limits, set: &Limits) -> Result<Vec<String>, CgroupError> {
+        let current = self.limits();
+        let is_original = |file: &String| current.get(file) == original.get(file);
+        let (restorable, others): (Limits, Limits) =
+            original.clone().into_iter().partition(|(file, _)| current.get(file) == set.get(file));
+        self.set(&restorable)?;
+        Ok(others.into_keys().filter(|file| !is_original(file)).collect())
     }
 
     /// Moves a process of this namespace into these control groups, so that its resource use counts there.
-    pub fn take_in(&self, pid: u32) -> Result<(), CgroupError> {
+    pub fn add_process(&self, pid: u32) -> Result<(), CgroupError> {
         for (controller, folder) in &self.folders {
             if controller == "freezer" {
                 continue; // a process in a frozen group (cgroup v1) cannot be killed
@@ -261,29 +263,30 @@ fn missing(resource: &'static str, controller: &'static str) -> CgroupError {
 
 fn limit_cpu(limits: &mut Limits, cpus: Cpus) -> Result<(), CgroupError> {
     let quota = |period: u64| (u64::from(cpus.thousandths()) * period / 1000).max(1000);
-    if let Some(own) = limits.get(V1_QUOTA).cloned() {
+    if let Some(original) = limits.get(V1_QUOTA).cloned() {
         let period = limits.get(V1_PERIOD).and_then(|p| p.parse().ok()).unwrap_or(PERIOD_US);
-        let own = own.parse::<u64>().ok();
-        let quota = own.map_or(quota(period), |own| own.min(quota(period)));
+        let original = original.parse::<u64>().ok();
+        let quota = original.map_or(quota(period), |original| original.min(quota(period)));
         limits.insert(V1_QUOTA.into(), quota.to_string());
         return Ok(());
     }
-    let own = limits.get(V2_CPU).ok_or_else(|| missing("CPUs", "cpu"))?;
-    let (own, period) = own.split_once(' ').unwrap_or((own, ""));
+    let original = limits.get(V2_CPU).ok_or_else(|| missing("CPUs", "cpu"))?;
+    let (original, period) = original.split_once(' ').unwrap_or((original, ""));
     let period = period.parse().unwrap_or(PERIOD_US);
-    let quota = own.parse::<u64>().map_or(quota(period), |own| own.min(quota(period)));
+    let quota =
+        original.parse::<u64>().map_or(quota(period), |original| original.min(quota(period)));
     limits.insert(V2_CPU.into(), format!("{quota} {period}"));
     Ok(())
 }
 
-fn limit_memory(limits: &mut Limits, most: Bytes) -> Result<(), CgroupError> {
+fn limit_memory(limits: &mut Limits, limit: Bytes) -> Result<(), CgroupError> {
     let files = [V1_MEMORY, V2_MEMORY];
     let file = files.into_iter().find(|file| limits.contains_key(*file));
     let file = file.ok_or_else(|| missing("memory", "memory"))?;
     // The kernel counts in pages.
-    let most = (most.count() / 4096 * 4096).max(4096);
-    let own = limits.get(file).and_then(|own| own.parse::<u64>().ok());
-    limits.insert(file.into(), own.map_or(most, |own| own.min(most)).to_string());
+    let limit = (limit.count() / 4096 * 4096).max(4096);
+    let original = limits.get(file).and_then(|original| original.parse::<u64>().ok());
+    limits.insert(file.into(), original.map_or(limit, |original| original.min(limit)).to_string());
     Ok(())
 }
 
@@ -293,8 +296,8 @@ fn devices(text: &str) -> BTreeMap<String, String> {
     text.lines().filter_map(line).collect()
 }
 
-/// Returns a line of `io.max` with this setting capped at `most`.
-fn with_setting(settings: &str, key: &str, most: u64) -> String {
+/// Returns a line of `io.max` with this setting capped at `limit`.
+fn with_setting(settings: &str, key: &str, limit: u64) -> String {
     let mut all: BTreeMap<&str, String> = ["rbps", "wbps", "riops", "wiops"]
         .into_iter()
         .map(|name| (name, "max".to_string()))
@@ -302,11 +305,11 @@ fn with_setting(settings: &str, key: &str, most: u64) -> String {
     for (name, value) in settings.split(' ').filter_map(|part| part.split_once('=')) {
         all.insert(name, value.to_string());
     }
-    let own = all.get(key).and_then(|own| own.parse::<u64>().ok());
-    all.insert(key, own.map_or(most, |own| own.min(most)).to_string());
+    let original = all.get(key).and_then(|original| original.parse::<u64>().ok());
+    all.insert(key, original.map_or(limit, |original| original.min(limit)).to_string());
     let order = ["rbps", "wbps", "riops", "wiops"];
-    let shown = order.iter().filter_map(|name| Some(format!("{name}={}", all.get(name)?)));
-    shown.collect::<Vec<_>>().join(" ")
+    let settings = order.iter().filter_map(|name| Some(format!("{name}={}", all.get(name)?)));
+    settings.collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the device numbers of the machine's disks, without empty ones and those backed by memory.
@@ -357,11 +360,11 @@ mod tests {
         ] {
             write(file, text);
         }
-        let of = |memberships: &str, mount: &str| {
-            Cgroup::of(memberships, &folder.join(mount), &folder.join("block")).unwrap()
+        let find = |memberships: &str, mount: &str| {
+            Cgroup::find(memberships, &folder.join(mount), &folder.join("block")).unwrap()
         };
         let v1 = "7:blkio:/docker/x\n4:memory:/docker/x\n2:pids:/docker/x\n1:cpu:/docker/x\n0::/\n";
-        [of(v1, "v1"), of("0::/system.slice/docker-x.scope\n", "v2")]
+        [find(v1, "v1"), find("0::/system.slice/docker-x.scope\n", "v2")]
     }
 
     fn load() -> Resources {
@@ -397,8 +400,8 @@ mod tests {
             .to_vec(),
         ];
         for (group, expected) in trees(folder.path()).iter().zip(expected) {
-            let own = group.limits();
-            let limits = group.limited(&own, &load()).unwrap();
+            let original = group.limits();
+            let limits = group.limits_under(&original, &load()).unwrap();
             let expected: Limits =
                 expected.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
             assert_eq!(limits, expected);
@@ -416,8 +419,8 @@ mod tests {
             read_limit: Some("1GB/s".parse().unwrap()),
             ..Resources::default()
         };
-        let own = group.limits();
-        assert_eq!(group.limited(&own, &wide).unwrap(), own);
+        let original = group.limits();
+        assert_eq!(group.limits_under(&original, &wide).unwrap(), original);
     }
 
     /// The kernel lists devices in an order of its own, which must not look like a change.
@@ -429,7 +432,7 @@ mod tests {
         fs::write(block.join("size"), "100\n").unwrap();
         fs::write(block.join("dev"), "254:0\n").unwrap();
         let [group, _] = trees(folder.path());
-        let limits = group.limited(&group.limits(), &load()).unwrap();
+        let limits = group.limits_under(&group.limits(), &load()).unwrap();
         assert_eq!(limits[V1_READ], "254:0 1000\n8:0 1000");
         let file = folder.path().join("v1/blkio/docker/x").join(V1_READ);
         for printed in ["8:0 1000\n254:0 1000\n", "254:0 1000\n8:0 1000\n"] {
@@ -442,12 +445,18 @@ mod tests {
     fn missing_group_or_controller_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let [group, _] = trees(folder.path());
-        let of =
-            |text: &str| Cgroup::of(text, folder.path(), folder.path()).unwrap_err().to_string();
-        assert!(of("1:cpu:/elsewhere\n").contains("no separate control group"), "not found");
-        assert!(of("1:cpu:/../x\n").contains("not visible"));
-        let mut own = group.limits();
-        own.remove(V1_QUOTA);
-        assert!(group.limited(&own, &load()).unwrap_err().to_string().contains("controller cpu"));
+        let find =
+            |text: &str| Cgroup::find(text, folder.path(), folder.path()).unwrap_err().to_string();
+        assert!(find("1:cpu:/elsewhere\n").contains("no separate control group"), "not found");
+        assert!(find("1:cpu:/../x\n").contains("not visible"));
+        let mut original = group.limits();
+        original.remove(V1_QUOTA);
+        assert!(
+            group
+                .limits_under(&original, &load())
+                .unwrap_err()
+                .to_string()
+                .contains("controller cpu")
+        );
     }
 }

@@ -22,11 +22,11 @@ use firedrill_core::condition::Disk;
 /// Block size in bytes if the file system does not report one.
 const BLOCK: u64 = 4096;
 /// Temporary name of the file, on file systems without unnamed files.
-const NAME: &str = ".firedrill-fills-this-disk";
+const TEMPORARY_NAME: &str = ".firedrill-fills-this-disk";
 
 /// The file systems that are kept full.
 #[derive(Debug)]
-pub(super) struct Filler {
+pub(super) struct DiskFiller {
     /// The node's root folder, as seen from the agent.
     root: PathBuf,
     full: BTreeMap<String, Filled>,
@@ -41,26 +41,26 @@ struct Filled {
     at_most: u64,
 }
 
-impl Filler {
-    pub(super) fn of(root: &Path) -> Filler {
-        Filler { root: root.to_path_buf(), full: BTreeMap::new(), lapses: BTreeMap::new() }
+impl DiskFiller {
+    pub(super) fn new(root: &Path) -> DiskFiller {
+        DiskFiller { root: root.to_path_buf(), full: BTreeMap::new(), lapses: BTreeMap::new() }
     }
 
     /// Fills exactly these file systems, and frees the others.
-    pub(super) fn hold(&mut self, disk: &Disk) -> Result<(), OrderError> {
+    pub(super) fn set(&mut self, disk: &Disk) -> Result<(), OrderError> {
         self.full.retain(|folder, _| disk.full.contains_key(folder));
         for (folder, at_most) in &disk.full {
             let failed = |cause| OrderError::Fill { folder: folder.clone(), cause };
             if !self.full.contains_key(folder) {
-                let file = nameless(&self.root, folder).map_err(failed)?;
+                let file = unnamed_file(&self.root, folder).map_err(failed)?;
                 let filled = Filled { file, length: 0, at_most: 0 };
                 self.full.insert(folder.clone(), filled);
             }
             let Some(filled) = self.full.get_mut(folder) else { continue };
             filled.at_most = at_most.count();
-            if let Err(why) = filled.fill() {
+            if let Err(cause) = filled.fill() {
                 self.full.remove(folder);
-                return Err(failed(why));
+                return Err(failed(cause));
             }
         }
         Ok(())
@@ -69,8 +69,8 @@ impl Filler {
     /// Fills space that has become free, up to the limit.
     pub(super) fn refill(&mut self) {
         for (folder, filled) in &mut self.full {
-            if let Err(why) = filled.fill() {
-                self.lapses.entry(folder.clone()).or_insert(why);
+            if let Err(cause) = filled.fill() {
+                self.lapses.entry(folder.clone()).or_insert(cause);
             }
         }
     }
@@ -80,7 +80,7 @@ impl Filler {
         let lapses = std::mem::take(&mut self.lapses);
         lapses
             .into_iter()
-            .map(|(folder, why)| format!("{folder} was temporarily not full: {why}"))
+            .map(|(folder, cause)| format!("{folder} was temporarily not full: {cause}"))
             .collect()
     }
 
@@ -96,17 +96,19 @@ impl Filler {
     ) -> Result<BTreeMap<String, Room>, OrderError> {
         let room = |folder: &String| {
             let filled = self.full.get(folder);
-            let probe = nameless(&self.root, folder);
-            let refused = match probe.as_ref().map(|file| fallocate(file, none(), 0, BLOCK)) {
-                Ok(Ok(())) => false,
-                Ok(Err(why)) => why == Errno::NOSPC,
-                // There was not even space to create a file.
-                Err(_) => filled.is_some(),
-            };
+            let probe = unnamed_file(&self.root, folder);
+            let refused =
+                match probe.as_ref().map(|file| fallocate(file, FallocateFlags::empty(), 0, BLOCK))
+                {
+                    Ok(Ok(())) => false,
+                    Ok(Err(cause)) => cause == Errno::NOSPC,
+                    // There was not even space to create a file.
+                    Err(_) => filled.is_some(),
+                };
             let available = match (filled, probe) {
                 (Some(filled), _) => available(&filled.file),
                 (None, Ok(file)) => available(&file),
-                (None, Err(why)) => Err(why),
+                (None, Err(cause)) => Err(cause),
             };
             let available = available
                 .map_err(|cause| OrderError::InspectFolder { folder: folder.clone(), cause })?;
@@ -117,10 +119,6 @@ impl Filler {
             |folder: &&String| self.full.contains_key(*folder) || is_writable(&self.root, folder);
         folders.iter().filter(fillable).map(room).collect()
     }
-}
-
-fn none() -> FallocateFlags {
-    FallocateFlags::empty()
 }
 
 impl Filled {
@@ -137,11 +135,11 @@ impl Filled {
                 piece /= 2;
                 continue;
             }
-            match fallocate(&self.file, none(), self.length, piece) {
+            match fallocate(&self.file, FallocateFlags::empty(), self.length, piece) {
                 Ok(()) => self.length += piece,
                 Err(Errno::NOSPC) => piece /= 2,
                 Err(Errno::INTR) => {}
-                Err(why) => return Err(DiskError::System(why)),
+                Err(cause) => return Err(DiskError::System(cause)),
             }
         }
         Ok(())
@@ -155,35 +153,36 @@ fn available(file: &File) -> Result<u64, DiskError> {
 }
 
 /// Opens a folder of the node. Symbolic links are resolved within the node's root.
-pub(super) fn folder(root: &Path, path: &str) -> Result<OwnedFd, DiskError> {
+pub(super) fn open_folder(root: &Path, path: &str) -> Result<OwnedFd, DiskError> {
     let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    let top = open(root, flags, Mode::empty()).map_err(DiskError::OpenRoot)?;
-    let within = ResolveFlags::IN_ROOT;
+    let root_folder = open(root, flags, Mode::empty()).map_err(DiskError::OpenRoot)?;
+    let resolve = ResolveFlags::IN_ROOT;
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
-    openat2(&top, path, flags, Mode::empty(), within).map_err(DiskError::OpenFolder)
+    openat2(&root_folder, path, flags, Mode::empty(), resolve).map_err(DiskError::OpenFolder)
 }
 
 /// Creates an unnamed file on the file system of a folder of the node.
-fn nameless(root: &Path, path: &str) -> Result<File, DiskError> {
-    nameless_in(&folder(root, path)?).map_err(DiskError::CreateFile)
+fn unnamed_file(root: &Path, path: &str) -> Result<File, DiskError> {
+    unnamed_file_in(&open_folder(root, path)?).map_err(DiskError::CreateFile)
 }
 
 /// Returns true if a file can be created in a folder of the node, or could be if there were space.
 fn is_writable(root: &Path, path: &str) -> bool {
-    folder(root, path).is_ok_and(|folder| matches!(nameless_in(&folder), Ok(_) | Err(Errno::NOSPC)))
+    open_folder(root, path)
+        .is_ok_and(|folder| matches!(unnamed_file_in(&folder), Ok(_) | Err(Errno::NOSPC)))
 }
 
-fn nameless_in(folder: &OwnedFd) -> Result<File, Errno> {
+fn unnamed_file_in(folder: &OwnedFd) -> Result<File, Errno> {
     let (flags, mode) = (OFlags::RDWR | OFlags::CLOEXEC, Mode::RUSR | Mode::WUSR);
-    let made = rustix::fs::openat(folder, ".", flags | OFlags::TMPFILE, mode);
-    let made = match made {
+    let file = rustix::fs::openat(folder, ".", flags | OFlags::TMPFILE, mode);
+    let file = match file {
         Err(Errno::OPNOTSUPP | Errno::ISDIR | Errno::INVAL) => {
             let new = flags | OFlags::CREATE | OFlags::EXCL;
-            let made = rustix::fs::openat(folder, NAME, new, mode);
-            let _ = unlinkat(folder, NAME, AtFlags::empty());
-            made
+            let file = rustix::fs::openat(folder, TEMPORARY_NAME, new, mode);
+            let _ = unlinkat(folder, TEMPORARY_NAME, AtFlags::empty());
+            file
         }
-        made => made,
+        file => file,
     };
-    made.map(File::from)
+    file.map(File::from)
 }

@@ -6,23 +6,30 @@
 //! die with it, files have no name, clock skews expire, and paused threads resume. The runner reads the limits first
 //! ([`protocol::Order::Limits`]) and restores them.
 //!
-//! The agent knows neither node names nor the scenario. It needs few privileges, depending on the orders; see
-//! `within.rs` of each target.
+//! The agent knows neither node names nor the scenario. It needs few privileges, depending on the orders. Control
+//! groups are files of root and need no capability. The node's files and memory need SYS_PTRACE and DAC_OVERRIDE.
+//!
+//! A control group keeps its values, so the journal stores the original limits, and the heal or the watchdog writes
+//! them back exactly. The agent writes to control groups directly. The alternative, `docker update`, ignores disk
+//! throughput, cannot distinguish no quota from an absent one, and changes the container's configuration.
+//!
+//! Targets start their agents before the load, because a container can take a second to start, which would delay the
+//! fault. If an agent cannot do what the plan needs, the drill ends before the load.
 
 mod cgroup;
 pub mod clock;
 mod disk;
-mod ground;
 pub mod protocol;
-mod reading;
-mod seize;
+mod read_rate;
 mod serve;
+mod shared_disk;
+mod skew_renewal;
 mod stress;
-mod time;
+mod tracer;
 
 pub use crate::error::CgroupError;
 pub use cgroup::Limits;
 pub(crate) use cgroup::files_of;
-pub use reading::{Reads, run_reader};
+pub use read_rate::{Reads, run_reader};
 pub use serve::{CGROUPS, restore_limits, serve};
 pub use stress::run_stress;

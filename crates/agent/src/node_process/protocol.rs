@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::cgroup::Limits;
-use super::reading::Reads;
+use super::read_rate::Reads;
 use firedrill_core::condition::{ClockSkew, Disk, Resources};
 
 /// The agent's first line.

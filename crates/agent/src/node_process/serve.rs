@@ -11,15 +11,15 @@ use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
 use super::cgroup::{Cgroup, Limits};
-use super::disk::Filler;
-use super::ground;
+use super::disk::DiskFiller;
 use super::protocol::{Done, Hello, Measured, Order};
-use super::reading;
-use super::seize::{self, Grip};
-use super::stress::{Stress, is_stress};
-use super::time::Timekeeper;
+use super::read_rate;
+use super::shared_disk;
+use super::skew_renewal::SkewRenewal;
+use super::stress::{Stress, needs_stress_process};
+use super::tracer::{self, StoppedProcesses};
 use crate::AgentError;
-use crate::conversation::{ExitReason, Obedient, Say, SessionOptions, converse};
+use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::{CgroupError, OrderError};
 use firedrill_core::condition::{ClockSkew, Resources};
 use firedrill_core::runtime;
@@ -27,39 +27,39 @@ use firedrill_core::runtime;
 /// Mount point of the machine's control groups in the agent's container.
 pub const CGROUPS: &str = "/cgroup";
 /// The node's root folder, as seen from its process namespace.
-const NODE: &str = "/proc/1/root";
+const NODE_ROOT: &str = "/proc/1/root";
 /// ID of the node's first process in its process namespace.
-const FIRST: i32 = 1;
+const FIRST_PID: i32 = 1;
 /// Interval at which full file systems are refilled, and new processes get the clock offset.
-const LOOK: Duration = Duration::from_millis(100);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval at which restored limits are checked again.
-const LOOK_AGAIN: Duration = Duration::from_millis(50);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
 /// process reverts the faults.
 pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
     let node = Arc::new(Mutex::new(Node::default()));
     let hello = Hello { version: env!("CARGO_PKG_VERSION").into() };
-    let kept = node.clone();
+    let refreshed = node.clone();
     runtime::spawn(async move {
         loop {
-            tokio::time::sleep(LOOK).await;
-            let mut node = kept.lock().await;
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            let mut node = refreshed.lock().await;
             if !node.filler.is_idle() {
                 node.filler.refill();
             }
-            if !node.time.is_idle() {
-                node.time.keep().await;
+            if !node.clock.is_idle() {
+                node.clock.renew_or_record().await;
             }
         }
     });
     let mut shared = Shared { node: node.clone(), orders: JoinSet::new() };
-    let ended = converse(options, &hello, &mut shared).await;
+    let ended = run_session(options, &hello, &mut shared).await;
     // Abort pending orders; a stress process that is still starting ends with its order.
     shared.orders.shutdown().await;
     // Limits are the only faults that do not revert with the process. Restoring them here is faster than by any other
     // process.
-    node.lock().await.give_back().await;
+    node.lock().await.restore().await;
     ended
 }
 
@@ -69,78 +69,81 @@ struct Shared {
     orders: JoinSet<()>,
 }
 
-impl Obedient for Shared {
+impl OrderHandler for Shared {
     type Order = Order;
 
-    fn obey(&mut self, id: u64, order: Order, say: &Say) {
-        let (node, say) = (self.node.clone(), say.clone());
+    fn execute(&mut self, id: u64, order: Order, responder: &Responder) {
+        let (node, responder) = (self.node.clone(), responder.clone());
         while self.orders.try_join_next().is_some() {}
         self.orders.spawn(async move {
-            let done = match order {
+            let result = match order {
                 Order::Beat => Ok(Done::Beaten), // heartbeats do not wait for slow orders
-                order => node.lock().await.obey(order).await,
+                order => node.lock().await.execute(order).await,
             };
-            say.answer(id, done);
+            responder.answer(id, result);
         });
     }
 }
 
 struct Node {
-    filler: Filler,
-    time: Timekeeper,
+    filler: DiskFiller,
+    clock: SkewRenewal,
     stress: Option<Stress>,
     load: Resources,
     /// The node's original limits while a load is active.
-    own: Option<Limits>,
+    original: Option<Limits>,
     /// The limits as last read or written. If a file now differs, another program has changed it.
     set: Limits,
     /// The values that other programs wrote.
     changed: Limits,
     /// The paused processes.
-    grip: Option<Grip>,
+    stopped: Option<StoppedProcesses>,
 }
 
 impl Default for Node {
     fn default() -> Self {
-        let (stress, load, own, grip) = (None, Resources::default(), None, None);
+        let (stress, load, original, stopped) = (None, Resources::default(), None, None);
         let (set, changed) = Default::default();
-        let (filler, time) = (Filler::of(Path::new(NODE)), Timekeeper::default());
-        Node { filler, time, stress, load, own, set, changed, grip }
+        let (filler, clock) = (DiskFiller::new(Path::new(NODE_ROOT)), SkewRenewal::default());
+        Node { filler, clock, stress, load, original, set, changed, stopped }
     }
 }
 
 impl Node {
-    async fn obey(&mut self, order: Order) -> Result<Done, OrderError> {
+    async fn execute(&mut self, order: Order) -> Result<Done, OrderError> {
         match order {
             Order::Beat => Ok(Done::Beaten),
             Order::Limits => {
                 self.set = group()?.limits();
                 Ok(Done::Limits(self.set.clone()))
             }
-            Order::Foresee { load, own } => {
+            Order::Foresee { load, own: original } => {
                 let group = group()?;
-                let own = self.updated_original(&group, own);
-                Ok(Done::Foreseen { set: group.limited(&own, &load)?, own })
+                let original = self.updated_original(&group, original);
+                Ok(Done::Foreseen { set: group.limits_under(&original, &load)?, own: original })
             }
             Order::Grounds(folders) => {
-                let shared = |folder: String| match ground::shared(Path::new(NODE), &folder) {
-                    Ok(why) => why.map(|why| Ok((folder, why))),
+                let shared = |folder: String| match shared_disk::sharing_reason(
+                    Path::new(NODE_ROOT),
+                    &folder,
+                ) {
+                    Ok(cause) => cause.map(|cause| Ok((folder, cause))),
                     Err(cause) => Some(Err(OrderError::InspectFolder { folder, cause })),
                 };
                 folders.into_iter().filter_map(shared).collect::<Result<_, _>>().map(Done::Grounds)
             }
-            Order::Load { load, own } => {
-                let lapses = self.load(load, own).await?;
+            Order::Load { load, own: original } => {
+                let lapses = self.load(load, original).await?;
                 Ok(Done::Held { lapses, rooms: BTreeMap::new() })
             }
             Order::Disk(disk) => {
-                self.filler.hold(&disk)?;
+                self.filler.set(&disk)?;
                 let rooms = self.filler.measure(&disk.full.keys().cloned().collect())?;
                 Ok(Done::Held { lapses: self.filler.lapses(), rooms })
             }
             Order::Clock(skew) => {
-                let lapses = self.time.lapses();
-                self.time.hold(skew).await?;
+                let lapses = self.clock.lapses();
+                self.clock.set(skew).await?;
                 Ok(Done::Held { lapses, rooms: BTreeMap::new() })
             }
             Order::Halt(halted) => {
@@ -148,8 +151,8 @@ impl Node {
                 Ok(Done::Held { lapses, rooms: BTreeMap::new() })
             }
             Order::Crash => {
-                self.grip = None; // only one thread can trace a process
-                seize::kill(FIRST)?;
+                self.stopped = None; // only one thread can trace a process
+                tracer::kill(FIRST_PID)?;
                 Ok(Done::Beaten)
             }
             Order::Measure { folders } => self.measure(&folders).await.map(Done::Measured),
@@ -158,40 +161,43 @@ impl Node {
 
     fn halt(&mut self, halted: bool) -> Result<Vec<String>, OrderError> {
         if !halted {
-            self.grip = None;
-        } else if self.grip.is_none() {
-            self.grip = Some(Grip::of(seize::is_of_others)?);
+            self.stopped = None;
+        } else if self.stopped.is_none() {
+            self.stopped = Some(StoppedProcesses::stop(tracer::is_foreign)?);
         }
         Ok(vec![])
     }
 
     /// Returns the node's original limits, updated with changes that other programs made.
-    fn updated_original(&mut self, group: &Cgroup, mut had: Limits) -> Limits {
-        let now = group.limits();
+    fn updated_original(&mut self, group: &Cgroup, mut original: Limits) -> Limits {
+        let current = group.limits();
         let changed = self.set.iter().filter_map(|(file, set)| {
-            now.get(file).filter(|now| *now != set).map(|now| (file.clone(), now.clone()))
+            current
+                .get(file)
+                .filter(|current| *current != set)
+                .map(|current| (file.clone(), current.clone()))
         });
         let changed: Limits = changed.collect();
         self.set.extend(changed.clone());
         self.changed.extend(changed);
-        had.extend(self.changed.clone());
-        had
+        original.extend(self.changed.clone());
+        original
     }
 
-    async fn load(&mut self, load: Resources, own: Limits) -> Result<Vec<String>, OrderError> {
-        let group = seen_group()?;
-        let own = match &group {
-            Some(group) => self.updated_original(group, own),
-            None => own,
+    async fn load(&mut self, load: Resources, original: Limits) -> Result<Vec<String>, OrderError> {
+        let group = mounted_group()?;
+        let original = match &group {
+            Some(group) => self.updated_original(group, original),
+            None => original,
         };
         let mut lapses = vec![];
         lapses.extend(self.stress.as_mut().and_then(Stress::early_exit).map(|e| e.to_string()));
         let stress = |load: &Resources| (load.cpu_workers, load.cpu_share, load.memory);
         let same = stress(&self.load) == stress(&load) && lapses.is_empty();
         // Store the load before applying it: if it fails halfway, it must still be measured and restored.
-        (self.own, self.load) = (Some(own.clone()), load.clone());
+        (self.original, self.load) = (Some(original.clone()), load.clone());
         let limits = match &group {
-            Some(group) => Some(group.limited(&own, &load)?),
+            Some(group) => Some(group.limits_under(&original, &load)?),
             None if load.has_limits() => {
                 return Err(OrderError::LimitsNotVisible);
             }
@@ -201,11 +207,11 @@ impl Node {
             old.stop().await;
         }
         if let (Some(group), Some(limits)) = (&group, &limits) {
-            let done = group.set(limits);
+            let result = group.set(limits);
             self.set = group.limits(); // the limits as the kernel reports them
-            done?;
+            result?;
         }
-        if self.stress.is_none() && is_stress(&load) {
+        if self.stress.is_none() && needs_stress_process(&load) {
             self.stress = Some(Stress::start(&load, group.as_ref()).await?);
         }
         Ok(lapses)
@@ -213,15 +219,15 @@ impl Node {
 
     async fn measure(&mut self, folders: &BTreeSet<String>) -> Result<Measured, OrderError> {
         let rooms = self.filler.measure(folders)?;
-        let clocks = self.time.measure().await?;
-        let standstill = self.grip.as_ref().map(Grip::measure);
+        let clocks = self.clock.measure().await?;
+        let standstill = self.stopped.as_ref().map(StoppedProcesses::measure);
         let mut measured = Measured { rooms, clocks, standstill, ..Measured::default() };
-        if let (Some(own), Some(group)) = (&self.own, seen_group()?) {
-            measured.asked = Some(group.limited(own, &self.load)?);
+        if let (Some(original), Some(group)) = (&self.original, mounted_group()?) {
+            measured.asked = Some(group.limits_under(original, &self.load)?);
             measured.limits = Some(group.limits());
             if let Some(limit) = self.load.read_limit {
                 measured.reads =
-                    Some(reading::measure(&group, limit).await.map_err(|e| e.to_string()));
+                    Some(read_rate::measure(&group, limit).await.map_err(|e| e.to_string()));
             }
         }
         if let Some(stress) = &mut self.stress {
@@ -233,19 +239,19 @@ impl Node {
         Ok(measured)
     }
 
-    async fn give_back(&mut self) {
+    async fn restore(&mut self) {
         // The skew would expire by itself, but that would leave the stub in the processes.
-        let _ = self.time.hold(ClockSkew::NONE).await;
-        if let (Some(own), Ok(group)) = (self.own.take(), group()) {
+        let _ = self.clock.set(ClockSkew::NONE).await;
+        if let (Some(original), Ok(group)) = (self.original.take(), group()) {
             // Errors are ignored: the journal also contains the limits.
-            let _ = group.give_back(&own, &self.set);
+            let _ = group.restore(&original, &self.set);
         }
     }
 }
 
 /// Returns the control groups if they are mounted. Without them, the load runs in the agent's own groups, which it
 /// shares with the node's pod.
-fn seen_group() -> Result<Option<Cgroup>, CgroupError> {
+fn mounted_group() -> Result<Option<Cgroup>, CgroupError> {
     if Path::new(CGROUPS).is_dir() { group().map(Some) } else { Ok(None) }
 }
 
@@ -253,27 +259,27 @@ fn seen_group() -> Result<Option<Cgroup>, CgroupError> {
 fn group() -> Result<Cgroup, CgroupError> {
     let memberships =
         std::fs::read_to_string("/proc/1/cgroup").map_err(CgroupError::ReadMemberships)?;
-    Cgroup::of(&memberships, Path::new(CGROUPS), Path::new("/sys/block"))
+    Cgroup::find(&memberships, Path::new(CGROUPS), Path::new("/sys/block"))
 }
 
-/// Restores a node's original limits, from a separate process without a runner. Checks repeatedly for `patience`,
+/// Restores a node's original limits, from a separate process without a runner. Checks repeatedly for `duration`,
 /// because an agent may still apply its last order. `set` contains the limits that the run set, if known: files with
 /// other values are left unchanged. Returns these files.
 pub fn restore_limits(
-    own: &Limits,
+    original: &Limits,
     set: Option<&Limits>,
-    patience: Duration,
+    duration: Duration,
 ) -> Result<Vec<String>, CgroupError> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     loop {
         let group = group()?;
         let kept = match set {
-            Some(set) => group.give_back(own, set)?,
-            None => group.set(own).map(|()| vec![])?,
+            Some(set) => group.restore(original, set)?,
+            None => group.set(original).map(|()| vec![])?,
         };
-        if began.elapsed() >= patience {
+        if started_at.elapsed() >= duration {
             return Ok(kept);
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(RECHECK_INTERVAL);
     }
 }

@@ -18,7 +18,7 @@ use firedrill_check::quantity::Ratio;
 use firedrill_core::condition::Resources;
 
 /// Timeout for the stress process to allocate its memory.
-const HOLDING: Duration = Duration::from_secs(60);
+const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Duration of a CPU usage measurement.
 const SAMPLE: Duration = Duration::from_millis(300);
 /// Period of a thread that computes for only a share of the time.
@@ -39,7 +39,7 @@ pub(super) struct Stress {
 }
 
 /// Returns true if a load requires a stress process.
-pub(super) fn is_stress(load: &Resources) -> bool {
+pub(super) fn needs_stress_process(load: &Resources) -> bool {
     load.cpu_workers > 0 || load.memory.is_some()
 }
 
@@ -50,28 +50,28 @@ impl Stress {
         load: &Resources,
         group: Option<&Cgroup>,
     ) -> Result<Stress, StressError> {
-        let own = std::env::current_exe().map_err(StressError::FindBinary)?;
-        let mut command = Command::new(own);
+        let executable = std::env::current_exe().map_err(StressError::FindBinary)?;
+        let mut command = Command::new(executable);
         command.arg("agent-stress").arg(load.cpu_workers.to_string());
         command.arg(load.cpu_share.fraction().to_string());
         command.arg(load.memory.map_or(0, |memory| memory.count()).to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().map_err(StressError::Spawn)?;
         let pid = child.id().ok_or(StressError::ExitedImmediately)?;
-        group.map_or(Ok(()), |group| group.take_in(pid))?;
+        group.map_or(Ok(()), |group| group.add_process(pid))?;
         let (Some(input), Some(output)) = (child.stdin.as_mut(), child.stdout.take()) else {
             return Err(StressError::NoPipes);
         };
         input.write_all(b"go\n").await.map_err(StressError::Lost)?;
         let mut line = String::new();
         let mut output = BufReader::new(output);
-        let said = timeout(HOLDING, output.read_line(&mut line)).await;
-        match said {
+        let result = timeout(ALLOCATION_TIMEOUT, output.read_line(&mut line)).await;
+        match result {
             Ok(Ok(_)) if line.trim() == READY => Ok(Stress { child, pid, load: load.clone() }),
             Ok(_) => {
                 Err(child.wait().await.map_or_else(StressError::Lost, StressError::OutOfMemory))
             }
-            Err(_) => Err(StressError::Timeout(HOLDING)),
+            Err(_) => Err(StressError::Timeout(ALLOCATION_TIMEOUT)),
         }
     }
 
@@ -85,11 +85,11 @@ impl Stress {
         let cpus = match self.load.cpu_workers {
             0 => None,
             _ => {
-                let (began, before) = (Instant::now(), ticks(self.pid));
+                let (started_at, before) = (Instant::now(), ticks(self.pid));
                 sleep(SAMPLE).await;
-                let (took, after) = (began.elapsed(), ticks(self.pid));
+                let (elapsed, after) = (started_at.elapsed(), ticks(self.pid));
                 let used = after.zip(before).map(|(a, b)| a.saturating_sub(b) as f64 / TICKS);
-                Some(used.unwrap_or_default() / took.as_secs_f64())
+                Some(used.unwrap_or_default() / elapsed.as_secs_f64())
             }
         };
         (cpus, self.load.memory.map(|_| resident(self.pid).unwrap_or_default()))
@@ -145,13 +145,13 @@ pub fn run_stress(workers: u32, share: f64, memory: usize) -> std::io::Result<()
 
 fn compute(share: f64) {
     loop {
-        let began = Instant::now();
+        let started_at = Instant::now();
         let busy = PERIOD.mul_f64(share);
-        while began.elapsed() < busy {
+        while started_at.elapsed() < busy {
             std::hint::spin_loop();
         }
         if share < 1.0 {
-            std::thread::sleep(PERIOD.saturating_sub(began.elapsed()));
+            std::thread::sleep(PERIOD.saturating_sub(started_at.elapsed()));
         }
     }
 }

@@ -52,13 +52,13 @@ fn find_program(program: &str) -> Result<(), LaunchError> {
 pub fn guard(args: Vec<OsString>) -> io::Error {
     match prepare() {
         Ok(()) => (),
-        Err(why) => return why,
+        Err(cause) => return cause,
     }
     let Some((program, rest)) = args.split_first() else {
         return io::Error::new(io::ErrorKind::InvalidInput, "no command to run");
     };
-    let why = Command::new(program).args(rest).env_remove(RUNNER).exec();
-    io::Error::new(why.kind(), format!("cannot run `{}`: {why}", program.to_string_lossy()))
+    let cause = Command::new(program).args(rest).env_remove(RUNNER).exec();
+    io::Error::new(cause.kind(), format!("cannot run `{}`: {cause}", program.to_string_lossy()))
 }
 
 fn prepare() -> io::Result<()> {

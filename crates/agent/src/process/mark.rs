@@ -35,7 +35,7 @@ impl Mark {
     }
 
     /// Reads the mark of a process; `None` if it has no such limit, or no longer exists.
-    pub fn of(pid: Pid) -> Option<Mark> {
+    pub fn read(pid: Pid) -> Option<Mark> {
         Mark::parse(&fs::read_to_string(format!("/proc/{}/limits", pid.as_raw_nonzero())).ok()?)
     }
 
@@ -47,12 +47,12 @@ impl Mark {
     }
 
     /// Returns true if this is the mark of a process of this run.
-    pub fn is_of_run(self, run: &str) -> bool {
+    pub fn matches_run(self, run: &str) -> bool {
         self.bits().is_some_and(|bits| Mark::new(run, "", bits).run == self.run)
     }
 
     /// Returns true if this is the mark of a process of this run and node.
-    pub fn is_of(self, run: &str, node: &str) -> bool {
+    pub fn matches(self, run: &str, node: &str) -> bool {
         self.bits().is_some_and(|bits| Mark::new(run, node, bits) == self)
     }
 }
@@ -63,7 +63,7 @@ pub(super) fn set(run: &str, node: &str) -> io::Result<()> {
     // A drill inside another drill's process cannot raise the limit, so its mark has fewer bits.
     let bits = match limit.map(|limit| Mark { node: 0, run: limit }) {
         None => BITS_MAX,
-        Some(own) if own.is_of_run(run) => own.bits().unwrap_or(BITS_MAX),
+        Some(current) if current.matches_run(run) => current.bits().unwrap_or(BITS_MAX),
         Some(other) => other.run.checked_ilog2().unwrap_or(0).saturating_sub(1).min(BITS_MAX),
     };
     if bits < BITS_MIN {
@@ -89,10 +89,12 @@ mod tests {
         for bits in [BITS_MIN, BITS_MAX] {
             let mark = Mark::new("r1", "n1", bits);
             assert!(mark.node <= mark.run, "the kernel refuses a soft limit above the hard one");
-            assert!(mark.is_of_run("r1") && mark.is_of("r1", "n1") && !mark.is_of("r1", "n2"));
-            assert!(!mark.is_of_run("r2") && !mark.is_of("r2", "n1"));
+            assert!(
+                mark.matches_run("r1") && mark.matches("r1", "n1") && !mark.matches("r1", "n2")
+            );
+            assert!(!mark.matches_run("r2") && !mark.matches("r2", "n1"));
         }
-        assert!(!Mark { node: 0, run: 0 }.is_of_run("r1"));
+        assert!(!Mark { node: 0, run: 0 }.matches_run("r1"));
     }
 
     #[test]

@@ -6,16 +6,20 @@
 //! their session, parent or environment changes. The runner and its watchdog carry no mark.
 //!
 //! The targets decide when to start and kill processes. Containers are handled elsewhere.
+//!
+//! Two mechanisms end the processes if the runner dies. The kernel kills those that a guard started, with their
+//! parent-death signal. The watchdog finds their descendants by the mark, which a process cannot remove without
+//! privileges.
 
-mod census;
 mod guard;
-mod life;
 mod mark;
+mod roster;
+mod signals;
 mod spawner;
 
-pub use census::{Member, Roster, Stat, marked, reap, stat};
 pub use guard::{guard, guarded};
-pub use life::{kill, pause, resume, stop, stopped_threads};
+pub use roster::{Member, Roster, Stat, marked, reap, stat};
+pub use signals::{kill, pause, resume, stop, stopped_threads};
 pub use spawner::{Launch, Process, ProcessExit, Spawner};
 
 /// The environment variable with the run ID.

@@ -134,29 +134,29 @@ fn spawn(launch: &Launch) -> Result<Process, AgentError> {
     let log = files::options().create(true).append(true).open(&launch.log);
     let log =
         log.map_err(|cause| failed(LaunchError::OpenLog { path: launch.log.clone(), cause }))?;
-    let both = log.try_clone().map_err(|e| failed(LaunchError::DuplicateLog(e)))?;
+    let error_log = log.try_clone().map_err(|e| failed(LaunchError::DuplicateLog(e)))?;
     let child = command
         .envs(&launch.env)
         .env(RUN, &launch.run)
         .env(NODE, launch.node.as_str())
         .stdin(Stdio::null())
         .stdout(log)
-        .stderr(both)
+        .stderr(error_log)
         .spawn()
         .map_err(|cause| failed(LaunchError::Guard { path: launch.guard.clone(), cause }))?;
-    watch_over(child, &launch.node).map_err(|e| failed(LaunchError::WaitThread(e)))
+    reap_in_background(child, &launch.node).map_err(|e| failed(LaunchError::WaitThread(e)))
 }
 
 /// Starts a thread that waits for the process. The process is thus reaped as soon as it ends, without polling and on
 /// any runtime.
-fn watch_over(mut child: Child, node: &NodeId) -> io::Result<Process> {
+fn reap_in_background(mut child: Child, node: &NodeId) -> io::Result<Process> {
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
     let pid = pid.ok_or_else(|| io::Error::other("its process ID is out of range"))?;
     let started = stat(pid).map_or(0, |s| s.started);
-    let (told, exit) = watch::channel(None);
+    let (sender, exit) = watch::channel(None);
     let wait = move || {
         let unknown = |e| ProcessExit::Unknown(Some(Arc::new(e)));
-        told.send_replace(Some(child.wait().map_or_else(unknown, ProcessExit::Status)));
+        sender.send_replace(Some(child.wait().map_or_else(unknown, ProcessExit::Status)));
     };
     thread::Builder::new().name(format!("wait {node}")).stack_size(128 << 10).spawn(wait)?;
     Ok(Process { pid, started, exit })

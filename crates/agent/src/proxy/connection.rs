@@ -6,32 +6,32 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
-use super::pump::{Ended, pump};
-use super::switchboard::Wire;
+use super::pump::{StreamEnd, pump};
+use super::switchboard::LiveLink;
 use firedrill_core::condition::{Delivery, Link};
 
 /// The live links of a connection, from the client's point of view.
 #[derive(Debug, Clone)]
 pub(super) struct Path {
     /// From the client to the node.
-    pub there: Wire,
+    pub forward: LiveLink,
     /// From the node to the client.
-    pub back: Wire,
+    pub backward: LiveLink,
 }
 
 impl Path {
     fn links(&mut self) -> (Link, Link) {
-        (*self.there.link.borrow_and_update(), *self.back.link.borrow_and_update())
+        (*self.forward.link.borrow_and_update(), *self.backward.link.borrow_and_update())
     }
     fn resets(&mut self) -> bool {
-        let (there, back) = self.links();
-        there.delivery == Delivery::Reset || back.delivery == Delivery::Reset
+        let (forward, backward) = self.links();
+        forward.delivery == Delivery::Reset || backward.delivery == Delivery::Reset
     }
     /// Waits until either link changes. Returns false if there will be no more changes.
     async fn changed(&mut self) -> bool {
         tokio::select! {
-            changed = self.there.link.changed() => changed.is_ok(),
-            changed = self.back.link.changed() => changed.is_ok(),
+            changed = self.forward.link.changed() => changed.is_ok(),
+            changed = self.backward.link.changed() => changed.is_ok(),
         }
     }
     /// Returns when the connection must be reset.
@@ -50,7 +50,7 @@ pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, g
     // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only
     // slower.
     let _ = dialer.set_nodelay(true);
-    if gated && !gate(&dialer, path.clone()).await {
+    if gated && !await_handshake(&dialer, path.clone()).await {
         return reset(&[&dialer]);
     }
     let mut node = tokio::select! {
@@ -58,18 +58,18 @@ pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, g
             Ok(node) => node,
             Err(_) => {
                 // The refusal must also travel back over the link.
-                gate(&dialer, path).await;
+                await_handshake(&dialer, path).await;
                 return reset(&[&dialer]);
             }
         },
         () = path.clone().reset() => return reset(&[&dialer]),
     };
     let _ = node.set_nodelay(true);
-    let (there, back) = (path.there.clone(), path.back.clone());
+    let (forward, backward) = (path.forward.clone(), path.backward.clone());
     let clean = tokio::select! {
         biased;
         () = path.reset() => false,
-        clean = both(&mut dialer, &mut node, there, back) => clean,
+        clean = copy_both_ways(&mut dialer, &mut node, forward, backward) => clean,
     };
     if !clean {
         reset(&[&dialer, &node]);
@@ -77,40 +77,45 @@ pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, g
 }
 
 /// Copies data in both directions. Returns true if both were closed in an orderly way.
-async fn both(dialer: &mut TcpStream, node: &mut TcpStream, there: Wire, back: Wire) -> bool {
+async fn copy_both_ways(
+    dialer: &mut TcpStream,
+    node: &mut TcpStream,
+    forward: LiveLink,
+    backward: LiveLink,
+) -> bool {
     let ((from_dialer, to_dialer), (from_node, to_node)) = (dialer.split(), node.split());
     // Pin the futures in place: moving them would double their memory, and there may be thousands of connections.
-    let mut there = pin!(pump(from_dialer, to_node, there));
-    let mut back = pin!(pump(from_node, to_dialer, back));
+    let mut forward = pin!(pump(from_dialer, to_node, forward));
+    let mut backward = pin!(pump(from_node, to_dialer, backward));
     let (first, mut rest) = tokio::select! {
-        ended = &mut there => (ended, back),
-        ended = &mut back => (ended, there),
+        end = &mut forward => (end, backward),
+        end = &mut backward => (end, forward),
     };
     match first {
-        Ended::Reset => false,
+        StreamEnd::Reset => false,
         // The side that refuses data may have sent some before: deliver it, and its end of stream.
-        Ended::Refused => {
+        StreamEnd::Refused => {
             rest.as_mut().await;
             false
         }
-        Ended::Closed => rest.as_mut().await == Ended::Closed,
+        StreamEnd::Closed => rest.as_mut().await == StreamEnd::Closed,
     }
 }
 
 /// Waits as long as a TCP handshake would take: until both directions pass, plus one round trip of latency. Returns
 /// false if the connection must be reset, either by a link or because the client gave up.
-async fn gate(dialer: &TcpStream, mut path: Path) -> bool {
+async fn await_handshake(dialer: &TcpStream, mut path: Path) -> bool {
     loop {
-        let (there, back) = path.links();
-        if there == Link::default() && back == Link::default() {
+        let (forward, backward) = path.links();
+        if forward == Link::default() && backward == Link::default() {
             return true;
         }
-        let deliveries = [there.delivery, back.delivery];
+        let deliveries = [forward.delivery, backward.delivery];
         if deliveries.contains(&Delivery::Reset) {
             return false;
         }
         let passes = deliveries == [Delivery::Pass; 2];
-        let round_trip = there.latency.0.saturating_add(back.latency.0);
+        let round_trip = forward.latency.0.saturating_add(backward.latency.0);
         tokio::select! {
             () = tokio::time::sleep(round_trip), if passes => return true,
             changed = path.changed() => if !changed { return false },

@@ -14,9 +14,9 @@ use firedrill_check::quantity::Bandwidth;
 use firedrill_core::condition::{Delivery, Link};
 
 /// Maximum number of buffered bytes per direction.
-const MOST_BYTES: usize = 1 << 20;
+const BYTES_MAX: usize = 1 << 20;
 /// Maximum number of buffered chunks, which bounds the overhead of small ones.
-const MOST_CHUNKS: usize = 16_384;
+const CHUNKS_MAX: usize = 16_384;
 /// Capacity of the token bucket, as time at full bandwidth.
 const BURST: Duration = Duration::from_millis(20);
 /// Minimum amount to send at once under a bandwidth limit, as time at full bandwidth. Limits the number of timers.
@@ -26,8 +26,8 @@ const QUANTUM: Duration = Duration::from_millis(2);
 struct Chunk {
     bytes: Vec<u8>,
     /// Number of bytes already sent.
-    left: usize,
-    came: Instant,
+    sent: usize,
+    received_at: Instant,
     /// Position in the jitter range, from -1 to 1.
     jitter: f64,
 }
@@ -80,25 +80,25 @@ impl DelayLine {
 
     /// Returns true if the line accepts more data.
     pub(super) fn has_room(&self) -> bool {
-        self.end.is_none() && self.bytes < MOST_BYTES && self.chunks.len() < MOST_CHUNKS
+        self.end.is_none() && self.bytes < BYTES_MAX && self.chunks.len() < CHUNKS_MAX
     }
 
     /// Adds data. `jitter` must be drawn uniformly from -1 to 1.
-    pub(super) fn push(&mut self, bytes: &[u8], came: Instant, jitter: f64) {
+    pub(super) fn push(&mut self, bytes: &[u8], received_at: Instant, jitter: f64) {
         if !bytes.is_empty() {
             self.bytes += bytes.len();
-            self.chunks.push_back(Chunk { bytes: bytes.to_vec(), left: 0, came, jitter });
+            self.chunks.push_back(Chunk { bytes: bytes.to_vec(), sent: 0, received_at, jitter });
         }
     }
 
     /// Adds the end of the stream.
-    pub(super) fn push_end(&mut self, came: Instant) {
-        self.end = Some(came);
+    pub(super) fn push_end(&mut self, received_at: Instant) {
+        self.end = Some(received_at);
     }
 
     /// Returns the bytes at the head. [`DelayLine::next`] says how many of them can be sent.
     pub(super) fn head(&self) -> &[u8] {
-        self.chunks.front().map_or(&[], |c| c.bytes.get(c.left..).unwrap_or_default())
+        self.chunks.front().map_or(&[], |c| c.bytes.get(c.sent..).unwrap_or_default())
     }
 
     /// Removes bytes that were sent.
@@ -108,8 +108,8 @@ impl DelayLine {
             self.bucket.lock().tokens -= count as f64;
         }
         if let Some(chunk) = self.chunks.front_mut() {
-            chunk.left += count;
-            if chunk.left >= chunk.bytes.len() {
+            chunk.sent += count;
+            if chunk.sent >= chunk.bytes.len() {
                 self.chunks.pop_front();
             }
         }
@@ -127,7 +127,7 @@ impl DelayLine {
             return Next::Nothing;
         }
         let due = match (self.chunks.front(), self.end) {
-            (Some(head), _) => self.due(head.came, head.jitter),
+            (Some(head), _) => self.due(head.received_at, head.jitter),
             (None, Some(end)) => self.due(end, 0.0),
             (None, None) => return Next::Nothing,
         };
@@ -135,21 +135,21 @@ impl DelayLine {
             _ if due > now => Next::At(due),
             None => Next::End,
             Some(head) => {
-                let wanted = head.bytes.len() - head.left;
-                let Some(bandwidth) = self.link.bandwidth else { return Next::Bytes(wanted) };
+                let pending = head.bytes.len() - head.sent;
+                let Some(bandwidth) = self.link.bandwidth else { return Next::Bytes(pending) };
                 let mut bucket = self.bucket.lock();
-                bucket.allow(wanted, bandwidth, now)
+                bucket.allow(pending, bandwidth, now)
             }
         }
     }
 
-    fn due(&self, came: Instant, jitter: f64) -> Instant {
+    fn due(&self, received_at: Instant, jitter: f64) -> Instant {
         let spread = self.link.jitter.0.mul_f64(jitter.abs());
         let latency = match jitter < 0.0 {
             true => self.link.latency.0.saturating_sub(spread),
             false => self.link.latency.0.saturating_add(spread),
         };
-        came.max(self.passed) + latency
+        received_at.max(self.passed) + latency
     }
 }
 
@@ -171,7 +171,7 @@ pub(super) fn burst(bandwidth: Bandwidth) -> f64 {
 }
 
 impl Bucket {
-    fn allow(&mut self, wanted: usize, bandwidth: Bandwidth, now: Instant) -> Next {
+    fn allow(&mut self, pending: usize, bandwidth: Bandwidth, now: Instant) -> Next {
         self.tokens = match self.filled {
             Some((filled, same)) if same == bandwidth => {
                 let gained = bytes_in(bandwidth, now.saturating_duration_since(filled));
@@ -180,9 +180,9 @@ impl Bucket {
             _ => burst(bandwidth),
         };
         self.filled = Some((now, bandwidth));
-        let least = bytes_in(bandwidth, QUANTUM).max(1.0).min(wanted as f64);
+        let least = bytes_in(bandwidth, QUANTUM).max(1.0).min(pending as f64);
         if self.tokens >= least {
-            return Next::Bytes(wanted.min(self.tokens as usize));
+            return Next::Bytes(pending.min(self.tokens as usize));
         }
         let rate = bandwidth.bits_per_second() as f64 / 8.0;
         // Round up, or the timer would fire before the token is available.
@@ -196,10 +196,10 @@ mod tests {
     use super::*;
     use firedrill_check::quantity::Span;
 
-    fn late(ms: u64) -> Link {
+    fn delayed(ms: u64) -> Link {
         Link { latency: Span::millis(ms), ..Link::default() }
     }
-    fn over(link: Link, now: Instant) -> DelayLine {
+    fn delay_line(link: Link, now: Instant) -> DelayLine {
         DelayLine::new(link, Arc::default(), now)
     }
     fn ms(n: u64) -> Duration {
@@ -209,7 +209,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn data_waits_for_latency_and_leaves_at_once_after_heal() {
         let start = Instant::now();
-        let mut line = over(late(100), start);
+        let mut line = delay_line(delayed(100), start);
         line.push(b"abc", start, 0.0);
         assert_eq!(line.next(start + ms(99)), Next::At(start + ms(100)));
         assert_eq!(line.next(start + ms(100)), Next::Bytes(3));
@@ -220,11 +220,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn cut_holds_data_and_end_until_heal_then_latency_applies() {
         let start = Instant::now();
-        let mut line = over(Link::CUT, start);
+        let mut line = delay_line(Link::CUT, start);
         line.push(b"abc", start, 0.0);
         line.push_end(start);
         assert_eq!(line.next(start + ms(9_999)), Next::Nothing);
-        line.set(late(50), start + ms(10_000));
+        line.set(delayed(50), start + ms(10_000));
         assert_eq!(line.next(start + ms(10_000)), Next::At(start + ms(10_050)));
         assert_eq!(line.next(start + ms(10_050)), Next::Bytes(3));
         line.pop(3);
@@ -234,8 +234,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn jitter_keeps_byte_order() {
         let start = Instant::now();
-        let link = Link { jitter: Span::millis(80), ..late(100) };
-        let mut line = over(link, start);
+        let link = Link { jitter: Span::millis(80), ..delayed(100) };
+        let mut line = delay_line(link, start);
         line.push(b"a", start, 1.0);
         line.push(b"b", start + ms(1), -1.0);
         assert_eq!(line.next(start + ms(30)), Next::At(start + ms(180)));
@@ -248,7 +248,7 @@ mod tests {
     async fn bandwidth_limit_is_exact() {
         let start = Instant::now();
         let slow = Link { bandwidth: Some(Bandwidth::bits(80_000)), ..Link::default() };
-        let mut line = over(slow, start);
+        let mut line = delay_line(slow, start);
         line.push(&[0; 100_000], start, 0.0);
         let (mut now, mut passed) = (start, 0);
         while now < start + ms(1_000) {
@@ -267,11 +267,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn buffer_is_bounded_in_bytes_and_chunks() {
         let now = Instant::now();
-        let mut line = over(Link::CUT, now);
-        line.push(&vec![0; MOST_BYTES], now, 0.0);
+        let mut line = delay_line(Link::CUT, now);
+        line.push(&vec![0; BYTES_MAX], now, 0.0);
         assert!(!line.has_room());
-        let mut line = over(Link::CUT, now);
-        (0..MOST_CHUNKS).for_each(|_| line.push(b"x", now, 0.0));
+        let mut line = delay_line(Link::CUT, now);
+        (0..CHUNKS_MAX).for_each(|_| line.push(b"x", now, 0.0));
         assert!(!line.has_room());
     }
 }

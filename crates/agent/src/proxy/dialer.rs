@@ -33,7 +33,7 @@ pub struct Dialers {
     roster: Arc<Roster>,
     claims: Mutex<HashMap<SocketAddr, Claim>>,
     /// Recently identified processes: most clients connect repeatedly.
-    seen: Mutex<Vec<Member>>,
+    recent: Mutex<Vec<Member>>,
 }
 
 /// A claim that is valid until this value is dropped.
@@ -53,7 +53,7 @@ impl Drop for Claimed {
 impl Dialers {
     /// Creates the lookup for the processes of this roster.
     pub fn new(roster: Arc<Roster>) -> Dialers {
-        Dialers { roster, claims: Mutex::default(), seen: Mutex::default() }
+        Dialers { roster, claims: Mutex::default(), recent: Mutex::default() }
     }
 
     /// Assigns the connections from this socket to the peer in `claim`.
@@ -68,7 +68,7 @@ impl Dialers {
 
     /// Returns the peer that holds the socket `dialer`, which is connected to `front`. Blocks for less than a
     /// millisecond if the process connected before, and for a few milliseconds if all processes must be searched.
-    pub fn who(&self, dialer: SocketAddr, front: SocketAddr) -> Peer {
+    pub(super) fn identify(&self, dialer: SocketAddr, front: SocketAddr) -> Peer {
         match inode(dialer, front).and_then(|inode| self.holder(inode)) {
             Some(member) => Peer::Node(member.node),
             None => Peer::Clients,
@@ -77,15 +77,15 @@ impl Dialers {
 
     fn holder(&self, inode: u64) -> Option<Member> {
         let link = format!("socket:[{inode}]");
-        let seen = self.seen.lock().clone();
+        let recent = self.recent.lock().clone();
         let same = |m: &Member| stat(m.pid).is_some_and(|s| s.started == m.started);
-        if let Some(member) = seen.iter().find(|m| has_open(m.pid, &link) && same(m)) {
+        if let Some(member) = recent.iter().find(|m| has_open(m.pid, &link) && same(m)) {
             return Some(member.clone());
         }
         let members = self.roster.members();
-        let mut fresh = members.iter().filter(|m| !seen.contains(m));
+        let mut fresh = members.iter().filter(|m| !recent.contains(m));
         let holder = fresh.find(|m| has_open(m.pid, &link)).cloned();
-        *self.seen.lock() = members;
+        *self.recent.lock() = members;
         holder
     }
 }

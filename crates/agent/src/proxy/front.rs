@@ -24,11 +24,11 @@ const BACKLOG: u32 = 4096;
 
 /// The destination of a front.
 #[derive(Debug, Clone, Copy)]
-pub struct Backend {
+struct Backend {
     /// Address of the node.
-    pub address: SocketAddr,
+    address: SocketAddr,
     /// Whether a new connection waits until a TCP handshake could complete over the link.
-    pub gated: bool,
+    gated: bool,
 }
 
 /// A front.
@@ -82,7 +82,7 @@ impl Fronts {
     /// Serves a front until [`Fronts::close`].
     pub fn serve(&self, listening: Listening) {
         let Listening { listener, front } = listening;
-        let serving = Serving {
+        let context = FrontContext {
             front: Arc::new(front),
             board: self.board.clone(),
             dialers: self.dialers.clone(),
@@ -92,13 +92,13 @@ impl Fronts {
             loop {
                 match listener.accept().await {
                     Ok((dialer, from)) => {
-                        let connection = serving.clone().connection(dialer, from);
+                        let connection = context.clone().connection(dialer, from);
                         tasks.spawn(open.clone().run_until_cancelled_owned(connection));
                     }
                     Err(e) => {
                         // For example, if the process is out of file descriptors. Waiting connections are accepted
                         // once some are free.
-                        tracing::warn!(front = %serving.front.address, "cannot accept: {e}");
+                        tracing::warn!(front = %context.front.address, "cannot accept: {e}");
                         tokio::time::sleep(Duration::from_millis(10)).await;
                     }
                 }
@@ -124,23 +124,25 @@ pub struct Listening {
 }
 
 #[derive(Debug, Clone)]
-struct Serving {
+struct FrontContext {
     front: Arc<Front>,
     board: Arc<Switchboard>,
     dialers: Arc<Dialers>,
 }
 
-impl Serving {
+impl FrontContext {
     async fn connection(self, stream: TcpStream, from: SocketAddr) {
-        let (peer, backend) = self.who(from).await;
+        let (peer, backend) = self.identify(from).await;
         let node = Peer::Node(self.front.node.clone());
-        let path =
-            Path { there: self.board.wire(&peer, &node), back: self.board.wire(&node, &peer) };
+        let path = Path {
+            forward: self.board.live_link(&peer, &node),
+            backward: self.board.live_link(&node, &peer),
+        };
         tracing::debug!(%peer, %node, front = %self.front.address, "connection");
         serve(stream, backend.address, path, backend.gated).await;
     }
 
-    async fn who(&self, from: SocketAddr) -> (Peer, Backend) {
+    async fn identify(&self, from: SocketAddr) -> (Peer, Backend) {
         if let Some(claim) = self.dialers.claimed(from) {
             let backend = Backend { address: claim.backend, gated: false };
             return (claim.peer, backend);
@@ -150,7 +152,7 @@ impl Serving {
             return (Peer::Clients, backend);
         }
         let (dialers, front) = (self.dialers.clone(), self.front.address);
-        let who = tokio::task::spawn_blocking(move || dialers.who(from, front)).await;
-        (who.unwrap_or(Peer::Clients), backend)
+        let peer = tokio::task::spawn_blocking(move || dialers.identify(from, front)).await;
+        (peer.unwrap_or(Peer::Clients), backend)
     }
 }

@@ -17,6 +17,16 @@
 //! - Timers are those of tokio: a delay is up to one millisecond longer than configured, never shorter.
 //!
 //! Not supported: UDP, and the loss, duplication and corruption of packets, which do not exist in a byte stream.
+//!
+//! # Why the proxy identifies the client
+//!
+//! Proxies need no privileges. Each port of a node has two fronts: one for peers and one for clients. All peers use the
+//! same address, because systems such as etcd have one member list. The front therefore finds the calling node in the
+//! kernel's socket tables, by the process that owns the connection's inode (`dialer`).
+//!
+//! Rejected alternatives:
+//! - One listener for each pair of nodes breaks shared member lists.
+//! - Network namespaces need privileges.
 
 mod connection;
 mod delay;
@@ -27,5 +37,5 @@ mod socket;
 mod switchboard;
 
 pub use dialer::{Claim, Claimed, Dialers};
-pub use front::{Backend, Front, Fronts, Listening};
+pub use front::{Front, Fronts, Listening};
 pub use switchboard::Switchboard;

@@ -7,11 +7,11 @@ use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep_until};
 
 use super::delay::{DelayLine, Next};
-use super::switchboard::Wire;
+use super::switchboard::LiveLink;
 
 /// How a direction ended. The receiver learns of it only when the link passes data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ended {
+pub(super) enum StreamEnd {
     /// The sender closed its side, and the receiver was notified.
     Closed,
     /// The sender reset the connection or died; the caller must now notify the receiver.
@@ -22,28 +22,32 @@ pub(super) enum Ended {
 
 /// Read buffer sizes in bytes. The buffer starts small, because most connections carry little data and there may be
 /// thousands. It grows whenever a read fills it.
-const AT_ONCE_FIRST: usize = 2 << 10;
-const AT_ONCE_MAX: usize = 64 << 10;
+const BUFFER_INITIAL: usize = 2 << 10;
+const BUFFER_MAX: usize = 64 << 10;
 
 /// Copies data until the stream ends. Cancel-safe in that a dropped future leaves both sockets open.
-pub(super) async fn pump(mut from: ReadHalf<'_>, to: WriteHalf<'_>, wire: Wire) -> Ended {
-    let Wire { mut link, bucket } = wire;
+pub(super) async fn pump(
+    mut from: ReadHalf<'_>,
+    to: WriteHalf<'_>,
+    live_link: LiveLink,
+) -> StreamEnd {
+    let LiveLink { mut link, bucket } = live_link;
     let mut pump = Pump {
         line: DelayLine::new(*link.borrow_and_update(), bucket, Instant::now()),
         reset: false,
     };
-    let mut buffer = vec![0; AT_ONCE_FIRST];
+    let mut buffer = vec![0; BUFFER_INITIAL];
     loop {
         let (timer, blocked) = match pump.deliver(&to) {
             Ok(waits) => waits,
-            Err(ended) => return ended,
+            Err(end) => return end,
         };
         tokio::select! {
             biased;
             changed = link.changed() => match changed {
                 Ok(()) => pump.line.set(*link.borrow_and_update(), Instant::now()),
                 // The switchboard was dropped: the run is over.
-                Err(_) => return Ended::Reset,
+                Err(_) => return StreamEnd::Reset,
             },
             _ = to.writable(), if blocked => (),
             () = sleep_until(timer.unwrap_or_else(Instant::now)), if timer.is_some() => (),
@@ -52,10 +56,10 @@ pub(super) async fn pump(mut from: ReadHalf<'_>, to: WriteHalf<'_>, wire: Wire) 
             read = from.read(&mut buffer), if pump.line.has_room() => {
                 let bytes = read.map(|count| buffer.get(..count).unwrap_or_default());
                 let filled = bytes.as_ref().is_ok_and(|bytes| bytes.len() == buffer.len());
-                if let Err(ended) = pump.take(bytes, &to) {
-                    return ended;
+                if let Err(end) = pump.accept_read(bytes, &to) {
+                    return end;
                 }
-                if filled && buffer.len() < AT_ONCE_MAX {
+                if filled && buffer.len() < BUFFER_MAX {
                     buffer.resize(buffer.len() * 2, 0);
                 }
             }
@@ -71,7 +75,11 @@ struct Pump {
 
 impl Pump {
     /// Adds data that was read, and forwards immediately what the link does not delay.
-    fn take(&mut self, read: io::Result<&[u8]>, to: &WriteHalf<'_>) -> Result<(), Ended> {
+    fn accept_read(
+        &mut self,
+        read: io::Result<&[u8]>,
+        to: &WriteHalf<'_>,
+    ) -> Result<(), StreamEnd> {
         let read = match read {
             Ok([]) => {
                 self.line.push_end(Instant::now());
@@ -96,25 +104,25 @@ impl Pump {
     }
 
     /// Writes all data that can leave now. Returns when to check again, and whether the receiver's buffer is full.
-    fn deliver(&mut self, to: &WriteHalf<'_>) -> Result<(Option<Instant>, bool), Ended> {
+    fn deliver(&mut self, to: &WriteHalf<'_>) -> Result<(Option<Instant>, bool), StreamEnd> {
         loop {
             match self.line.next(Instant::now()) {
                 Next::Nothing => return Ok((None, false)),
                 Next::At(at) => return Ok((Some(at), false)),
-                Next::End if self.reset => return Err(Ended::Reset),
+                Next::End if self.reset => return Err(StreamEnd::Reset),
                 Next::End => {
                     // The receiver may already be gone; the other direction reports that.
-                    let _ = shut(to);
-                    return Err(Ended::Closed);
+                    let _ = shut_down(to);
+                    return Err(StreamEnd::Closed);
                 }
                 Next::Bytes(count) => {
                     let head = self.line.head();
                     match write(to, head.get(..count).unwrap_or(head)) {
                         Ok(0) => return Ok((None, true)),
                         Ok(written) => self.line.pop(written),
-                        Err(ended) => {
+                        Err(end) => {
                             self.line.discard();
-                            return Err(ended);
+                            return Err(end);
                         }
                     }
                 }
@@ -124,11 +132,11 @@ impl Pump {
 }
 
 /// Writes as much as fits; returns 0 if the buffer is full.
-fn write(to: &WriteHalf<'_>, bytes: &[u8]) -> Result<usize, Ended> {
+fn write(to: &WriteHalf<'_>, bytes: &[u8]) -> Result<usize, StreamEnd> {
     match to.try_write(bytes) {
         Ok(written) => Ok(written),
         Err(e) if would_block(&e) => Ok(0),
-        Err(_) => Err(Ended::Refused),
+        Err(_) => Err(StreamEnd::Refused),
     }
 }
 
@@ -136,6 +144,6 @@ fn would_block(e: &io::Error) -> bool {
     matches!(e.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted)
 }
 
-fn shut(to: &WriteHalf<'_>) -> rustix::io::Result<()> {
+fn shut_down(to: &WriteHalf<'_>) -> rustix::io::Result<()> {
     rustix::net::shutdown(to.as_ref(), rustix::net::Shutdown::Write)
 }

@@ -15,9 +15,9 @@ use rustix::net::{
 
 /// Returns the inode of the socket at `local` that is connected to `remote`, if a process still holds it.
 pub(super) fn inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
-    match ask(local, remote) {
+    match query_kernel(local, remote) {
         Some(inode) => (inode != 0).then_some(inode),
-        None => look_up(local, remote),
+        None => search_table(local, remote),
     }
 }
 
@@ -31,7 +31,7 @@ const PORTS_AT: usize = 16 + 4;
 const INODE_AT: usize = 16 + 68;
 
 /// Asks the kernel. Returns `None` if it does not support the request, or does not find the socket.
-fn ask(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+fn query_kernel(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     let request = request(local, remote)?;
     let flags = SocketFlags::CLOEXEC;
     let netlink =
@@ -74,12 +74,16 @@ fn read_answer(answer: &[u8], local: SocketAddr, remote: SocketAddr) -> Option<u
     (kind == BY_FAMILY && same).then_some(u64::from(inode))
 }
 
-fn look_up(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+fn search_table(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (local.ip(), remote.ip()) else { return None };
     ["/proc/self/net/tcp", "/proc/self/net/tcp6"].iter().find_map(|table| {
         let text = fs::read_to_string(table).ok()?;
-        let six = table.ends_with('6');
-        find(&text, &in_table(from, local.port(), six), &in_table(to, remote.port(), six))
+        let is_ipv6 = table.ends_with('6');
+        find(
+            &text,
+            &table_address(from, local.port(), is_ipv6),
+            &table_address(to, remote.port(), is_ipv6),
+        )
     })
 }
 
@@ -94,10 +98,10 @@ fn find(table: &str, local: &str, remote: &str) -> Option<u64> {
 }
 
 /// Formats an IPv4 address as in the table: each 32-bit word in native byte order.
-fn in_table(ip: Ipv4Addr, port: u16, six: bool) -> String {
+fn table_address(ip: Ipv4Addr, port: u16, is_ipv6: bool) -> String {
     let word = u32::from_ne_bytes(ip.octets());
     let mapped = u32::from_ne_bytes([0, 0, 0xff, 0xff]);
-    match six {
+    match is_ipv6 {
         false => format!("{word:08X}:{port:04X}"),
         true => format!("0000000000000000{mapped:08X}{word:08X}:{port:04X}"),
     }
@@ -123,18 +127,18 @@ mod tests {
     }
 
     #[test]
-    fn own_socket_is_found_over_ipv4_and_mapped_ipv6() {
+    fn socket_is_found_over_ipv4_and_mapped_ipv6() {
         for bind in ["127.0.0.1:0", "[::ffff:127.0.0.1]:0"] {
             let listener = std::net::TcpListener::bind(bind).unwrap();
             let dial = listener.local_addr().unwrap();
             let stream = std::net::TcpStream::connect(dial).unwrap();
             let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
             let (local, remote) = (at(stream.local_addr().unwrap().port()), at(dial.port()));
-            let found = look_up(local, remote).unwrap();
+            let found = search_table(local, remote).unwrap();
             assert!(has_open(rustix::process::getpid(), &format!("socket:[{found}]")), "{bind}");
             // Some kernels lack the module; then only the table is available.
-            if let Some(asked) = ask(local, remote) {
-                assert_eq!(asked, found, "{bind}");
+            if let Some(queried) = query_kernel(local, remote) {
+                assert_eq!(queried, found, "{bind}");
             }
         }
     }

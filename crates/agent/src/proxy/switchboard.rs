@@ -16,19 +16,19 @@ use firedrill_core::condition::{Link, Links, Peer};
 /// All directed links between the nodes of a run, and between each node and the clients.
 #[derive(Debug)]
 pub struct Switchboard {
-    asked: Mutex<BTreeMap<NodeId, Links>>,
-    live: HashMap<(Peer, Peer), Live>,
+    requested: Mutex<BTreeMap<NodeId, Links>>,
+    live: HashMap<(Peer, Peer), LinkState>,
 }
 
 #[derive(Debug, Default)]
-struct Live {
+struct LinkState {
     link: watch::Sender<Link>,
     bucket: Arc<Mutex<Bucket>>,
 }
 
 /// A directed link, as its connections see it.
 #[derive(Debug, Clone)]
-pub(super) struct Wire {
+pub(super) struct LiveLink {
     /// Current state.
     pub link: watch::Receiver<Link>,
     /// The bandwidth that all connections share.
@@ -43,20 +43,20 @@ impl Switchboard {
         let live = peers
             .iter()
             .flat_map(|a| peers.iter().map(move |b| (a.clone(), b.clone())))
-            .map(|pair| (pair, Live::default()))
+            .map(|pair| (pair, LinkState::default()))
             .collect();
-        Switchboard { asked: Mutex::default(), live }
+        Switchboard { requested: Mutex::default(), live }
     }
 
     /// Sets the links in one node's condition. The change is in effect when this returns, also for open connections.
     /// Idempotent. Entries for peers outside this run are ignored. Returns the node's previous links.
     pub fn set(&self, node: &NodeId, links: &Links) -> Links {
-        let mut asked = self.asked.lock();
-        let previous = asked.insert(node.clone(), links.clone());
-        let own = Peer::Node(node.clone());
+        let mut requested = self.requested.lock();
+        let previous = requested.insert(node.clone(), links.clone());
+        let changed = Peer::Node(node.clone());
         for ((from, to), live) in &self.live {
-            if from != to && (*from == own || *to == own) {
-                let link = effective(&asked, from, to);
+            if from != to && (*from == changed || *to == changed) {
+                let link = effective(&requested, from, to);
                 live.link.send_if_modified(|old| std::mem::replace(old, link) != link);
             }
         }
@@ -65,7 +65,7 @@ impl Switchboard {
 
     /// Heals all links.
     pub fn heal(&self) {
-        self.asked.lock().clear();
+        self.requested.lock().clear();
         for live in self.live.values() {
             live.link.send_if_modified(|old| std::mem::take(old) != Link::default());
         }
@@ -73,15 +73,18 @@ impl Switchboard {
 
     /// Returns the state of a link that the conditions require.
     pub fn requested(&self, from: &Peer, to: &Peer) -> Link {
-        effective(&self.asked.lock(), from, to)
+        effective(&self.requested.lock(), from, to)
     }
 
     /// Returns a live link. Peers outside this run have a link that is always healthy.
-    pub(super) fn wire(&self, from: &Peer, to: &Peer) -> Wire {
-        let nobody = || self.live.get(&(Peer::Clients, Peer::Clients));
-        let live = self.live.get(&(from.clone(), to.clone())).or_else(nobody);
-        let wire = |live: &Live| Wire { link: live.link.subscribe(), bucket: live.bucket.clone() };
-        live.map_or_else(|| wire(&Live::default()), wire)
+    pub(super) fn live_link(&self, from: &Peer, to: &Peer) -> LiveLink {
+        let healthy = || self.live.get(&(Peer::Clients, Peer::Clients));
+        let live = self.live.get(&(from.clone(), to.clone())).or_else(healthy);
+        let live_link = |live: &LinkState| LiveLink {
+            link: live.link.subscribe(),
+            bucket: live.bucket.clone(),
+        };
+        live.map_or_else(|| live_link(&LinkState::default()), live_link)
     }
 
     /// Sets a link's live state to something other than the conditions require, to simulate a broken proxy.
@@ -91,13 +94,13 @@ impl Switchboard {
     }
 }
 
-fn effective(asked: &BTreeMap<NodeId, Links>, from: &Peer, to: &Peer) -> Link {
-    let of = |peer: &Peer| match peer {
-        Peer::Node(id) => asked.get(id),
+fn effective(requested: &BTreeMap<NodeId, Links>, from: &Peer, to: &Peer) -> Link {
+    let links_of = |peer: &Peer| match peer {
+        Peer::Node(id) => requested.get(id),
         Peer::Clients | Peer::Outside(_) => None,
     };
-    let sent = of(from).and_then(|links| links.to.get(to)).copied().unwrap_or_default();
-    let arrives = of(to).and_then(|links| links.from.get(from)).copied().unwrap_or_default();
+    let sent = links_of(from).and_then(|links| links.to.get(to)).copied().unwrap_or_default();
+    let arrives = links_of(to).and_then(|links| links.from.get(from)).copied().unwrap_or_default();
     match from == to {
         true => Link::default(),
         false => sent.join(arrives),
@@ -116,18 +119,18 @@ mod tests {
     #[test]
     fn link_combines_conditions_of_both_ends() {
         let board = Switchboard::new(&["a".into(), "b".into()]);
-        let late = Link { latency: Span::millis(5), ..Link::default() };
-        let to_b = Links { to: [(node("b"), late)].into(), ..Links::default() };
+        let delayed = Link { latency: Span::millis(5), ..Link::default() };
+        let to_b = Links { to: [(node("b"), delayed)].into(), ..Links::default() };
         let from_a = Links { from: [(node("a"), Link::CUT)].into(), ..Links::default() };
         board.set(&"a".into(), &to_b);
         board.set(&"b".into(), &from_a);
-        let both = late.join(Link::CUT);
-        assert_eq!(*board.wire(&node("a"), &node("b")).link.borrow(), both);
-        assert_eq!(*board.wire(&node("b"), &node("a")).link.borrow(), Link::default());
+        let both = delayed.join(Link::CUT);
+        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), both);
+        assert_eq!(*board.live_link(&node("b"), &node("a")).link.borrow(), Link::default());
         board.set(&"b".into(), &Links::default());
-        assert_eq!(*board.wire(&node("a"), &node("b")).link.borrow(), late);
+        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), delayed);
         board.heal();
-        assert_eq!(*board.wire(&node("a"), &node("b")).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&node("a"), &node("b")).link.borrow(), Link::default());
     }
 
     #[test]
@@ -135,8 +138,8 @@ mod tests {
         let board = Switchboard::new(&["a".into()]);
         let cut = Links { from: [(Peer::Clients, Link::CUT)].into(), ..Links::default() };
         board.set(&"a".into(), &cut);
-        assert_eq!(*board.wire(&Peer::Clients, &node("a")).link.borrow(), Link::CUT);
-        assert_eq!(*board.wire(&node("a"), &Peer::Clients).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&Peer::Clients, &node("a")).link.borrow(), Link::CUT);
+        assert_eq!(*board.live_link(&node("a"), &Peer::Clients).link.borrow(), Link::default());
     }
 
     #[test]
@@ -144,6 +147,6 @@ mod tests {
         let board = Switchboard::new(&["a".into()]);
         let cut = Links { from: [(node("a"), Link::CUT)].into(), ..Links::default() };
         board.set(&"a".into(), &cut);
-        assert_eq!(*board.wire(&node("a"), &node("a")).link.borrow(), Link::default());
+        assert_eq!(*board.live_link(&node("a"), &node("a")).link.borrow(), Link::default());
     }
 }

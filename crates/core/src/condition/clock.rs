@@ -3,6 +3,8 @@
 //! Invariant: each offset has one canonical text, which parses back to the same value. [`ClockSkew::join`] obeys the
 //! laws of conditions: commutative, associative, idempotent, with a neutral default, and never smaller in magnitude
 //! than either side.
+//!
+//! Of two offsets the larger one applies. Their sum would not be idempotent.
 
 use std::fmt;
 use std::str::FromStr;
@@ -30,13 +32,13 @@ impl ClockSkew {
     pub const MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
     /// Returns an offset that puts the clock ahead; `None` if it is out of range.
-    pub fn ahead(by: Duration) -> Option<ClockSkew> {
-        let nanoseconds = i64::try_from(by.as_nanos()).ok()?;
-        (by <= Self::MAX).then_some(ClockSkew { nanoseconds })
+    pub fn ahead(duration: Duration) -> Option<ClockSkew> {
+        let nanoseconds = i64::try_from(duration.as_nanos()).ok()?;
+        (duration <= Self::MAX).then_some(ClockSkew { nanoseconds })
     }
     /// Returns an offset that puts the clock behind; `None` if it is out of range.
-    pub fn behind(by: Duration) -> Option<ClockSkew> {
-        let ClockSkew { nanoseconds } = Self::ahead(by)?;
+    pub fn behind(duration: Duration) -> Option<ClockSkew> {
+        let ClockSkew { nanoseconds } = Self::ahead(duration)?;
         Some(ClockSkew { nanoseconds: -nanoseconds })
     }
     /// Returns the offset in nanoseconds, positive if the clock is ahead.
@@ -70,8 +72,11 @@ impl FromStr for ClockSkew {
             Some(rest) => (true, rest),
             None => (false, text.strip_prefix('+').unwrap_or(text)),
         };
-        let by = parse_duration(magnitude);
-        let skew = by.and_then(|by| if behind { Self::behind(by) } else { Self::ahead(by) });
+        let duration = parse_duration(magnitude);
+        let skew =
+            duration.and_then(
+                |duration| if behind { Self::behind(duration) } else { Self::ahead(duration) },
+            );
         skew.ok_or_else(|| ParseError { expected: EXPECTED.into(), found: s.to_string() })
     }
 }
@@ -152,8 +157,8 @@ mod tests {
     /// Generates many small offsets, so that equal magnitudes occur often, and some arbitrary ones.
     fn skew() -> impl Strategy<Value = ClockSkew> {
         let small = (-2..=2_i64).prop_map(|n| n * 1_000_000_000);
-        let most = i64::try_from(ClockSkew::MAX.as_nanos()).unwrap();
-        prop_oneof![small, -most..=most].prop_map(|nanoseconds| ClockSkew { nanoseconds })
+        let max = i64::try_from(ClockSkew::MAX.as_nanos()).unwrap();
+        prop_oneof![small, -max..=max].prop_map(|nanoseconds| ClockSkew { nanoseconds })
     }
 
     type Join = fn(ClockSkew, ClockSkew) -> ClockSkew;

@@ -44,8 +44,8 @@ impl Dns {
     #[must_use]
     pub fn join(mut self, other: Dns) -> Dns {
         for (pattern, resolution) in other.names {
-            let held = self.names.entry(pattern).or_insert(resolution);
-            *held = resolution.max(*held);
+            let existing = self.names.entry(pattern).or_insert(resolution);
+            *existing = resolution.max(*existing);
         }
         self
     }
@@ -90,11 +90,11 @@ impl NamePattern {
     pub fn matches(&self, name: &str) -> bool {
         let (name, pattern) = (name.as_bytes(), self.0.as_bytes());
         match pattern.strip_prefix(b"*") {
-            Some(below) => {
-                let end = name.len().checked_sub(below.len()).and_then(|at| name.get(at..));
+            Some(suffix) => {
+                let end = name.len().checked_sub(suffix.len()).and_then(|at| name.get(at..));
                 // `*.example.com` does not match `example.com` itself.
-                end.is_some_and(|end| end.eq_ignore_ascii_case(below))
-                    && (below.is_empty() || name.len() > below.len())
+                end.is_some_and(|end| end.eq_ignore_ascii_case(suffix))
+                    && (suffix.is_empty() || name.len() > suffix.len())
             }
             None => name.eq_ignore_ascii_case(pattern),
         }
@@ -116,9 +116,9 @@ impl FromStr for NamePattern {
 
 /// Returns true if the text is a valid label of a host or service name (`_tcp`).
 fn is_label(label: &str) -> bool {
-    let known = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
-    let edged = label.starts_with('-') || label.ends_with('-');
-    (1..=LABEL_MAX).contains(&label.len()) && label.chars().all(known) && !edged
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
+    let has_outer_hyphen = label.starts_with('-') || label.ends_with('-');
+    (1..=LABEL_MAX).contains(&label.len()) && label.chars().all(is_allowed) && !has_outer_hyphen
 }
 
 impl TryFrom<String> for NamePattern {

@@ -1,4 +1,6 @@
 //! Network faults of a node, by the peer of each link.
+//!
+//! Cuts of single ports are stored separately from links, because they say nothing about the other traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
@@ -149,8 +151,8 @@ impl<'de> Deserialize<'de> for Port {
             }
             fn visit_u64<E: de::Error>(self, n: u64) -> Result<Port, E> {
                 let number = u16::try_from(n).ok().and_then(NonZeroU16::new);
-                let wrong = || E::invalid_value(de::Unexpected::Unsigned(n), &self);
-                number.map(Port::Number).ok_or_else(wrong)
+                let invalid = || E::invalid_value(de::Unexpected::Unsigned(n), &self);
+                number.map(Port::Number).ok_or_else(invalid)
             }
             fn visit_i64<E: de::Error>(self, n: i64) -> Result<Port, E> {
                 match u64::try_from(n) {
@@ -202,8 +204,8 @@ fn join_links(mut a: BTreeMap<Peer, Link>, b: BTreeMap<Peer, Link>) -> BTreeMap<
 
 fn add_link(links: &mut BTreeMap<Peer, Link>, peer: Peer, link: Link) {
     if !link.is_healthy() {
-        let held = links.entry(peer).or_default();
-        *held = held.join(link);
+        let existing = links.entry(peer).or_default();
+        *existing = existing.join(link);
     }
 }
 
@@ -278,13 +280,13 @@ impl Link {
     /// Returns the faults to apply to a node's answers so that the peer sees the delays of both directions. Needed
     /// for peers whose own traffic cannot be delayed.
     #[must_use]
-    pub fn for_replies(self, asked: Link) -> Link {
+    pub fn for_replies(self, requests: Link) -> Link {
         let sum = |a: Span, b: Span| Span(a.0 + b.0);
         Link {
             delivery: self.delivery,
-            latency: sum(self.latency, asked.latency),
-            jitter: sum(self.jitter, asked.jitter),
-            ..self.join(asked)
+            latency: sum(self.latency, requests.latency),
+            jitter: sum(self.jitter, requests.jitter),
+            ..self.join(requests)
         }
     }
 

@@ -1,5 +1,7 @@
 //! Faults of the machine that a node runs on, and of the controller that keeps it there. Only available with an
 //! orchestrator that places nodes on machines.
+//!
+//! A machine is a Kubernetes node. The types have another name, because a node is a member of the drilled system.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -31,10 +31,10 @@ impl Links {
     pub fn in_common<'a>(all: impl IntoIterator<Item = &'a Links>) -> Links {
         let all = all.into_iter().cloned();
         all.reduce(|a, b| Links {
-            from: both(&a.from, &b.from),
-            to: both(&a.to, &b.to),
-            ports_from: both(&a.ports_from, &b.ports_from),
-            ports_to: both(&a.ports_to, &b.ports_to),
+            from: meet_by_peer(&a.from, &b.from),
+            to: meet_by_peer(&a.to, &b.to),
+            ports_from: meet_by_peer(&a.ports_from, &b.ports_from),
+            ports_to: meet_by_peer(&a.ports_to, &b.ports_to),
             confined: a.confined && b.confined,
         })
         .unwrap_or_default()
@@ -54,43 +54,44 @@ impl Links {
 }
 
 /// Faults whose common part can be computed.
-trait Common: Clone {
+trait Meet: Clone {
     fn common(&self, other: &Self) -> Self;
-    fn is_nothing(&self) -> bool;
+    fn is_empty_fault(&self) -> bool;
 }
 
-impl Common for Link {
+impl Meet for Link {
     fn common(&self, other: &Link) -> Link {
         self.meet(*other)
     }
-    fn is_nothing(&self) -> bool {
+    fn is_empty_fault(&self) -> bool {
         self.is_healthy()
     }
 }
 
-impl Common for BTreeSet<Port> {
+impl Meet for BTreeSet<Port> {
     fn common(&self, other: &BTreeSet<Port>) -> BTreeSet<Port> {
         self & other
     }
-    fn is_nothing(&self) -> bool {
+    fn is_empty_fault(&self) -> bool {
         self.is_empty()
     }
 }
 
-fn both<T: Common>(a: &BTreeMap<Peer, T>, b: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
-    let common = a.iter().filter_map(|(peer, own)| Some((peer.clone(), own.common(b.get(peer)?))));
-    common.filter(|(_, common)| !common.is_nothing()).collect()
+fn meet_by_peer<T: Meet>(a: &BTreeMap<Peer, T>, b: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
+    let common =
+        a.iter().filter_map(|(peer, faults)| Some((peer.clone(), faults.common(b.get(peer)?))));
+    common.filter(|(_, common)| !common.is_empty_fault()).collect()
 }
 
-fn toward<T: Common>(
-    links: &BTreeMap<Peer, T>,
-    nodes: &[&NodeId],
-    peer: &Peer,
-) -> BTreeMap<Peer, T> {
-    let of = |node: &&NodeId| links.get(&Peer::Node((*node).clone())).cloned();
-    let all: Option<Vec<T>> = nodes.iter().map(of).collect();
+fn toward<T: Meet>(links: &BTreeMap<Peer, T>, nodes: &[&NodeId], peer: &Peer) -> BTreeMap<Peer, T> {
+    let link_to = |node: &&NodeId| links.get(&Peer::Node((*node).clone())).cloned();
+    let all: Option<Vec<T>> = nodes.iter().map(link_to).collect();
     let common = all.and_then(|all| all.into_iter().reduce(|a, b| a.common(&b)));
-    common.filter(|common| !common.is_nothing()).map(|it| (peer.clone(), it)).into_iter().collect()
+    common
+        .filter(|common| !common.is_empty_fault())
+        .map(|common| (peer.clone(), common))
+        .into_iter()
+        .collect()
 }
 
 #[cfg(test)]
@@ -107,15 +108,15 @@ mod tests {
         links
     }
 
-    fn late(ms: u64) -> Link {
+    fn delayed(ms: u64) -> Link {
         Link { latency: Span::millis(ms), ..Link::default() }
     }
 
     #[test]
     fn isolated_zone_has_only_the_isolation_in_common() {
-        let late_and_cut = Link::CUT.join(late(5));
-        let n1 = links(&[("n3", late_and_cut), ("n4", Link::CUT), ("n2", late(5))]);
-        let n2 = links(&[("n3", Link::CUT), ("n4", Link::CUT), ("n1", late(5))]);
+        let delayed_and_cut = Link::CUT.join(delayed(5));
+        let n1 = links(&[("n3", delayed_and_cut), ("n4", Link::CUT), ("n2", delayed(5))]);
+        let n2 = links(&[("n3", Link::CUT), ("n4", Link::CUT), ("n1", delayed(5))]);
         let both = Links::in_common([&n1, &n2]);
         assert_eq!(both, links(&[("n3", Link::CUT), ("n4", Link::CUT)]));
         assert_eq!(Links::in_common([&n1]), n1);
@@ -127,9 +128,9 @@ mod tests {
     fn fault_toward_a_zone_applies_to_its_nodes() {
         let (n1, n2, n3): (NodeId, NodeId, NodeId) = ("n1".into(), "n2".into(), "n3".into());
         let guest = Peer::Node("guest".into());
-        let seen = links(&[("n1", Link::CUT), ("n2", Link::CUT.join(late(5)))]);
-        assert_eq!(seen.common_toward(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));
-        assert_eq!(seen.common_toward(&[&n1, &n3], &guest), Links::default());
-        assert_eq!(seen.common_toward(&[], &guest), Links::default());
+        let faults = links(&[("n1", Link::CUT), ("n2", Link::CUT.join(delayed(5)))]);
+        assert_eq!(faults.common_toward(&[&n1, &n2], &guest), links(&[("guest", Link::CUT)]));
+        assert_eq!(faults.common_toward(&[&n1, &n3], &guest), Links::default());
+        assert_eq!(faults.common_toward(&[], &guest), Links::default());
     }
 }

@@ -5,6 +5,18 @@
 //! and is never weaker than either side in any field. Property tests check this.
 //!
 //! Pure. The targets apply the conditions; the faults request them.
+//!
+//! # Why conditions, and not faults with an undo
+//!
+//! A fault never accesses a node. It only adds to the node's condition, and the reconciler hands the whole result to
+//! the target. So overlapping faults combine, a retry is safe, and the heal of one fault cannot revert another.
+//!
+//! Changes can overlap in time. Each node has one change at a time, always with its newest condition. If another change
+//! interferes with a proof, firedrill measures again. A proof also measures every fault that was replaced since the
+//! last successful one ([`Replaced`]), so a heal is measured even if proofs end out of order.
+//!
+//! If a target refuses an injection, the fault is removed from the node's condition, so that no later change applies
+//! it.
 
 mod clock;
 mod dns;

@@ -49,7 +49,7 @@ impl<T: Clone + Default + PartialEq> Replaced<T> {
 mod tests {
     use super::*;
 
-    fn left(replaced: &Replaced<u8>) -> Vec<u8> {
+    fn remaining(replaced: &Replaced<u8>) -> Vec<u8> {
         replaced.iter().copied().collect()
     }
 
@@ -62,16 +62,16 @@ mod tests {
     }
 
     #[test]
-    fn proof_covers_only_faults_that_were_replaced_before_it_began() {
+    fn proof_covers_only_faults_replaced_before_its_start() {
         let mut replaced = Replaced::default();
         let slow = replaced.revision();
         replaced.record(&1, &2);
         let second = replaced.revision();
         replaced.record(&2, &0);
         replaced.settle(second);
-        assert_eq!(left(&replaced), [2]);
+        assert_eq!(remaining(&replaced), [2]);
         replaced.settle(slow);
-        assert_eq!(left(&replaced), [2]);
+        assert_eq!(remaining(&replaced), [2]);
         replaced.settle(replaced.revision());
         assert!(replaced.is_empty());
     }
@@ -83,6 +83,6 @@ mod tests {
         let first = replaced.revision();
         replaced.record(&1, &0);
         replaced.settle(first);
-        assert_eq!(left(&replaced), [1]);
+        assert_eq!(remaining(&replaced), [1]);
     }
 }

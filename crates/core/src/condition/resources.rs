@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use firedrill_check::quantity::{Bytes, Cpus, Ratio, Throughput};
 
-/// Resources that competes with a node, and limits of the node. The default has neither load nor limits.
+/// Load that competes with a node, and limits of the node. The default has neither load nor limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resources {

@@ -96,11 +96,11 @@ fn condition() -> impl Strategy<Value = Condition> {
         Just(Life::Stopped),
         Just(Life::Killed),
     ];
-    let words = |text: &str| vec![text.to_string()];
+    let argv = |text: &str| vec![text.to_string()];
     let command = (0..3).prop_map(move |n| UserCommand {
-        inject: words(&format!("inject{n}")),
-        prove: words("prove"),
-        heal: words("heal"),
+        inject: argv(&format!("inject{n}")),
+        prove: argv("prove"),
+        heal: argv("heal"),
     });
     let commands = prop::collection::btree_set(command, 0..3);
     let links = (links(), links(), ports(), ports(), any::<bool>()).prop_map(
@@ -121,9 +121,9 @@ fn condition() -> impl Strategy<Value = Condition> {
     ];
     let name = prop::sample::select(&["*", "*.a", "b"][..]).prop_map(|n| n.parse().unwrap());
     let dns = prop::collection::btree_map(name, resolution, 0..2).prop_map(|names| Dns { names });
-    let own = (disk(), clock, dns, commands);
+    let node_faults = (disk(), clock, dns, commands);
     let life = (life, any::<bool>());
-    (life, links, load(), own, machine(), controller()).prop_map(
+    (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
             expect_refusal: life.1,
@@ -154,7 +154,7 @@ fn controller() -> impl Strategy<Value = Controller> {
 }
 
 /// Returns true if no fault in `a` is stronger than in `b`.
-fn within(a: &Condition, b: &Condition) -> bool {
+fn is_at_most(a: &Condition, b: &Condition) -> bool {
     let link = |a: &Link, b: &Link| {
         let narrower = match (a.bandwidth, b.bandwidth) {
             (None, _) => true,
@@ -178,7 +178,7 @@ fn within(a: &Condition, b: &Condition) -> bool {
     };
     a.life <= b.life
         && a.expect_refusal <= b.expect_refusal
-        && less(&a.load, &b.load)
+        && is_load_at_most(&a.load, &b.load)
         && full(&a.disk, &b.disk)
         && a.clock.magnitude() <= b.clock.magnitude()
         && a.dns.names.iter().all(|(name, held)| b.dns.names.get(name) >= Some(held))
@@ -198,7 +198,7 @@ fn within(a: &Condition, b: &Condition) -> bool {
 }
 
 /// Returns true if no field of `a` is a stronger fault than in `b`.
-fn less(a: &Resources, b: &Resources) -> bool {
+fn is_load_at_most(a: &Resources, b: &Resources) -> bool {
     fn wider<T: PartialOrd>(a: &Option<T>, b: &Option<T>) -> bool {
         a.as_ref().is_none_or(|a| b.as_ref().is_some_and(|b| b <= a))
     }
@@ -227,14 +227,14 @@ type Join = fn(Condition, Condition) -> Condition;
 
 /// Returns the law that a join breaks for these conditions, if any.
 fn broken_law(join: Join, a: &Condition, b: &Condition, c: &Condition) -> Option<&'static str> {
-    let of = |a: &Condition, b: &Condition| join(a.clone(), b.clone());
-    let ab = of(a, b);
+    let joined = |a: &Condition, b: &Condition| join(a.clone(), b.clone());
+    let ab = joined(a, b);
     match () {
-        _ if ab != of(b, a) => Some("commutative"),
-        _ if of(&ab, c) != of(a, &of(b, c)) => Some("associative"),
-        _ if of(a, a) != *a => Some("idempotent"),
-        _ if of(a, &Condition::default()) != *a => Some("default is neutral"),
-        _ if !within(a, &ab) || !within(b, &ab) => Some("never weaker than either side"),
+        _ if ab != joined(b, a) => Some("commutative"),
+        _ if joined(&ab, c) != joined(a, &joined(b, c)) => Some("associative"),
+        _ if joined(a, a) != *a => Some("idempotent"),
+        _ if joined(a, &Condition::default()) != *a => Some("default is neutral"),
+        _ if !is_at_most(a, &ab) || !is_at_most(b, &ab) => Some("never weaker than either side"),
         _ => None,
     }
 }

@@ -31,7 +31,7 @@ pub fn secrets(text: &str, tokens: Tokens) -> Vec<Range<usize>> {
             continue;
         }
         // In YAML that cannot be parsed, the end of a list or a mapping may follow.
-        let url = Parts::of(word.trim_end_matches([',', '}', ']']));
+        let url = Parts::parse(word.trim_end_matches([',', '}', ']']));
         let is_token = |(name, value): &(&str, &str)| {
             let is_named = is_secret(name) && !value.is_empty() && !value.starts_with(['{', '$']);
             is_named || tokens == Tokens::Likely && (*value == REDACTED || looks_random(value))
@@ -57,7 +57,7 @@ pub(super) fn quotable_parts(text: &str) -> Vec<String> {
     if !text.contains("://") {
         return vec![];
     }
-    let url = Parts::of(text.trim());
+    let url = Parts::parse(text.trim());
     let is_distinct = |part: &&str| {
         let is_word = part.bytes().all(|byte| byte.is_ascii_lowercase() || b"-_.".contains(&byte));
         part.len() >= if is_word { 12 } else { 6 }
@@ -80,7 +80,7 @@ struct Parts<'a> {
 }
 
 impl<'a> Parts<'a> {
-    fn of(url: &'a str) -> Parts<'a> {
+    fn parse(url: &'a str) -> Parts<'a> {
         let (address, query) = url.split_once(['?', '#']).unwrap_or((url, ""));
         let address = address.split_once("://").map_or(address, |(_, rest)| rest);
         let (authority, path) = address.split_once('/').unwrap_or((address, ""));
@@ -108,15 +108,15 @@ fn looks_random(text: &str) -> bool {
     if !text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.~+/=:@".contains(&byte)) {
         return false;
     }
-    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric());
-    let pairs = words.clone().flat_map(|word| word.as_bytes().windows(2));
+    let mut parts = text.split(|c: char| !c.is_ascii_alphanumeric());
+    let pairs = parts.clone().flat_map(|word| word.as_bytes().windows(2));
     let changes = pairs.filter(|pair| pair[0].is_ascii_digit() != pair[1].is_ascii_digit()).count();
     let is_generated = |word: &str| {
         let digits = word.bytes().filter(u8::is_ascii_digit).count();
         let capitals = word.bytes().filter(u8::is_ascii_uppercase).count();
         word.len() >= 12 && digits < word.len() && (digits > 0 || 3 * capitals >= word.len())
     };
-    text.len() >= 8 && changes >= 4 || words.any(is_generated)
+    text.len() >= 8 && changes >= 4 || parts.any(is_generated)
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
-mod names;
-mod ports;
+mod dns;
+mod partial_cuts;
 mod prove;
 mod wiring;
 
@@ -17,10 +17,10 @@ use std::sync::Arc;
 
 use super::network::Agent;
 use crate::network::protocol::LinkFault;
+use dns::DnsState;
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::{Condition, Dns, Links, Replaced, Revision};
-use names::Names;
-use ports::Host;
+use partial_cuts::Host;
 
 /// Network location of a node.
 #[derive(Debug, Clone, Default)]
@@ -67,7 +67,7 @@ pub struct NodeNetwork {
     allowed: Option<BTreeSet<IpAddr>>,
     /// Whether the agent must receive the same link faults again.
     stale: bool,
-    names: Names,
+    names: DnsState,
     /// Earlier link faults that are not yet proven to be gone.
     replaced_links: Replaced<Links>,
     /// The same for cuts of ports and outside hosts, which cannot be measured while the node is paused.
@@ -119,7 +119,7 @@ impl NodeNetwork {
     pub fn take_over(&mut self, other: NodeNetwork) {
         (self.agent, self.held, self.stale) = (other.agent, other.held, other.stale);
         self.allowed = other.allowed;
-        self.names.told = other.names.told;
+        self.names.applied = other.names.applied;
     }
 
     /// Removes the agent.
@@ -131,7 +131,7 @@ impl NodeNetwork {
     fn forget(&mut self) {
         (self.held, self.stale) = (vec![], false);
         self.allowed = None;
-        self.names.told = Dns::default();
+        self.names.applied = Dns::default();
     }
 
     /// Marks the link faults for resending, because the node's network interfaces have changed.
@@ -143,7 +143,7 @@ impl NodeNetwork {
     pub fn describe_faults(&self) -> Vec<String> {
         let links = self.held.len();
         let links = (links > 0).then(|| format!("{links} of its links"));
-        let names = (!self.names.told.is_healthy()).then(|| "its DNS lookups".to_string());
+        let names = (!self.names.applied.is_healthy()).then(|| "its DNS lookups".to_string());
         let others = self.allowed.as_ref().map(|_| "its links to other hosts".to_string());
         links.into_iter().chain(others).chain(names).collect()
     }
@@ -153,13 +153,11 @@ impl NodeNetwork {
         let Some(silence) = self.agent.as_ref().and_then(|agent| agent.silence()) else {
             return vec![];
         };
-        let for_how_long = Span::millis(silence.as_millis() as u64);
-        let whole = |what| {
-            format!(
-                "{what} recovered before the heal: no contact with its agent for {for_how_long}"
-            )
+        let duration = Span::millis(silence.as_millis() as u64);
+        let describe = |fault| {
+            format!("{fault} recovered before the heal: no contact with its agent for {duration}")
         };
-        self.describe_faults().into_iter().map(whole).collect()
+        self.describe_faults().into_iter().map(describe).collect()
     }
 
     /// Call this after a successful proof. The healed faults that it has covered are not measured again.

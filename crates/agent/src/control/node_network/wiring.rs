@@ -37,9 +37,9 @@ impl NodeAddresses {
     }
 
     /// Returns the hardware addresses that only this node has. In an ipvlan network, all nodes have the same one.
-    fn hardware_of(&self, node: &NodeId) -> BTreeSet<Mac> {
+    fn unique_hardware(&self, node: &NodeId) -> BTreeSet<Mac> {
         let all = self.hardware();
-        let is_unique = |mac: &&Mac| all.values().filter(|own| own.contains(*mac)).count() == 1;
+        let is_unique = |mac: &&Mac| all.values().filter(|macs| macs.contains(*mac)).count() == 1;
         all.get(node).into_iter().flatten().filter(is_unique).copied().collect()
     }
 
@@ -79,7 +79,7 @@ pub struct Wiring<'a> {
 
 impl Wiring<'_> {
     /// The links on which the node's packets reach other nodes. Receivers drop the packets of cut links themselves.
-    fn passing(&self) -> Vec<(Peer, Link)> {
+    fn passing_links(&self) -> Vec<(Peer, Link)> {
         let all = self.addresses.all();
         let others = all.iter().filter(|(_, addresses)| **addresses != self.place.addresses);
         let links = others.map(|(id, _)| {
@@ -93,21 +93,24 @@ impl Wiring<'_> {
     /// Returns true if the node's links have different faults. One multicast frame serves all receivers, so none of
     /// these faults can apply to it.
     pub fn spares_multicast(&self) -> bool {
-        let passing = self.passing();
-        passing.iter().zip(passing.iter().skip(1)).any(|((_, one), (_, next))| one != next)
+        let passing_links = self.passing_links();
+        passing_links
+            .iter()
+            .zip(passing_links.iter().skip(1))
+            .any(|((_, one), (_, next))| one != next)
     }
 
     /// The traffic of a link that the peer's addresses do not identify.
-    fn segment(&self, peer: &Peer, way: Direction) -> Segment {
+    fn segment(&self, peer: &Peer, direction: Direction) -> Segment {
         if self.addresses.hardware().is_empty() {
             return Segment::default();
         }
         match peer {
             Peer::Node(id) => {
-                let is_first = self.passing().first().is_some_and(|(first, _)| first == peer);
-                let multicast = way == Direction::Out && is_first && !self.spares_multicast();
+                let is_first = self.passing_links().first().is_some_and(|(first, _)| first == peer);
+                let multicast = direction == Direction::Out && is_first && !self.spares_multicast();
                 Segment {
-                    hardware: self.addresses.hardware_of(id),
+                    hardware: self.addresses.unique_hardware(id),
                     multicast,
                     ..Segment::default()
                 }
@@ -124,12 +127,14 @@ impl NodeNetwork {
     /// Returns true if there are link faults to apply or to heal.
     pub fn has_link_faults(&self, wiring: &Wiring<'_>) -> bool {
         let is_confined = self.links.confined || self.allowed.is_some();
-        is_confined || !self.held.is_empty() || !self.told(wiring).is_empty()
+        is_confined || !self.held.is_empty() || !self.link_faults(wiring).is_empty()
     }
 
     /// Returns true if the node has or needs faults that only an agent can apply or heal.
     pub fn needs_agent(&self, wiring: &Wiring<'_>) -> bool {
-        self.has_unresolved_hosts() || self.names.told != self.dns || self.has_link_faults(wiring)
+        self.has_unresolved_hosts()
+            || self.names.applied != self.dns
+            || self.has_link_faults(wiring)
     }
 
     /// Applies all requested network faults with this agent. Continues after a failure, because a fault that cannot be
@@ -143,9 +148,9 @@ impl NodeNetwork {
             true => self.resolve_outside_hosts(agent, wiring.ports).await,
             false => Ok(()),
         };
-        let links = self.told(wiring);
-        let held = self.hold(agent, links).await;
-        let resolved = self.resolve(agent).await;
+        let links = self.link_faults(wiring);
+        let held = self.apply_link_faults(agent, links).await;
+        let resolved = self.apply_dns_faults(agent).await;
         found.and(held).and(resolved)
     }
 
@@ -162,28 +167,32 @@ impl NodeNetwork {
             return Err(ControlError::NoGateways);
         }
         let held = agent.request(Order::Confine(allowed.clone())).await;
-        held.map_err(|why| ControlError::Confine(why.into()))?;
+        held.map_err(|cause| ControlError::Confine(cause.into()))?;
         self.allowed = allowed;
         Ok(())
     }
 
-    async fn resolve(&mut self, agent: &Agent) -> Result<(), ControlError> {
-        if self.names.told == self.dns {
+    async fn apply_dns_faults(&mut self, agent: &Agent) -> Result<(), ControlError> {
+        if self.names.applied == self.dns {
             return Ok(());
         }
         let dns = self.dns.clone();
         let held = agent.request(Order::Resolve(dns.clone())).await;
-        held.map_err(|why| ControlError::DnsFaults(why.into()))?;
-        self.names.told = dns;
+        held.map_err(|cause| ControlError::DnsFaults(cause.into()))?;
+        self.names.applied = dns;
         Ok(())
     }
 
-    async fn hold(&mut self, agent: &Agent, links: Vec<LinkFault>) -> Result<(), ControlError> {
+    async fn apply_link_faults(
+        &mut self,
+        agent: &Agent,
+        links: Vec<LinkFault>,
+    ) -> Result<(), ControlError> {
         if self.held == links && !self.stale {
             return Ok(());
         }
         let held = agent.request(Order::Hold(links.clone())).await;
-        held.map_err(|why| ControlError::LinkFaults(why.into()))?;
+        held.map_err(|cause| ControlError::LinkFaults(cause.into()))?;
         (self.held, self.stale) = (links, false);
         Ok(())
     }
@@ -191,23 +200,23 @@ impl NodeNetwork {
     /// Converts link faults to the form that the node's agent applies. Cuts are applied at both ends of a link; delays
     /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
     /// and their bandwidth is limited at the node.
-    fn told(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
+    fn link_faults(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
         let Wiring { links, place, addresses, ports } = wiring;
         let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
-        let of = |peer: &Peer| match peer {
+        let addresses_of = |peer: &Peer| match peer {
             Peer::Node(id) => addresses.get(id).unwrap_or(&none),
             Peer::Clients => &place.clients,
             Peer::Outside(host) => self.outside.get(host).map_or(&none, |host| &host.addresses),
         };
-        let held = |peer: &Peer, way, link: Link| {
-            let (peers, ports) = (of(peer).clone(), BTreeSet::new());
+        let held = |peer: &Peer, direction, link: Link| {
+            let (peers, ports) = (addresses_of(peer).clone(), BTreeSet::new());
             let has_effect = !peers.is_empty() && link != Link::default();
             has_effect.then(|| LinkFault {
                 peers,
-                way,
+                way: direction,
                 ports,
                 link,
-                segment: wiring.segment(peer, way),
+                segment: wiring.segment(peer, direction),
             })
         };
         let Links { from, ports_from, ports_to, .. } = links;
@@ -215,13 +224,13 @@ impl NodeNetwork {
         let arriving =
             from.iter().filter_map(|(peer, link)| held(peer, Direction::In, received(peer, *link)));
         let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Direction::Out, link));
-        let of_ports = |(peer, cut): (&Peer, &BTreeSet<Port>), way| {
-            let mut link = held(peer, way, Link::CUT)?;
+        let port_cut = |(peer, cut): (&Peer, &BTreeSet<Port>), direction| {
+            let mut link = held(peer, direction, Link::CUT)?;
             link.segment.multicast = false; // its receiver drops it
             Some(LinkFault { ports: numbers(cut, ports), ..link })
         };
-        let ports_in = ports_from.iter().filter_map(|cut| of_ports(cut, Direction::In));
-        let ports_out = ports_to.iter().filter_map(|cut| of_ports(cut, Direction::Out));
+        let ports_in = ports_from.iter().filter_map(|cut| port_cut(cut, Direction::In));
+        let ports_out = ports_to.iter().filter_map(|cut| port_cut(cut, Direction::Out));
         arriving.chain(sent).chain(ports_in).chain(ports_out).collect()
     }
 }
@@ -240,7 +249,7 @@ mod tests {
     use super::*;
     use firedrill_check::quantity::Span;
 
-    const LATE: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
+    const DELAYED: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
 
     /// The links that node 1 of three holds, and whether they spare its multicast.
     fn held(to: &[(&str, Link)], macs: [u8; 3]) -> (Vec<LinkFault>, bool) {
@@ -259,7 +268,7 @@ mod tests {
         };
         let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
         let wiring = Wiring { links, place, addresses: &addresses, ports };
-        (NodeNetwork::default().told(&wiring), wiring.spares_multicast())
+        (NodeNetwork::default().link_faults(&wiring), wiring.spares_multicast())
     }
 
     #[test]
@@ -268,10 +277,10 @@ mod tests {
             let (links, is_spared) = held(to, [2, 4, 6]);
             (links.iter().map(|held| held.segment.multicast).collect::<Vec<_>>(), is_spared)
         };
-        assert_eq!(multicast(&[("n2", LATE), ("n3", LATE)]), (vec![true, false], false));
-        assert_eq!(multicast(&[("n2", Link::CUT), ("n3", LATE)]), (vec![false, true], false));
+        assert_eq!(multicast(&[("n2", DELAYED), ("n3", DELAYED)]), (vec![true, false], false));
+        assert_eq!(multicast(&[("n2", Link::CUT), ("n3", DELAYED)]), (vec![false, true], false));
         assert_eq!(multicast(&[("n2", Link::CUT)]), (vec![false], false));
-        assert_eq!(multicast(&[("n2", LATE)]), (vec![false], true));
+        assert_eq!(multicast(&[("n2", DELAYED)]), (vec![false], true));
     }
 
     #[test]

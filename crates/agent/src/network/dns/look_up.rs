@@ -14,15 +14,15 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant as Deadline, timeout_at};
 use tokio_util::bytes::Bytes;
 
-use super::datagrams::answer_to;
-use super::question::ask;
+use super::query::build_query;
 use super::resolv_conf::ResolvConf;
-use super::{PORT, streams, upstream};
+use super::udp::receive_answer;
+use super::{PORT, tcp, upstream};
 use crate::error::DnsError;
 use crate::network::protocol::LookUp;
 
 /// Delay before the query is sent again, in case a datagram was lost.
-const AGAIN: Duration = Duration::from_secs(1);
+const RESEND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns the result of a lookup and its duration in nanoseconds. A name that ends with a dot is fully qualified;
 /// other names are also looked up in the search domains.
@@ -30,50 +30,52 @@ pub(in crate::network) async fn look_up(
     name: &str,
     wait: Duration,
 ) -> Result<(LookUp, u64), DnsError> {
-    let began = Instant::now();
-    let until = Deadline::now() + wait;
+    let started_at = Instant::now();
+    let deadline = Deadline::now() + wait;
     let conf = ResolvConf::read()?;
-    let mut came = LookUp::Silent;
+    let mut outcome = LookUp::Silent;
     for candidate in conf.candidates(name) {
-        let full: Name<Vec<u8>> =
+        let full_name: Name<Vec<u8>> =
             candidate.parse().map_err(|cause| DnsError::InvalidName { name: candidate, cause })?;
-        came = of_all(&full, &conf.nameservers, until).await;
-        let goes_on = match &came {
+        outcome = query_resolvers(&full_name, &conf.nameservers, deadline).await;
+        let try_next = match &outcome {
             LookUp::Found(addresses) => addresses.is_empty(),
             LookUp::Refused(code) => *code == Rcode::NXDOMAIN.to_int(),
             LookUp::Silent | LookUp::Unreachable(_) => false,
         };
-        if !goes_on {
+        if !try_next {
             break;
         }
     }
-    Ok((came, u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX)))
+    Ok((outcome, u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)))
 }
 
 /// Queries the resolvers in order until one gives a definitive answer. Each resolver gets an equal share of the
 /// remaining time.
-async fn of_all(name: &Name<Vec<u8>>, resolvers: &[IpAddr], until: Deadline) -> LookUp {
-    let mut came = LookUp::Silent;
-    for (asked, resolver) in resolvers.iter().enumerate() {
-        let left = until.saturating_duration_since(Deadline::now());
-        let share = left / u32::try_from(resolvers.len() - asked).unwrap_or(u32::MAX);
-        let until = Deadline::now() + share;
+async fn query_resolvers(name: &Name<Vec<u8>>, resolvers: &[IpAddr], deadline: Deadline) -> LookUp {
+    let mut outcome = LookUp::Silent;
+    for (index, resolver) in resolvers.iter().enumerate() {
+        let left = deadline.saturating_duration_since(Deadline::now());
+        let share = left / u32::try_from(resolvers.len() - index).unwrap_or(u32::MAX);
+        let deadline = Deadline::now() + share;
         let at = SocketAddr::new(*resolver, PORT);
-        let (v4, v6) =
-            future::join(of_one(name, Rtype::A, at, until), of_one(name, Rtype::AAAA, at, until))
-                .await;
-        came = both(v4, v6);
-        match &came {
+        let (v4, v6) = future::join(
+            query_resolver(name, Rtype::A, at, deadline),
+            query_resolver(name, Rtype::AAAA, at, deadline),
+        )
+        .await;
+        outcome = combine(v4, v6);
+        match &outcome {
             LookUp::Found(_) => break,
             LookUp::Refused(code) if *code != Rcode::SERVFAIL.to_int() => break,
             _ => {}
         }
     }
-    came
+    outcome
 }
 
 /// Combines the A and AAAA results: all addresses found, or the more specific of two failures.
-fn both(v4: LookUp, v6: LookUp) -> LookUp {
+fn combine(v4: LookUp, v6: LookUp) -> LookUp {
     match (v4, v6) {
         (LookUp::Found(a), LookUp::Found(b)) => LookUp::Found(a.into_iter().chain(b).collect()),
         (found @ LookUp::Found(_), other) | (other, found @ LookUp::Found(_)) => match &found {
@@ -86,15 +88,15 @@ fn both(v4: LookUp, v6: LookUp) -> LookUp {
     }
 }
 
-async fn of_one(
+async fn query_resolver(
     name: &Name<Vec<u8>>,
     kind: Rtype,
     resolver: SocketAddr,
-    until: Deadline,
+    deadline: Deadline,
 ) -> LookUp {
-    match timeout_at(until, exchange(name, kind, resolver)).await {
-        Ok(Ok(answer)) => read(&answer).unwrap_or(LookUp::Refused(Rcode::FORMERR.to_int())),
-        Ok(Err(why)) => LookUp::Unreachable(format!("{resolver}: {why}")),
+    match timeout_at(deadline, exchange(name, kind, resolver)).await {
+        Ok(Ok(answer)) => parse_answer(&answer).unwrap_or(LookUp::Refused(Rcode::FORMERR.to_int())),
+        Ok(Err(cause)) => LookUp::Unreachable(format!("{resolver}: {cause}")),
         Err(_) => LookUp::Silent,
     }
 }
@@ -106,11 +108,12 @@ async fn exchange(
     resolver: SocketAddr,
 ) -> io::Result<Message<Vec<u8>>> {
     let invalid = || io::Error::from(io::ErrorKind::InvalidData);
-    let question = ask(rand::random(), name, kind).ok_or_else(invalid)?;
+    let query = build_query(rand::random(), name, kind).ok_or_else(invalid)?;
     let socket = upstream::plain_datagrams(resolver)?;
     let answer = loop {
-        socket.send(&question).await?;
-        if let Ok(answer) = timeout_at(Deadline::now() + AGAIN, answer_to(&question, &socket)).await
+        socket.send(&query).await?;
+        if let Ok(answer) =
+            timeout_at(Deadline::now() + RESEND_INTERVAL, receive_answer(&query, &socket)).await
         {
             break answer?;
         }
@@ -119,14 +122,14 @@ async fn exchange(
     if !answer.header().tc() {
         return Ok(answer);
     }
-    let mut stream = streams::messages(TcpStream::connect(resolver).await?);
-    stream.send(Bytes::from(question)).await?;
+    let mut stream = tcp::messages(TcpStream::connect(resolver).await?);
+    stream.send(Bytes::from(query)).await?;
     let answer = stream.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
     Message::from_octets(answer.to_vec()).map_err(|_| invalid())
 }
 
 /// Parses an answer; `None` if it is malformed.
-fn read(answer: &Message<Vec<u8>>) -> Option<LookUp> {
+fn parse_answer(answer: &Message<Vec<u8>>) -> Option<LookUp> {
     if !answer.no_error() {
         return Some(LookUp::Refused(answer.header().rcode().to_int()));
     }

@@ -9,12 +9,20 @@
 //! real answer, and no client waits for a query that was lost in the switch.
 //!
 //! Not supported: a cache, and resolvers that are not listed in resolv.conf(5).
+//!
+//! Rules before connection tracking redirect each packet for port 53 of a resolver to the proxy's port on loopback, and
+//! its answers back. The proxy's own queries have a mark, which exempts them.
+//!
+//! Rejected alternatives:
+//! - NAT: its connection entries outlive the rules, so a process that keeps one socket would query a dead agent
+//!   forever.
+//! - Dropping the packets: the sender would see EPERM.
 
-mod datagrams;
 mod look_up;
-mod question;
+mod query;
 mod resolv_conf;
-mod streams;
+mod tcp;
+mod udp;
 mod upstream;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,71 +47,76 @@ const PORT: u16 = 53;
 /// Attempts to find a port that is free for both UDP and TCP.
 const PORT_TRIES: u32 = 16;
 /// Interval between checks for unanswered queries after a heal.
-const SWEEP: Duration = Duration::from_millis(100);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time the proxy stays up after a heal.
-const RELEASE: Duration = Duration::from_secs(15);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// What a server task needs to act as a resolver.
 #[derive(Clone)]
-struct Post {
+struct ProxyContext {
     /// The real resolver.
     resolver: SocketAddr,
     /// The DNS faults that are active now.
-    told: watch::Receiver<Arc<Dns>>,
-    under_way: TaskTracker,
+    faults: watch::Receiver<Arc<Dns>>,
+    in_flight: TaskTracker,
 }
 
 /// The resolvers that the agent replaces.
 #[derive(Debug, Default)]
 pub(super) struct Resolvers {
-    places: BTreeMap<IpAddr, Place>,
+    proxies: BTreeMap<IpAddr, Proxy>,
     sweep: Option<Instant>,
 }
 
 /// The proxy for one resolver.
 #[derive(Debug)]
-struct Place {
+struct Proxy {
     agent: SocketAddr,
-    suffers: watch::Sender<Arc<Dns>>,
+    faults: watch::Sender<Arc<Dns>>,
     /// When the last DNS fault for this resolver ended.
-    released: Option<Instant>,
+    healed_at: Option<Instant>,
     /// Queries without an answer yet.
-    under_way: TaskTracker,
+    in_flight: TaskTracker,
     _serving: [AbortOnDropHandle<()>; 2],
 }
 
 impl Resolvers {
     /// Replaces the active DNS faults with `dns`. On an error the previous faults stay active.
-    pub(super) fn hold(&mut self, dns: Dns, filter: &mut Netfilter) -> Result<(), DnsError> {
-        let (dns, asked) = match dns.is_healthy() {
+    pub(super) fn set_faults(&mut self, dns: Dns, filter: &mut Netfilter) -> Result<(), DnsError> {
+        let (dns, resolvers) = match dns.is_healthy() {
             true => (dns, vec![]),
             false => {
                 let conf = ResolvConf::read()?;
-                (conf.searched(dns), conf.nameservers)
+                (conf.with_search_domains(dns), conf.nameservers)
             }
         };
-        let held = self.take(&asked).and_then(|()| self.redirect(dns, &asked, filter));
+        let result =
+            self.start_proxies(&resolvers).and_then(|()| self.redirect(dns, &resolvers, filter));
         // Also after an error: a proxy that was started in vain must be removed.
-        self.plan_sweep();
-        held
+        self.schedule_sweep();
+        result
     }
 
     /// Starts a proxy for each of these resolvers, unless it has one.
-    fn take(&mut self, asked: &[IpAddr]) -> Result<(), DnsError> {
+    fn start_proxies(&mut self, resolvers: &[IpAddr]) -> Result<(), DnsError> {
         let mut unreachable = None;
-        for resolver in asked {
-            if self.places.contains_key(resolver) {
+        for resolver in resolvers {
+            if self.proxies.contains_key(resolver) {
                 continue;
             }
-            match Place::take(*resolver) {
-                Ok(place) => drop(self.places.insert(*resolver, place)),
+            match Proxy::start(*resolver) {
+                Ok(proxy) => drop(self.proxies.insert(*resolver, proxy)),
                 // Without this address family, no process can reach the resolver anyway.
-                Err(why) if is_without_family(&why) => unreachable = Some((resolver, why)),
+                Err(cause) if is_family_unavailable(&cause) => {
+                    unreachable = Some((resolver, cause))
+                }
                 Err(cause) => return Err(DnsError::StartProxy { resolver: *resolver, cause }),
             }
         }
         match unreachable {
-            Some((resolver, cause)) if !asked.iter().any(|one| self.places.contains_key(one)) => {
+            Some((resolver, cause))
+                if !resolvers.iter().any(|one| self.proxies.contains_key(one)) =>
+            {
                 Err(DnsError::NoProxy { resolver: *resolver, cause })
             }
             _ => Ok(()),
@@ -113,21 +126,21 @@ impl Resolvers {
     fn redirect(
         &mut self,
         dns: Dns,
-        asked: &[IpAddr],
+        resolvers: &[IpAddr],
         filter: &mut Netfilter,
     ) -> Result<(), DnsError> {
-        let before: Vec<_> = self.places.values().map(Place::state).collect();
+        let before: Vec<_> = self.proxies.values().map(Proxy::state).collect();
         let dns = Arc::new(dns);
-        for (resolver, place) in &mut self.places {
+        for (resolver, proxy) in &mut self.proxies {
             // Set the faults before the redirection, so that they apply to the first query.
-            match asked.contains(resolver) {
-                true => place.set((dns.clone(), None)),
-                false => place.release(),
+            match resolvers.contains(resolver) {
+                true => proxy.set((dns.clone(), None)),
+                false => proxy.release(),
             }
         }
-        filter.redirect(&self.redirections(|_| true)).map_err(|why| {
-            self.places.values_mut().zip(before).for_each(|(place, before)| place.set(before));
-            DnsError::RedirectRejected(why)
+        filter.redirect(&self.redirections(|_| true)).map_err(|cause| {
+            self.proxies.values_mut().zip(before).for_each(|(proxy, before)| proxy.set(before));
+            DnsError::RedirectRejected(cause)
         })
     }
 
@@ -138,72 +151,72 @@ impl Resolvers {
 
     /// Removes the proxies that have neither a fault nor an unanswered query, and their rules.
     pub(super) fn sweep(&mut self, filter: &mut Netfilter) {
-        let stays: BTreeSet<IpAddr> = self
-            .places
+        let retained: BTreeSet<IpAddr> = self
+            .proxies
             .iter()
-            .filter(|(_, place)| !place.is_done())
+            .filter(|(_, proxy)| !proxy.is_done())
             .map(|(resolver, _)| *resolver)
             .collect();
-        let left = self.redirections(|resolver| stays.contains(resolver));
+        let left = self.redirections(|resolver| retained.contains(resolver));
         // If the kernel rejects the change, the rules remain, and so must the proxies that they redirect to.
-        if left.len() < self.places.len() && filter.redirect(&left).is_ok() {
-            self.places.retain(|resolver, _| stays.contains(resolver));
+        if left.len() < self.proxies.len() && filter.redirect(&left).is_ok() {
+            self.proxies.retain(|resolver, _| retained.contains(resolver));
         }
-        self.plan_sweep();
+        self.schedule_sweep();
     }
 
-    fn plan_sweep(&mut self) {
-        let released = self.places.values().any(|place| place.released.is_some());
-        self.sweep = released.then(|| Instant::now() + SWEEP);
+    fn schedule_sweep(&mut self) {
+        let has_healed = self.proxies.values().any(|proxy| proxy.healed_at.is_some());
+        self.sweep = has_healed.then(|| Instant::now() + SWEEP_INTERVAL);
     }
 
-    fn redirections(&self, of: impl Fn(&IpAddr) -> bool) -> Vec<Redirection> {
-        let places = self.places.iter().filter(|(resolver, _)| of(resolver));
-        let redirection = |(resolver, place): (&IpAddr, &Place)| Redirection {
+    fn redirections(&self, is_included: impl Fn(&IpAddr) -> bool) -> Vec<Redirection> {
+        let proxies = self.proxies.iter().filter(|(resolver, _)| is_included(resolver));
+        let redirection = |(resolver, proxy): (&IpAddr, &Proxy)| Redirection {
             resolver: *resolver,
-            agent: place.agent,
-            asked: place.released.is_none(),
+            agent: proxy.agent,
+            is_active: proxy.healed_at.is_none(),
         };
-        places.map(redirection).collect()
+        proxies.map(redirection).collect()
     }
 }
 
-impl Place {
+impl Proxy {
     /// Starts the proxy for a resolver. No queries are redirected to it yet.
-    fn take(resolver: IpAddr) -> io::Result<Place> {
+    fn start(resolver: IpAddr) -> io::Result<Proxy> {
         let (datagrams, listener) = listen(resolver)?;
         let agent = datagrams.local_addr()?;
-        let (suffers, told) = watch::channel(Arc::new(Dns::default()));
-        let under_way = TaskTracker::new();
+        let (sender, faults) = watch::channel(Arc::new(Dns::default()));
+        let in_flight = TaskTracker::new();
         let resolver = SocketAddr::new(resolver, PORT);
-        let post = Post { resolver, told, under_way: under_way.clone() };
+        let context = ProxyContext { resolver, faults, in_flight: in_flight.clone() };
         let serving = [
-            runtime::spawn(datagrams::serve(datagrams, post.clone())),
-            runtime::spawn(streams::serve(listener, post)),
+            runtime::spawn(udp::serve(datagrams, context.clone())),
+            runtime::spawn(tcp::serve(listener, context)),
         ];
         let _serving = serving.map(AbortOnDropHandle::new);
-        Ok(Place { agent, suffers, released: Some(Instant::now()), under_way, _serving })
+        Ok(Proxy { agent, faults: sender, healed_at: Some(Instant::now()), in_flight, _serving })
     }
 
     fn state(&self) -> (Arc<Dns>, Option<Instant>) {
-        (self.suffers.borrow().clone(), self.released)
+        (self.faults.borrow().clone(), self.healed_at)
     }
 
-    fn set(&mut self, (suffers, released): (Arc<Dns>, Option<Instant>)) {
-        self.suffers.send_replace(suffers);
-        self.released = released;
+    fn set(&mut self, (faults, healed_at): (Arc<Dns>, Option<Instant>)) {
+        self.faults.send_replace(faults);
+        self.healed_at = healed_at;
     }
 
     fn release(&mut self) {
-        let since = self.released.unwrap_or_else(Instant::now);
+        let since = self.healed_at.unwrap_or_else(Instant::now);
         self.set((Arc::default(), Some(since)));
     }
 
     /// Returns true if the fault has ended and either all queries are answered or the time limit has passed.
     fn is_done(&self) -> bool {
-        self.released.is_some_and(|since| {
-            let past = since.elapsed();
-            past >= RELEASE || (self.under_way.is_empty() && past >= SWEEP)
+        self.healed_at.is_some_and(|since| {
+            let elapsed = since.elapsed();
+            elapsed >= DRAIN_TIMEOUT || (self.in_flight.is_empty() && elapsed >= SWEEP_INTERVAL)
         })
     }
 }
@@ -219,7 +232,7 @@ fn listen(resolver: IpAddr) -> io::Result<(UdpSocket, TcpListener)> {
         tries += 1;
         let datagrams = std::net::UdpSocket::bind((at, 0))?;
         match std::net::TcpListener::bind(datagrams.local_addr()?) {
-            Err(why) if tries < PORT_TRIES && why.kind() == io::ErrorKind::AddrInUse => {}
+            Err(cause) if tries < PORT_TRIES && cause.kind() == io::ErrorKind::AddrInUse => {}
             listener => {
                 let listener = listener?;
                 datagrams.set_nonblocking(true)?;
@@ -230,7 +243,8 @@ fn listen(resolver: IpAddr) -> io::Result<(UdpSocket, TcpListener)> {
     }
 }
 
-fn is_without_family(why: &io::Error) -> bool {
-    let unsupported = rustix::io::Errno::from_io_error(why) == Some(rustix::io::Errno::AFNOSUPPORT);
-    unsupported || why.kind() == io::ErrorKind::AddrNotAvailable
+fn is_family_unavailable(cause: &io::Error) -> bool {
+    let unsupported =
+        rustix::io::Errno::from_io_error(cause) == Some(rustix::io::Errno::AFNOSUPPORT);
+    unsupported || cause.kind() == io::ErrorKind::AddrNotAvailable
 }

@@ -34,10 +34,10 @@ impl ResolvConf {
     fn parse(text: &str) -> Result<ResolvConf, DnsError> {
         let mut conf = ResolvConf { nameservers: vec![], search: vec![], ndots: 1 };
         for line in text.lines().filter(|line| !line.starts_with(['#', ';'])) {
-            let mut words = line.split_whitespace();
-            match (words.next(), words) {
-                (Some("nameserver"), mut words) => {
-                    let address = words.next().unwrap_or_default();
+            let mut fields = line.split_whitespace();
+            match (fields.next(), fields) {
+                (Some("nameserver"), mut fields) => {
+                    let address = fields.next().unwrap_or_default();
                     let address: IpAddr = address.parse().map_err(|_| {
                         DnsError::UnsupportedResolver { path: PATH, address: address.into() }
                     })?;
@@ -47,13 +47,14 @@ impl ResolvConf {
                     }
                 }
                 // The last `search` or `domain` line wins.
-                (Some("search" | "domain"), words) => {
-                    let domains = words.map(|domain| domain.trim_end_matches('.'));
+                (Some("search" | "domain"), fields) => {
+                    let domains = fields.map(|domain| domain.trim_end_matches('.'));
                     let domains = domains.filter(|domain| !domain.is_empty());
                     conf.search = domains.map(str::to_string).collect();
                 }
-                (Some("options"), words) => {
-                    for ndots in words.filter_map(|word| word.strip_prefix("ndots:")?.parse().ok())
+                (Some("options"), fields) => {
+                    for ndots in
+                        fields.filter_map(|field| field.strip_prefix("ndots:")?.parse().ok())
                     {
                         conf.ndots = NDOTS_MAX.min(ndots);
                     }
@@ -69,15 +70,16 @@ impl ResolvConf {
 
     /// Adds the fully qualified forms of the affected names. A process that looks up `db` queries `db.example.com`
     /// first if `example.com` is a search domain.
-    pub(super) fn searched(&self, mut dns: Dns) -> Dns {
-        let own: Vec<_> = dns.names.iter().map(|(name, what)| (name.clone(), *what)).collect();
-        for (name, what) in own.iter().filter(|(name, _)| *name != NamePattern::all()) {
+    pub(super) fn with_search_domains(&self, mut dns: Dns) -> Dns {
+        let original: Vec<_> =
+            dns.names.iter().map(|(name, resolution)| (name.clone(), *resolution)).collect();
+        for (name, resolution) in original.iter().filter(|(name, _)| *name != NamePattern::all()) {
             for domain in &self.search {
                 let full = format!("{}.{domain}", name.as_str()).to_ascii_lowercase();
                 // Skip names over the length limit: no process can query them.
                 if let Ok(full) = full.parse() {
-                    let held = dns.names.entry(full).or_insert(*what);
-                    *held = (*what).max(*held);
+                    let fault = dns.names.entry(full).or_insert(*resolution);
+                    *fault = (*resolution).max(*fault);
                 }
             }
         }
@@ -116,8 +118,8 @@ mod tests {
         assert_eq!(conf.candidates("a.b.c"), ["a.b.c", "a.b.c.a.example", "a.b.c.b.example"]);
         assert_eq!(conf.candidates("db."), ["db"]);
         let names = ["db", "*.x", "*"].map(|name| (name.parse().unwrap(), Resolution::Error));
-        let searched = conf.searched(Dns { names: names.into() });
-        let all: Vec<&str> = searched.names.keys().map(NamePattern::as_str).collect();
+        let expanded = conf.with_search_domains(Dns { names: names.into() });
+        let all: Vec<&str> = expanded.names.keys().map(NamePattern::as_str).collect();
         let x = ["*", "*.x", "*.x.a.example", "*.x.b.example"];
         assert_eq!(all, [&x[..], &["db", "db.a.example", "db.b.example"]].concat());
     }
@@ -131,9 +133,9 @@ mod tests {
 
     #[test]
     fn unsupported_address_is_named_in_the_error() {
-        for wrong in ["nameserver fe80::1%eth0", "nameserver", "nameserver dns.example"] {
-            let error = ResolvConf::parse(wrong).unwrap_err().to_string();
-            assert!(error.contains(wrong), "{error}");
+        for line in ["nameserver fe80::1%eth0", "nameserver", "nameserver dns.example"] {
+            let error = ResolvConf::parse(line).unwrap_err().to_string();
+            assert!(error.contains(line), "{error}");
         }
     }
 }

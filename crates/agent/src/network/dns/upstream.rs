@@ -7,12 +7,12 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
-use crate::network::netfilter::OWN_QUESTION;
+use crate::network::netfilter::AGENT_QUERY_MARK;
 
 /// Returns a UDP socket that is connected to the resolver and bypasses the redirection.
 pub(super) fn datagrams(resolver: SocketAddr) -> io::Result<UdpSocket> {
     let socket = unbound(resolver)?;
-    SockRef::from(&socket).set_mark(OWN_QUESTION)?;
+    SockRef::from(&socket).set_mark(AGENT_QUERY_MARK)?;
     connected(socket, resolver)
 }
 
@@ -24,7 +24,7 @@ pub(super) fn plain_datagrams(resolver: SocketAddr) -> io::Result<UdpSocket> {
 /// Opens a TCP connection to the resolver that bypasses the redirection.
 pub(super) async fn stream(resolver: SocketAddr) -> io::Result<TcpStream> {
     let socket = if resolver.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    SockRef::from(&socket).set_mark(OWN_QUESTION)?;
+    SockRef::from(&socket).set_mark(AGENT_QUERY_MARK)?;
     socket.connect(resolver).await
 }
 

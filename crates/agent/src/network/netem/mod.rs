@@ -8,12 +8,13 @@
 //!
 //! Invariants: a link changes in place, and its frames keep their order. An unused lane is removed after its queued
 //! frames had time to leave, at most [`DRAIN`], because netem cannot release them earlier. Lanes do not disappear
-//! with the process: dropping [`Netem`] removes all of them, and the next agent removes those of a killed agent.
+//! with the process: dropping [`Netem`] removes all of them. Those of a killed agent carry no traffic; the next
+//! agent removes them, or the watchdog with the journal.
 //!
 //! Differences from the agent's own shaper: corruption may hit the Ethernet header; reordered frames also overtake
 //! frames that wait for bandwidth; a link with low bandwidth and many small frames drops some of them earlier.
 
-mod chance;
+mod probability;
 mod qdisc;
 
 use std::collections::BTreeSet;
@@ -24,12 +25,12 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 
 use self::qdisc::Settings;
-pub(super) use self::qdisc::loses_first;
-use super::devices::{bring_up, index_of, make_pair, remove};
-use super::interfaces::OWN;
+pub(super) use self::qdisc::filter_applies_loss;
+use super::devices::{bring_up, create_veth_pair, index_of, remove};
+use super::interfaces::DEVICE_PREFIX;
 use super::netfilter::Lane as LaneDevices;
 use super::protocol::{Direction, LinkFault};
-use super::shaper::{Sway, Trial};
+use super::shaper::{Jitter, TestTap};
 use crate::error::NetemError;
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::Link;
@@ -49,25 +50,27 @@ const JITTER_MAX: Span = Span::millis(2147);
 
 /// Checks that the kernel has everything a lane needs. The error names the missing part.
 pub(super) fn check_support() -> Result<(), NetemError> {
-    let tried = |name: &str| {
+    let try_on = |name: &str| {
         let index = index_of(name).map_err(NetemError::FindDevice)?;
-        let settings = Settings::of(&Link::default(), 1500);
-        qdisc::split(index, &settings).map_err(|why| lacking("sch_tbf", why))?;
-        qdisc::emulate(index, &settings, Duration::ZERO).map_err(|why| lacking("sch_netem", why))
+        let settings = Settings::new(&Link::default(), 1500);
+        qdisc::set_token_bucket(index, &settings)
+            .map_err(|cause| module_error("sch_tbf", cause))?;
+        qdisc::set_netem(index, &settings, Duration::ZERO)
+            .map_err(|cause| module_error("sch_netem", cause))
     };
     // Try first on a TAP device, which disappears with this process: the kernel may take long to load modules, and a
     // veth pair would remain if the process is killed meanwhile.
-    if let Ok(device) = Trial::open() {
-        tried(device.name())?;
+    if let Ok(device) = TestTap::open() {
+        try_on(device.name())?;
     }
-    let [entry, exit] = ["-try-i", "-try-o"].map(|end| format!("{OWN}{end}"));
-    make_pair(&entry, &exit).map_err(|why| lacking("veth", why))?;
-    let tried = tried(&entry);
+    let [entry, exit] = ["-try-i", "-try-o"].map(|end| format!("{DEVICE_PREFIX}{end}"));
+    create_veth_pair(&entry, &exit).map_err(|cause| module_error("veth", cause))?;
+    let result = try_on(&entry);
     let removed = index_of(&entry).and_then(remove);
-    tried.and(removed.map_err(NetemError::RemoveDevice))
+    result.and(removed.map_err(NetemError::RemoveDevice))
 }
 
-fn lacking(module: &'static str, cause: io::Error) -> NetemError {
+fn module_error(module: &'static str, cause: io::Error) -> NetemError {
     match Errno::from_io_error(&cause) {
         Some(Errno::NOENT | Errno::OPNOTSUPP) => NetemError::MissingModule { module },
         _ => NetemError::Module { module, cause },
@@ -97,25 +100,25 @@ struct Lane {
     settings: Settings,
     /// The jitter state, and when the delay changes next. The agent varies the delay itself, because netem's own
     /// jitter either reorders frames or raises their mean delay.
-    sway: Sway,
-    sways: Option<Instant>,
+    jitter_state: Jitter,
+    next_jitter_step: Option<Instant>,
     link: Link,
     /// When an unused lane is removed.
-    until: Option<Instant>,
+    remove_at: Option<Instant>,
 }
 
 impl Netem {
     /// Creates or updates a lane for each of these links; the other lanes stay unchanged. `mtu` is the largest MTU of
     /// all interfaces.
     pub(super) fn prepare(&mut self, links: &[LinkFault], mtu: u32) -> io::Result<()> {
-        for held in links {
-            let settings = Settings::of(&held.link, mtu);
-            match self.lanes.iter_mut().find(|lane| lane.serves(held)) {
-                Some(lane) => lane.change(held.link, settings)?,
+        for fault in links {
+            let settings = Settings::new(&fault.link, mtu);
+            match self.lanes.iter_mut().find(|lane| lane.serves(fault)) {
+                Some(lane) => lane.change(fault.link, settings)?,
                 None => {
                     let used = |n: &usize| self.lanes.iter().any(|lane| lane.number == *n);
                     let number = (0..=self.lanes.len()).find(|n| !used(n)).unwrap_or_default();
-                    self.lanes.push(Lane::make(number, held, settings)?);
+                    self.lanes.push(Lane::create(number, fault, settings)?);
                 }
             }
         }
@@ -123,74 +126,84 @@ impl Netem {
     }
 
     /// Returns the lanes for the packet filter, including unused ones that still drain.
-    pub(super) fn ways(&self, links: &[LinkFault]) -> Vec<LaneDevices> {
-        let way = |lane: &Lane| LaneDevices {
-            link: links.iter().position(|held| {
-                held.way == Direction::Out && held.is_shaped() && lane.serves(held)
+    pub(super) fn lane_devices(&self, links: &[LinkFault]) -> Vec<LaneDevices> {
+        let devices = |lane: &Lane| LaneDevices {
+            link: links.iter().position(|fault| {
+                fault.way == Direction::Out && fault.is_shaped() && lane.serves(fault)
             }),
             entry: lane.entry,
             exit: Lane::names(lane.number)[1].clone(),
         };
-        self.lanes.iter().map(way).collect()
+        self.lanes.iter().map(devices).collect()
     }
 
     /// Schedules the removal of lanes that serve none of these links. The packet filter must have stopped forwarding
     /// to them.
-    pub(super) fn settle(&mut self, links: &[LinkFault]) {
+    pub(super) fn retire_unused(&mut self, links: &[LinkFault]) {
         let now = Instant::now();
         for lane in self.lanes.iter_mut().filter(|lane| !links.iter().any(|h| lane.serves(h))) {
-            lane.until.get_or_insert(now + (lane.settings.longest() + GRACE).min(DRAIN));
+            lane.remove_at.get_or_insert(now + (lane.settings.max_delay() + GRACE).min(DRAIN));
         }
     }
 
     /// Returns when the next lane must be changed or removed.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.lanes.iter().flat_map(|lane| [lane.until, lane.sways]).flatten().min()
+        self.lanes.iter().flat_map(|lane| [lane.remove_at, lane.next_jitter_step]).flatten().min()
     }
 
     /// Varies the delays, and removes the lanes that have drained.
     pub(super) fn sweep(&mut self) {
         let now = Instant::now();
-        for lane in self.lanes.iter_mut().filter(|lane| lane.sways.is_some_and(|at| at <= now)) {
-            if let Err(why) = lane.emulate() {
-                tracing::warn!("cannot vary a delay: {why}");
+        for lane in
+            self.lanes.iter_mut().filter(|lane| lane.next_jitter_step.is_some_and(|at| at <= now))
+        {
+            if let Err(cause) = lane.update_netem() {
+                tracing::warn!("cannot vary a delay: {cause}");
             }
         }
-        self.lanes.retain(|lane| lane.until.is_none_or(|until| until > now));
+        self.lanes.retain(|lane| lane.remove_at.is_none_or(|remove_at| remove_at > now));
     }
 }
 
 impl Lane {
     /// Returns the names of the entry and exit devices.
     fn names(number: usize) -> [String; 2] {
-        ["i", "o"].map(|end| format!("{OWN}{number}{end}"))
+        ["i", "o"].map(|end| format!("{DEVICE_PREFIX}{number}{end}"))
     }
 
-    fn make(number: usize, held: &LinkFault, settings: Settings) -> io::Result<Lane> {
+    fn create(number: usize, fault: &LinkFault, settings: Settings) -> io::Result<Lane> {
         let [entry, exit] = Lane::names(number);
-        make_pair(&entry, &exit)?;
+        create_veth_pair(&entry, &exit)?;
         // Dropping the lane removes the devices, so create it before the remaining steps.
         let index = index_of(&entry)?;
-        let (peers, link, sway) = (held.peers.clone(), held.link, Sway::default());
-        let mut lane =
-            Lane { number, peers, entry: index, settings, sway, sways: None, link, until: None };
+        let (peers, link, jitter_state) = (fault.peers.clone(), fault.link, Jitter::default());
+        let mut lane = Lane {
+            number,
+            peers,
+            entry: index,
+            settings,
+            jitter_state,
+            next_jitter_step: None,
+            link,
+            remove_at: None,
+        };
         bring_up(index, settings.mtu, QUEUE)?;
-        qdisc::split(index, &settings)?;
-        lane.emulate()?;
+        qdisc::set_token_bucket(index, &settings)?;
+        lane.update_netem()?;
         bring_up(index_of(&exit)?, MTU_MAX, QUEUE)?;
         Ok(lane)
     }
 
-    fn serves(&self, held: &LinkFault) -> bool {
-        self.until.is_none() && self.peers == held.peers
+    fn serves(&self, fault: &LinkFault) -> bool {
+        self.remove_at.is_none() && self.peers == fault.peers
     }
 
     /// Sends all settings to netem, with the current delay.
-    fn emulate(&mut self) -> io::Result<()> {
+    fn update_netem(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        self.sways = (!self.link.jitter.0.is_zero()).then(|| now + STEP);
-        let delay = self.sway.added(&self.link, now, &mut rand::rng());
-        qdisc::emulate(self.entry, &self.settings, delay)
+        self.next_jitter_step = (!self.link.jitter.0.is_zero()).then(|| now + STEP);
+        let delay = self.jitter_state.delay(&self.link, now, &mut rand::rng());
+        qdisc::set_netem(self.entry, &self.settings, delay)
     }
 
     fn change(&mut self, link: Link, settings: Settings) -> io::Result<()> {
@@ -200,14 +213,14 @@ impl Lane {
         if settings.mtu != self.settings.mtu {
             bring_up(self.entry, settings.mtu, QUEUE)?;
         }
-        qdisc::split(self.entry, &settings)?;
+        qdisc::set_token_bucket(self.entry, &settings)?;
         let before = std::mem::replace(&mut self.settings, settings);
         let link = std::mem::replace(&mut self.link, link);
-        let told = self.emulate();
-        if told.is_err() {
+        let result = self.update_netem();
+        if result.is_err() {
             (self.settings, self.link) = (before, link);
         }
-        told
+        result
     }
 }
 

@@ -7,7 +7,7 @@
 use std::io;
 use std::time::Duration;
 
-use super::chance::{Bursts, Lot};
+use super::probability::{Bursts, Probability};
 use crate::network::netlink::{ACK, CREATE, Family, Messages, Netlink, REPLACE, REQUEST};
 use firedrill_core::condition::Link;
 
@@ -41,47 +41,51 @@ pub(super) struct Settings {
     rate: Option<u64>,
     /// The same rate, enforced by the token bucket. Set if frames may be reordered, because netem's own rate does not
     /// apply to frames that overtake.
-    strict: Option<u64>,
+    bucket_rate: Option<u64>,
     /// Maximum number of queued frames.
     limit: u32,
-    loss: Lot,
+    loss: Probability,
     bursts: Option<Bursts>,
-    duplicate: Lot,
-    corrupt: Lot,
-    reorder: Lot,
+    duplicate: Probability,
+    corrupt: Probability,
+    reorder: Probability,
 }
 
 impl Settings {
-    pub(super) fn of(link: &Link, mtu: u32) -> Settings {
+    pub(super) fn new(link: &Link, mtu: u32) -> Settings {
         let (latency, jitter) = (link.latency.0, link.jitter.0);
-        let lot = |share| Lot::of(share, link.correlation);
-        let bits = link.bandwidth.map(|most| most.bits_per_second());
+        let probability = |share| Probability::new(share, link.correlation);
+        let bits = link.bandwidth.map(|limit| limit.bits_per_second());
         let rate = bits.map(|bits| (bits / 8).max(1));
         let frames = bits.map_or(FRAMES.1, |bits| {
-            let behind = (latency + jitter + BACKLOG).as_secs_f64();
-            (bits as f64 * behind / FRAME_BITS as f64) as u64
+            let max_backlog = (latency + jitter + BACKLOG).as_secs_f64();
+            (bits as f64 * max_backlog / FRAME_BITS as f64) as u64
         });
-        let reorder = lot(link.reorder);
-        // If the packet filter drops the packets, netem must not; see `loses_first`.
-        let loss = if loses_first(link) { Default::default() } else { link.loss };
-        let bursts = Bursts::of(loss, link.correlation);
+        let reorder = probability(link.reorder);
+        // If the packet filter drops the packets, netem must not; see `filter_applies_loss`.
+        let loss = if filter_applies_loss(link) { Default::default() } else { link.loss };
+        let bursts = Bursts::new(loss, link.correlation);
         Settings {
             mtu,
             latency,
             jitter,
             rate,
-            strict: rate.filter(|_| reorder.threshold > 0),
+            bucket_rate: rate.filter(|_| reorder.threshold > 0),
             limit: frames.clamp(FRAMES.0, FRAMES.1) as u32,
-            loss: if bursts.is_some() { Lot::default() } else { Lot::of(loss, Default::default()) },
+            loss: if bursts.is_some() {
+                Probability::default()
+            } else {
+                Probability::new(loss, Default::default())
+            },
             bursts,
-            duplicate: lot(link.duplicate),
-            corrupt: lot(link.corrupt),
+            duplicate: probability(link.duplicate),
+            corrupt: probability(link.corrupt),
             reorder,
         }
     }
 
     /// Returns the maximum time a frame can wait.
-    pub(super) fn longest(&self) -> Duration {
+    pub(super) fn max_delay(&self) -> Duration {
         let rate = self.rate.unwrap_or(UNLIMITED) as f64;
         let queue = Duration::from_secs_f64(f64::from(self.limit) * (FRAME_BITS / 8) as f64 / rate);
         self.latency + self.jitter + queue
@@ -90,18 +94,18 @@ impl Settings {
 
 /// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
 /// a frame, they cancel out and one copy passes.
-pub(in crate::network) fn loses_first(link: &Link) -> bool {
+pub(in crate::network) fn filter_applies_loss(link: &Link) -> bool {
     let certain = link.loss == firedrill_check::quantity::Ratio::ALL;
-    let alone = link.correlation.fraction() == 0.0 || certain;
-    link.loss.fraction() > 0.0 && link.duplicate.fraction() > 0.0 && alone
+    let is_independent = link.correlation.fraction() == 0.0 || certain;
+    link.loss.fraction() > 0.0 && link.duplicate.fraction() > 0.0 && is_independent
 }
 
 /// Configures the token bucket. It splits oversized frames, and limits the rate if netem's own limit is not enough.
-pub(super) fn split(device: u32, settings: &Settings) -> io::Result<()> {
-    let rate = settings.strict.unwrap_or(UNLIMITED);
+pub(super) fn set_token_bucket(device: u32, settings: &Settings) -> io::Result<()> {
+    let rate = settings.bucket_rate.unwrap_or(UNLIMITED);
     let frame = settings.mtu.saturating_add(HEADERS);
-    let bucket = settings.strict.map_or(0, |rate| (rate as f64 * BUCKET.as_secs_f64()) as u32);
-    tell(device, ROOT, "tbf", |m| {
+    let bucket = settings.bucket_rate.map_or(0, |rate| (rate as f64 * BUCKET.as_secs_f64()) as u32);
+    set_qdisc(device, ROOT, "tbf", |m| {
         let [low, none] = [rate.min(u32::MAX.into()) as u32, 0].map(u32::to_ne_bytes);
         let rates = [[0, ETHERNET, 0, 0], none, low, none, none, none];
         // The bucket has no queue of its own, and its size is given in bytes.
@@ -112,10 +116,10 @@ pub(super) fn split(device: u32, settings: &Settings) -> io::Result<()> {
 }
 
 /// Configures netem. `delay` applies to frames that arrive after this call.
-pub(super) fn emulate(device: u32, settings: &Settings, delay: Duration) -> io::Result<()> {
+pub(super) fn set_netem(device: u32, settings: &Settings, delay: Duration) -> io::Result<()> {
     let Settings { loss, bursts, duplicate, corrupt, reorder, .. } = settings;
     let numbers = |all: &[u32]| all.iter().flat_map(|n| n.to_ne_bytes()).collect::<Vec<u8>>();
-    tell(device, INSIDE, "netem", |m| {
+    set_qdisc(device, INSIDE, "netem", |m| {
         // With a gap of 1, every packet can be reordered.
         let gap = u32::from(reorder.threshold > 0);
         m.raw(&numbers(&[0, settings.limit, loss.threshold, gap, duplicate.threshold, 0]));
@@ -140,7 +144,7 @@ fn nanoseconds(span: Duration) -> [u8; 8] {
     i64::try_from(span.as_nanos()).unwrap_or(i64::MAX).to_ne_bytes()
 }
 
-fn tell(
+fn set_qdisc(
     device: u32,
     (parent, handle): (u32, u32),
     kind: &str,
@@ -152,5 +156,5 @@ fn tell(
     request.message(NEW_QDISC, REQUEST | ACK | CREATE | REPLACE, &header);
     request.text(KIND, kind);
     request.nest(OPTIONS, options);
-    socket.tell(request)
+    socket.execute(request)
 }

@@ -69,8 +69,8 @@ pub(super) fn header(table: Option<Table>) -> [u8; 4] {
     }
 }
 
-pub(super) fn kind(of: u16) -> u16 {
-    SUBSYSTEM << 8 | of
+pub(super) fn kind(message_type: u16) -> u16 {
+    SUBSYSTEM << 8 | message_type
 }
 
 /// A transaction under construction.
@@ -84,9 +84,9 @@ impl Batch {
         Batch { messages }
     }
 
-    fn message(&mut self, of: u16, flags: u16, table: Table) -> &mut Messages {
+    fn message(&mut self, message_type: u16, flags: u16, table: Table) -> &mut Messages {
         // Request an acknowledgement for each message: the last one confirms the whole transaction.
-        self.messages.message(kind(of), REQUEST | ACK | flags, &header(Some(table)));
+        self.messages.message(kind(message_type), REQUEST | ACK | flags, &header(Some(table)));
         &mut self.messages
     }
 
@@ -129,20 +129,20 @@ impl Batch {
         m.text(2, name);
     }
 
-    /// Appends a rule to a chain; the kernel returns `note` when it lists the rule.
+    /// Appends a rule to a chain; the kernel returns `comment` when it lists the rule.
     pub(super) fn rule(
         &mut self,
         table: Table,
         chain: &str,
-        note: &str,
+        comment: &str,
         fill: impl FnOnce(&mut Expressions),
     ) {
         let m = self.message(NEW_RULE, CREATE | APPEND, table);
         m.text(1, Table::NAME);
         m.text(2, chain);
         m.nest(4, |m| fill(&mut Expressions(m)));
-        if !note.is_empty() {
-            m.attribute(7, &comment(note));
+        if !comment.is_empty() {
+            m.attribute(7, &encode_comment(comment));
         }
     }
 
@@ -153,14 +153,14 @@ impl Batch {
 }
 
 /// Encodes a rule comment in the format that `nft` reads: type, length, null-terminated text.
-fn comment(text: &str) -> Vec<u8> {
+fn encode_comment(text: &str) -> Vec<u8> {
     let mut bytes = vec![0, text.len() as u8 + 1];
     bytes.extend(text.as_bytes());
     bytes.push(0);
     bytes
 }
 
-/// Decodes a comment written by [`comment`].
-pub(super) fn comment_of(bytes: &[u8]) -> Option<&str> {
+/// Decodes a comment written by [`encode_comment`].
+pub(super) fn decode_comment(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes.get(2..)?.strip_suffix(b"\0")?).ok()
 }

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Version};
-use super::rules::{LOST, lose};
+use super::rules::{DROP_MARK, drop_via_loopback};
 
 const INCOMING: &str = "confined input";
 const OUTGOING: &str = "confined output";
@@ -19,7 +19,7 @@ pub(super) fn write(batch: &mut Batch, allowed: Option<&BTreeSet<IpAddr>>) {
     batch.empty_chain(table, OUTGOING, Some(Hook::RerouteLast));
     let Some(allowed) = allowed else { return };
     batch.rule(table, INCOMING, "", |e| {
-        e.marked(LOST);
+        e.marked(DROP_MARK);
         e.drop();
     });
     batch.rule(table, INCOMING, "", |e| {
@@ -50,8 +50,8 @@ pub(super) fn write(batch: &mut Batch, allowed: Option<&BTreeSet<IpAddr>>) {
     batch.rule(table, INCOMING, "", |e| e.drop());
     for address in LOCALHOST {
         batch.rule(table, OUTGOING, "", |e| {
-            e.version(Version::of(address), false);
-            lose(e, address);
+            e.version(Version::from(address), false);
+            drop_via_loopback(e, address);
         });
     }
 }

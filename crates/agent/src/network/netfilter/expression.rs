@@ -73,8 +73,8 @@ pub(super) enum Version {
     V6,
 }
 
-impl Version {
-    pub(super) fn of(address: IpAddr) -> Version {
+impl From<IpAddr> for Version {
+    fn from(address: IpAddr) -> Version {
         if address.is_ipv4() { Version::V4 } else { Version::V6 }
     }
 }
@@ -115,7 +115,7 @@ pub(super) enum Refusal {
 pub(super) struct Expressions<'a>(pub(super) &'a mut Messages);
 
 impl Expressions<'_> {
-    fn one(&mut self, name: &str, fill: impl FnOnce(&mut Messages)) {
+    fn expression(&mut self, name: &str, fill: impl FnOnce(&mut Messages)) {
         self.0.nest(1, |m| {
             m.text(1, name);
             m.nest(2, fill);
@@ -123,22 +123,22 @@ impl Expressions<'_> {
     }
 
     fn meta(&mut self, key: Meta) {
-        self.one("meta", |m| {
+        self.expression("meta", |m| {
             m.number(1, REGISTER);
             m.number(2, key as u32);
         });
     }
 
-    fn compare(&mut self, how: Compare, with: &[u8]) {
-        self.one("cmp", |m| {
+    fn compare(&mut self, operator: Compare, value: &[u8]) {
+        self.expression("cmp", |m| {
             m.number(1, REGISTER);
-            m.number(2, how as u32);
-            m.nest(3, |m| m.attribute(1, with));
+            m.number(2, operator as u32);
+            m.nest(3, |m| m.attribute(1, value));
         });
     }
 
     fn payload(&mut self, header: Header, offset: u32, length: u32) {
-        self.one("payload", |m| {
+        self.expression("payload", |m| {
             m.number(1, REGISTER);
             m.number(2, header as u32);
             m.number(3, offset);
@@ -148,7 +148,7 @@ impl Expressions<'_> {
 
     /// Matches packets with this source or destination address. `in_frame` is true if the rule sees Ethernet frames.
     pub(super) fn address(&mut self, end: End, address: IpAddr, in_frame: bool) {
-        self.version(Version::of(address), in_frame);
+        self.version(Version::from(address), in_frame);
         self.compare_address(end, Compare::Equal, address);
     }
 
@@ -175,10 +175,10 @@ impl Expressions<'_> {
         }
     }
 
-    fn compare_address(&mut self, end: End, how: Compare, address: IpAddr) {
-        let (offset, bytes) = place(end, address);
+    fn compare_address(&mut self, end: End, operator: Compare, address: IpAddr) {
+        let (offset, bytes) = address_field(end, address);
         self.payload(Header::Network, offset, bytes.len() as u32);
-        self.compare(how, &bytes);
+        self.compare(operator, &bytes);
     }
 
     /// Matches frames to this hardware address.
@@ -216,10 +216,10 @@ impl Expressions<'_> {
     }
 
     /// Matches either the ICMPv6 errors and echoes, or everything except ICMPv6.
-    pub(super) fn icmpv6_data(&mut self, is: bool) {
+    pub(super) fn icmpv6_data(&mut self, matches: bool) {
         self.meta(Meta::Transport);
-        self.compare(if is { Compare::Equal } else { Compare::NotEqual }, &[ICMPV6]);
-        if is {
+        self.compare(if matches { Compare::Equal } else { Compare::NotEqual }, &[ICMPV6]);
+        if matches {
             self.payload(Header::Transport, 0, 1);
             self.compare(Compare::Less, &[ICMPV6_MANAGEMENT]);
         }
@@ -233,11 +233,12 @@ impl Expressions<'_> {
         assigned: &[IpAddr],
         to: Option<IpAddr>,
     ) {
-        let assigned = assigned.iter().copied().filter(|own| Version::of(*own) == version);
+        let assigned =
+            assigned.iter().copied().filter(|address| Version::from(*address) == version);
         if version == Version::V6 {
             self.version(version, true);
             self.neighbour_discovery();
-            assigned.for_each(|own| self.other_address(End::Source, own));
+            assigned.for_each(|address| self.other_address(End::Source, address));
             self.payload(Header::Network, 8, 2);
             self.compare(Compare::NotEqual, &[0xfe, 0x80]);
             to.into_iter()
@@ -247,17 +248,19 @@ impl Expressions<'_> {
         // Read the frame itself: a raw socket may declare another protocol than it sends.
         self.payload(Header::Ethernet, 12, 2);
         self.compare(Compare::Equal, &ARP.to_be_bytes());
-        let senders = assigned.map(|own| (ARP_SENDER, Compare::NotEqual, own));
-        for (offset, how, address) in senders.chain(to.map(|to| (ARP_TARGET, Compare::Equal, to))) {
+        let senders = assigned.map(|address| (ARP_SENDER, Compare::NotEqual, address));
+        for (offset, operator, address) in
+            senders.chain(to.map(|to| (ARP_TARGET, Compare::Equal, to)))
+        {
             self.payload(Header::Ethernet, offset, 4);
-            self.compare(how, &place(End::Source, address).1);
+            self.compare(operator, &address_field(End::Source, address).1);
         }
     }
 
     /// Marks a frame as addressed to this host, so that the kernel accepts it on any device.
     pub(super) fn receive(&mut self) {
         self.load(&[0]); // PACKET_HOST
-        self.one("meta", |m| {
+        self.expression("meta", |m| {
             m.number(2, Meta::Receiver as u32);
             m.number(3, REGISTER);
         });
@@ -266,13 +269,13 @@ impl Expressions<'_> {
     /// Matches packets of this protocol with this source or destination port.
     pub(super) fn port(&mut self, transport: Transport, end: End, port: u16) {
         self.transport(transport.number());
-        self.payload(Header::Transport, port_place(end), 2);
+        self.payload(Header::Transport, port_offset(end), 2);
         self.compare(Compare::Equal, &port.to_be_bytes());
     }
 
     /// Rewrites the source or destination address of a packet; the family must match.
     pub(super) fn set_address(&mut self, end: End, address: IpAddr) {
-        let (offset, bytes) = place(end, address);
+        let (offset, bytes) = address_field(end, address);
         // The IPv6 header has no checksum, but the transport checksum covers its addresses.
         let checksum = address.is_ipv4().then_some(IPV4_CHECKSUM);
         self.set_payload(Header::Network, offset, &bytes, checksum);
@@ -281,12 +284,12 @@ impl Expressions<'_> {
     /// Rewrites the source or destination port of a packet of this protocol.
     pub(super) fn set_port(&mut self, transport: Transport, end: End, port: u16) {
         let checksum = Some(transport.checksum());
-        self.set_payload(Header::Transport, port_place(end), &port.to_be_bytes(), checksum);
+        self.set_payload(Header::Transport, port_offset(end), &port.to_be_bytes(), checksum);
     }
 
     fn set_payload(&mut self, header: Header, offset: u32, value: &[u8], checksum: Option<u32>) {
         self.load(value);
-        self.one("payload", |m| {
+        self.expression("payload", |m| {
             m.number(5, REGISTER);
             m.number(2, header as u32);
             m.number(3, offset);
@@ -300,7 +303,7 @@ impl Expressions<'_> {
 
     /// Disables connection tracking for the packet, and therefore address translation.
     pub(super) fn untracked(&mut self) {
-        self.one("notrack", |_| {});
+        self.expression("notrack", |_| {});
     }
 
     /// Matches IPv6 neighbour discovery.
@@ -330,7 +333,7 @@ impl Expressions<'_> {
 
     /// Matches if the loaded byte has one of these bits.
     fn has_bits(&mut self, bits: u8) {
-        self.one("bitwise", |m| {
+        self.expression("bitwise", |m| {
             m.number(1, REGISTER);
             m.number(2, REGISTER);
             m.number(3, 1);
@@ -341,9 +344,9 @@ impl Expressions<'_> {
     }
 
     /// Matches only TCP, or everything except TCP.
-    pub(super) fn tcp(&mut self, is: bool) {
+    pub(super) fn tcp(&mut self, matches: bool) {
         self.meta(Meta::Transport);
-        self.compare(if is { Compare::Equal } else { Compare::NotEqual }, &[TCP]);
+        self.compare(if matches { Compare::Equal } else { Compare::NotEqual }, &[TCP]);
     }
 
     /// Matches packets that stay in this network namespace.
@@ -373,14 +376,14 @@ impl Expressions<'_> {
         if fraction >= 1.0 {
             return;
         }
-        self.one("numgen", |m| {
+        self.expression("numgen", |m| {
             m.number(1, REGISTER);
             m.number(2, SHARES);
             m.number(3, 1);
             m.number(4, 0);
         });
         // The kernel compares bytes in order, so the number must be big-endian.
-        self.one("byteorder", |m| {
+        self.expression("byteorder", |m| {
             m.number(1, REGISTER);
             m.number(2, REGISTER);
             m.number(3, 1);
@@ -393,7 +396,7 @@ impl Expressions<'_> {
 
     /// Counts the packets that reach this expression.
     pub(super) fn count(&mut self) {
-        self.one("counter", |_| {});
+        self.expression("counter", |_| {});
     }
 
     pub(super) fn drop(&mut self) {
@@ -409,7 +412,7 @@ impl Expressions<'_> {
     }
 
     fn verdict(&mut self, code: i32, chain: Option<&str>) {
-        self.one("immediate", |m| {
+        self.expression("immediate", |m| {
             m.number(1, VERDICT);
             m.nest(2, |m| {
                 m.nest(2, |m| {
@@ -423,12 +426,12 @@ impl Expressions<'_> {
     }
 
     /// Rejects the packet and notifies the sender.
-    pub(super) fn refuse(&mut self, how: Refusal) {
-        let (kind, code) = match how {
+    pub(super) fn refuse(&mut self, refusal: Refusal) {
+        let (kind, code) = match refusal {
             Refusal::Reset => (1, 0),
             Refusal::Unreachable => (2, 1),
         };
-        self.one("reject", |m| {
+        self.expression("reject", |m| {
             m.number(1, kind);
             m.attribute(2, &[code]);
         });
@@ -436,7 +439,7 @@ impl Expressions<'_> {
 
     pub(super) fn mark(&mut self, mark: u32) {
         self.load(&mark.to_ne_bytes());
-        self.one("meta", |m| {
+        self.expression("meta", |m| {
             m.number(2, Meta::Mark as u32);
             m.number(3, REGISTER);
         });
@@ -445,11 +448,11 @@ impl Expressions<'_> {
     /// Sends the frame out of this device instead.
     pub(super) fn forward(&mut self, device: u32) {
         self.load(&device.to_ne_bytes());
-        self.one("fwd", |m| m.number(1, REGISTER));
+        self.expression("fwd", |m| m.number(1, REGISTER));
     }
 
     fn load(&mut self, value: &[u8]) {
-        self.one("immediate", |m| {
+        self.expression("immediate", |m| {
             m.number(1, REGISTER);
             m.nest(2, |m| m.attribute(1, value));
         });
@@ -457,7 +460,7 @@ impl Expressions<'_> {
 }
 
 /// Returns the offset of an address in its header, and its bytes.
-fn place(end: End, address: IpAddr) -> (u32, Vec<u8>) {
+fn address_field(end: End, address: IpAddr) -> (u32, Vec<u8>) {
     let ([source, destination], bytes) = match address {
         IpAddr::V4(v4) => ([12, 16], v4.octets().to_vec()),
         IpAddr::V6(v6) => ([8, 24], v6.octets().to_vec()),
@@ -469,7 +472,7 @@ fn place(end: End, address: IpAddr) -> (u32, Vec<u8>) {
 }
 
 /// Returns the offset of a port, which is the same for TCP and UDP.
-fn port_place(end: End) -> u32 {
+fn port_offset(end: End) -> u32 {
     match end {
         End::Source => 0,
         End::Destination => 2,

@@ -9,6 +9,12 @@
 //! would return EPERM to the sender.) Kernels before 5.16 have no hook for outgoing frames. There, a cut sends packets
 //! to the loopback device and drops them on arrival, and traffic cannot be shaped. Each address has its own rule with a
 //! counter. There are few peers, so sets are not needed.
+//!
+//! Cuts apply at ingress and at egress. Refusals are rules in `input` and `output`. The refusal packets themselves
+//! pass, or one end would drop the other's answer.
+//!
+//! On Docker, rules also match hardware addresses (`selector`), which covers link-local, floating and multicast
+//! traffic. ARP crosses a cut only for assigned addresses. Without it, senders would get errors instead of silence.
 
 mod batch;
 mod confine;
@@ -28,8 +34,8 @@ use self::batch::{Batch, GET_RULE, Hook, Table};
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
 use super::protocol::{LinkFault, Watched};
 use crate::{AgentError, KernelOperation};
-pub(super) use redirect::{OWN_QUESTION, Redirection};
-pub(super) use rules::{Device, Lane, Wire};
+pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
+pub(super) use rules::{Attachment, Device, Lane};
 
 /// The agent's rules. Dropping this removes them.
 #[derive(Debug)]
@@ -45,14 +51,14 @@ impl Netfilter {
     /// Claims the namespace by creating the tables. Fails if another agent runs in it. Without `egress`, the hook for
     /// outgoing frames is not used even if the kernel has it.
     pub(super) fn claim(egress: bool) -> Result<Netfilter, AgentError> {
-        let mut socket = Netlink::open(Family::Netfilter).map_err(unable)?;
+        let mut socket = Netlink::open(Family::Netfilter).map_err(nf_tables_error)?;
         let mut batch = Batch::begin(socket.messages());
         Table::ALL.into_iter().for_each(|table| batch.table(table));
-        socket.tell(batch.end()).map_err(|why| match is_claimed(&why) {
-            true => KernelOperation::ClaimPacketFilter.error(why),
-            false => unable(why),
+        socket.execute(batch.end()).map_err(|cause| match is_claimed(&cause) {
+            true => KernelOperation::ClaimPacketFilter.error(cause),
+            false => nf_tables_error(cause),
         })?;
-        let egress = egress && has_egress(&mut socket).map_err(unable)?;
+        let egress = egress && has_egress(&mut socket).map_err(nf_tables_error)?;
         Ok(Netfilter { socket, egress, watched: 0 })
     }
 
@@ -63,42 +69,42 @@ impl Netfilter {
 
     /// Replaces the rules so that exactly these links are active on these interfaces. Links that netem shapes use
     /// these lanes.
-    pub(super) fn hold(
+    pub(super) fn set_links(
         &mut self,
         links: &[LinkFault],
-        wires: &[Wire],
+        attachments: &[Attachment],
         lanes: &[Lane],
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
-        rules::write(&mut batch, links, wires, lanes, self.egress);
-        self.socket.tell(batch.end())
+        rules::write(&mut batch, links, attachments, lanes, self.egress);
+        self.socket.execute(batch.end())
     }
 
     /// Replaces the only addresses whose traffic passes; `None` stands for all. The link rules stay unchanged.
     pub(super) fn confine(&mut self, allowed: Option<&BTreeSet<IpAddr>>) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         confine::write(&mut batch, allowed);
-        self.socket.tell(batch.end())
+        self.socket.execute(batch.end())
     }
 
     /// Replaces the set of redirected resolvers. The link rules stay unchanged.
     pub(super) fn redirect(&mut self, redirections: &[Redirection]) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         redirect::write(&mut batch, redirections);
-        self.socket.tell(batch.end())
+        self.socket.execute(batch.end())
     }
 
     /// Returns the number of packets that the rules of each link matched so far.
     pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
-        self.counters(rules::NOTE, links)
+        self.counters(rules::COMMENT_PREFIX, links)
     }
 
     /// Starts to count these packets. Returns the counts for the previous call.
     pub(super) fn watch(&mut self, watched: &[Watched]) -> io::Result<Vec<u64>> {
-        let packets = self.counters(watch::NOTE, self.watched)?;
+        let packets = self.counters(watch::COMMENT_PREFIX, self.watched)?;
         let mut batch = Batch::begin(self.socket.messages());
         let counters = watch::write(&mut batch, watched);
-        self.socket.tell(batch.end())?;
+        self.socket.execute(batch.end())?;
         self.watched = counters;
         Ok(packets)
     }
@@ -113,10 +119,10 @@ impl Netfilter {
             request.text(1, Table::NAME);
             self.socket.dump(request, |reply| {
                 let rule = reply.attributes(4);
-                let comment = rule.get(7).and_then(batch::comment_of);
+                let comment = rule.get(7).and_then(batch::decode_comment);
                 let index = comment.and_then(|c| c.strip_prefix(prefix)?.parse::<usize>().ok());
                 let slot = index.and_then(|index| packets.get_mut(index));
-                if let (Some(slot), Some(count)) = (slot, counted(rule)) {
+                if let (Some(slot), Some(count)) = (slot, counter_value(rule)) {
                     *slot += count;
                 }
             })?;
@@ -126,26 +132,26 @@ impl Netfilter {
 }
 
 /// Returns true if a claim failed because another agent holds the namespace, or because the permission is missing.
-pub(super) fn is_claimed(why: &io::Error) -> bool {
-    matches!(Errno::from_io_error(why), Some(Errno::PERM | Errno::EXIST))
+pub(super) fn is_claimed(cause: &io::Error) -> bool {
+    matches!(Errno::from_io_error(cause), Some(Errno::PERM | Errno::EXIST))
 }
 
-fn unable(why: io::Error) -> AgentError {
-    KernelOperation::UseNfTables.error(why)
+fn nf_tables_error(cause: io::Error) -> AgentError {
+    KernelOperation::UseNfTables.error(cause)
 }
 
 /// Tests whether devices have a hook for the frames that they send, with an empty chain at the loopback device.
 fn has_egress(socket: &mut Netlink) -> io::Result<bool> {
     let mut batch = Batch::begin(socket.messages());
     batch.empty_chain(Table::Device, "egress", Some(Hook::Egress("lo")));
-    match socket.tell(batch.end()) {
-        Err(why) if Errno::from_io_error(&why) == Some(Errno::OPNOTSUPP) => Ok(false),
-        told => told.map(|()| true),
+    match socket.execute(batch.end()) {
+        Err(cause) if Errno::from_io_error(&cause) == Some(Errno::OPNOTSUPP) => Ok(false),
+        result => result.map(|()| true),
     }
 }
 
 /// Returns the value of a rule's counter.
-fn counted(rule: Attributes) -> Option<u64> {
+fn counter_value(rule: Attributes) -> Option<u64> {
     let expressions = rule.nested(4)?;
     let counter = expressions.into_iter().find_map(|(_, expression)| {
         let expression = Attributes(expression);

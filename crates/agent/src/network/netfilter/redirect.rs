@@ -10,7 +10,7 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Transport};
 
 /// Mark of the agent's own queries, which go to the real resolver.
-pub(in crate::network) const OWN_QUESTION: u32 = 0x6669_7264;
+pub(in crate::network) const AGENT_QUERY_MARK: u32 = 0x6669_7264;
 
 const CHAIN: &str = "resolving";
 const DNS: u16 = 53;
@@ -22,7 +22,7 @@ pub(in crate::network) struct Redirection {
     /// The loopback address where the agent listens for this resolver, in the same address family.
     pub(in crate::network) agent: SocketAddr,
     /// True if queries are redirected to the agent. Otherwise only its remaining answers are rewritten.
-    pub(in crate::network) asked: bool,
+    pub(in crate::network) is_active: bool,
 }
 
 pub(super) fn write(batch: &mut Batch, redirections: &[Redirection]) {
@@ -32,12 +32,12 @@ pub(super) fn write(batch: &mut Batch, redirections: &[Redirection]) {
         return;
     }
     batch.rule(table, CHAIN, "", |e| {
-        e.marked(OWN_QUESTION);
+        e.marked(AGENT_QUERY_MARK);
         e.accept();
     });
-    for Redirection { resolver, agent, asked } in redirections {
+    for Redirection { resolver, agent, is_active } in redirections {
         for transport in [Transport::Udp, Transport::Tcp] {
-            let mut turn = |end, from: SocketAddr, to: SocketAddr| {
+            let mut rewrite = |end, from: SocketAddr, to: SocketAddr| {
                 batch.rule(table, CHAIN, "", |e| {
                     e.address(end, from.ip(), false);
                     e.port(transport, end, from.port());
@@ -48,10 +48,10 @@ pub(super) fn write(batch: &mut Batch, redirections: &[Redirection]) {
                 });
             };
             let resolver = SocketAddr::new(*resolver, DNS);
-            if *asked {
-                turn(End::Destination, resolver, *agent);
+            if *is_active {
+                rewrite(End::Destination, resolver, *agent);
             }
-            turn(End::Source, *agent, resolver);
+            rewrite(End::Source, *agent, resolver);
         }
     }
 }

@@ -6,7 +6,7 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Expressions, Refusal, Transport, Version};
 use super::selector::{Selector, selectors};
 use crate::network::interfaces::Interface;
-use crate::network::netem::loses_first;
+use crate::network::netem::filter_applies_loss;
 use crate::network::protocol::{Direction, LinkFault};
 use firedrill_core::condition::Delivery;
 
@@ -16,22 +16,22 @@ use firedrill_core::condition::Delivery;
 const MARK: u32 = 0x6669_7265;
 
 /// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
-pub(super) const LOST: u32 = 0x6669_7263;
+pub(super) const DROP_MARK: u32 = 0x6669_7263;
 
 /// The comment of a link's rule, before the index of the link.
-pub(super) const NOTE: &str = "firedrill link ";
+pub(super) const COMMENT_PREFIX: &str = "firedrill link ";
 
 /// An interface, and the shaper's device in front of it, if any.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::network) struct Wire {
+pub(in crate::network) struct Attachment {
     pub(in crate::network) interface: Interface,
     pub(in crate::network) shaper: Option<Device>,
 }
 
-impl Wire {
+impl Attachment {
     /// An interface without a shaper.
-    pub(in crate::network) fn bare(interface: Interface) -> Wire {
-        Wire { interface, shaper: None }
+    pub(in crate::network) fn bare(interface: Interface) -> Attachment {
+        Attachment { interface, shaper: None }
     }
 }
 
@@ -57,40 +57,40 @@ fn mark(interface: &Interface) -> u32 {
     MARK.wrapping_add(interface.index)
 }
 
-fn note(link: usize) -> String {
-    format!("{NOTE}{link}")
+fn comment(link: usize) -> String {
+    format!("{COMMENT_PREFIX}{link}")
 }
 
 /// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
 pub(super) fn write(
     batch: &mut Batch,
     links: &[LinkFault],
-    wires: &[Wire],
+    attachments: &[Attachment],
     lanes: &[Lane],
     egress: bool,
 ) {
-    for way in [Direction::In, Direction::Out] {
-        let device = way == Direction::In || egress;
-        cuts(batch, links, way, if device { Table::Device } else { Table::Internet });
-        refusals(batch, links, way);
+    for direction in [Direction::In, Direction::Out] {
+        let device = direction == Direction::In || egress;
+        cuts(batch, links, direction, if device { Table::Device } else { Table::Internet });
+        refusals(batch, links, direction);
     }
-    for wire in wires {
-        devices(batch, links, wire, egress);
-        if wire.interface.ethernet.is_some() {
-            into_lanes(batch, links, wire, lanes);
+    for attachment in attachments {
+        devices(batch, links, attachment, egress);
+        if attachment.interface.ethernet.is_some() {
+            into_lanes(batch, links, attachment, lanes);
         }
-        if let Some(tap) = &wire.shaper {
-            through_tap(batch, links, wire, tap);
+        if let Some(tap) = &attachment.shaper {
+            through_tap(batch, links, attachment, tap);
         }
     }
     for lane in lanes {
-        out_of_lane(batch, wires, lane);
+        out_of_lane(batch, attachments, lane);
     }
 }
 
 /// Returns the name of the chain for packets of this direction.
-fn chain(table: Table, way: Direction) -> &'static str {
-    match (table, way) {
+fn chain(table: Table, direction: Direction) -> &'static str {
+    match (table, direction) {
         (Table::Device, Direction::In) => "arriving",
         (Table::Device, Direction::Out) => "leaving",
         (Table::Internet, Direction::In) => "input",
@@ -100,13 +100,13 @@ fn chain(table: Table, way: Direction) -> &'static str {
 
 /// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
 /// device.
-fn cuts(batch: &mut Batch, links: &[LinkFault], way: Direction, table: Table) {
-    let (name, in_frame) = (chain(Table::Device, way), table == Table::Device);
+fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Table) {
+    let (name, in_frame) = (chain(Table::Device, direction), table == Table::Device);
     batch.empty_chain(table, name, (!in_frame).then_some(Hook::RerouteLast));
     if !in_frame {
         batch.empty_chain(table, "lost", Some(Hook::Input));
         batch.rule(table, "lost", "", |e| {
-            e.marked(LOST);
+            e.marked(DROP_MARK);
             e.drop();
         });
         batch.rule(table, name, "", |e| {
@@ -115,41 +115,41 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], way: Direction, table: Table) {
         });
     }
     if in_frame {
-        announcements(batch, links, way);
+        announcements(batch, links, direction);
     }
     // Let other neighbour discovery pass, as ARP does. Without it, senders would get errors, not silence.
     batch.rule(table, name, "", |e| {
         e.neighbour_discovery();
         e.accept();
     });
-    for selector in selectors(links, way).filter(|s| in_frame || s.address().is_some()) {
-        let Selector { number, held, .. } = selector;
-        let share = match held.link.delivery {
+    for selector in selectors(links, direction).filter(|s| in_frame || s.address().is_some()) {
+        let Selector { number, fault, .. } = selector;
+        let share = match fault.link.delivery {
             Delivery::Drop => 1.0,
-            _ if held.is_shaped() => continue,
-            _ => held.link.loss.fraction(),
+            _ if fault.is_shaped() => continue,
+            _ => fault.link.loss.fraction(),
         };
         if share == 0.0 {
             continue;
         }
         let mut rule = |only: Option<(Transport, End, u16)>| {
-            batch.rule(table, name, &note(number), |e| {
-                selector.write(e, way, in_frame);
+            batch.rule(table, name, &comment(number), |e| {
+                selector.write(e, direction, in_frame);
                 if let Some((protocol, end, port)) = only {
                     e.port(protocol, end, port);
                 }
                 e.share(share);
                 e.count();
                 match selector.address().filter(|_| !in_frame) {
-                    Some(peer) => lose(e, peer),
+                    Some(peer) => drop_via_loopback(e, peer),
                     None => e.drop(),
                 }
             });
         };
-        if held.ports.is_empty() {
+        if fault.ports.is_empty() {
             rule(None);
         }
-        for port in &held.ports {
+        for port in &fault.ports {
             for protocol in [Transport::Tcp, Transport::Udp] {
                 rule(Some((protocol, End::Source, *port)));
                 rule(Some((protocol, End::Destination, *port)));
@@ -160,30 +160,31 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], way: Direction, table: Table) {
 
 /// Drops the announcements of floating addresses that would cross a cut, so that a node cannot take such an address
 /// from a node on the other side.
-fn announcements(batch: &mut Batch, links: &[LinkFault], way: Direction) {
-    let is_cut = |held: &&LinkFault| held.link.delivery == Delivery::Drop && held.ports.is_empty();
-    for held in links.iter().filter(|held| held.way == way).filter(is_cut) {
+fn announcements(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
+    let is_cut =
+        |fault: &&LinkFault| fault.link.delivery == Delivery::Drop && fault.ports.is_empty();
+    for fault in links.iter().filter(|fault| fault.way == direction).filter(is_cut) {
         let mut drop_if = |condition: &dyn Fn(&mut Expressions)| {
-            batch.rule(Table::Device, chain(Table::Device, way), "", |e| {
+            batch.rule(Table::Device, chain(Table::Device, direction), "", |e| {
                 condition(e);
                 e.drop();
             });
         };
-        let [peers, assigned] = [&held.peers, &held.segment.assigned]
+        let [peers, assigned] = [&fault.peers, &fault.segment.assigned]
             .map(|all| all.iter().map(IpAddr::to_canonical).collect::<Vec<_>>());
         for version in [Version::V4, Version::V6] {
-            for mac in held.segment.hardware.iter().filter(|_| way == Direction::In) {
+            for mac in fault.segment.hardware.iter().filter(|_| direction == Direction::In) {
                 drop_if(&|e| {
                     e.hardware(End::Source, *mac);
                     e.announcement(version, &peers, None);
                 });
             }
-            if way == Direction::Out && !assigned.is_empty() {
+            if direction == Direction::Out && !assigned.is_empty() {
                 drop_if(&|e| {
                     e.group_frame();
                     e.announcement(version, &assigned, None);
                 });
-                for peer in peers.iter().filter(|peer| Version::of(**peer) == version) {
+                for peer in peers.iter().filter(|peer| Version::from(**peer) == version) {
                     drop_if(&|e| e.announcement(version, &assigned, Some(*peer)));
                 }
             }
@@ -192,31 +193,32 @@ fn announcements(batch: &mut Batch, links: &[LinkFault], way: Direction) {
 }
 
 /// Drops an outgoing packet to this peer without an error for the sender: the packet goes to the loopback device.
-pub(super) fn lose(e: &mut Expressions, peer: IpAddr) {
-    let here = match peer {
+pub(super) fn drop_via_loopback(e: &mut Expressions, peer: IpAddr) {
+    let localhost = match peer {
         IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
     };
-    e.set_address(End::Destination, here);
-    e.mark(LOST);
+    e.set_address(End::Destination, localhost);
+    e.mark(DROP_MARK);
     e.untracked();
     e.accept();
 }
 
 /// Rejects packets. Resets and ICMP errors pass: they may come from a rule at the other hook or at the peer.
-fn refusals(batch: &mut Batch, links: &[LinkFault], way: Direction) {
-    let (table, name) = (Table::Internet, chain(Table::Internet, way));
-    let hook = match way {
+fn refusals(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
+    let (table, name) = (Table::Internet, chain(Table::Internet, direction));
+    let hook = match direction {
         Direction::In => Hook::Input,
         Direction::Out => Hook::Output,
     };
     batch.empty_chain(table, name, Some(hook));
     // Rules for a hook's own direction come first, so that their counters include the packets they rejected.
     // Outgoing packets have no Ethernet header yet.
-    let refused: Vec<_> = selectors(links, way)
-        .chain(selectors(links, way.other()))
+    let refused: Vec<_> = selectors(links, direction)
+        .chain(selectors(links, direction.other()))
         .filter(|s| {
-            s.held.link.delivery.is_refusal() && (way == Direction::In || s.address().is_some())
+            s.fault.link.delivery.is_refusal()
+                && (direction == Direction::In || s.address().is_some())
         })
         .collect();
     if refused.is_empty() {
@@ -235,38 +237,38 @@ fn refusals(batch: &mut Batch, links: &[LinkFault], way: Direction) {
         });
     }
     for selector in refused {
-        let Selector { number, held, .. } = selector;
-        let mut refuse = |tcp, how| {
-            batch.rule(table, name, &note(number), |e| {
-                selector.write(e, way, false);
+        let Selector { number, fault, .. } = selector;
+        let mut refuse = |tcp, refusal| {
+            batch.rule(table, name, &comment(number), |e| {
+                selector.write(e, direction, false);
                 e.tcp(tcp);
                 e.count();
-                e.refuse(how);
+                e.refuse(refusal);
             });
         };
         // Refuse TCP in both directions, whichever one was requested: a connection that works only one way is
         // useless, and a client whose answers alone were refused would hang.
         refuse(true, Refusal::Reset);
-        if held.link.delivery == Delivery::Reject && held.way == way {
+        if fault.link.delivery == Delivery::Reject && fault.way == direction {
             refuse(false, Refusal::Unreachable);
         }
     }
 }
 
 /// Returns the name of the chain for frames that an interface receives, before any other rule.
-fn arriving(device: &str) -> String {
+fn ingress_chain(device: &str) -> String {
     format!("from {device}")
 }
 
 /// Returns the name of the chain for frames that an interface sends.
-fn leaving(device: &str) -> String {
+fn egress_chain(device: &str) -> String {
     format!("to {device}")
 }
 
 /// Creates the chains of one interface, which jump to the drop rules.
-fn devices(batch: &mut Batch, links: &[LinkFault], wire: &Wire, egress: bool) {
-    let (table, device) = (Table::Device, wire.interface.name.as_str());
-    let (from, to) = (arriving(device), leaving(device));
+fn devices(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, egress: bool) {
+    let (table, device) = (Table::Device, attachment.interface.name.as_str());
+    let (from, to) = (ingress_chain(device), egress_chain(device));
     batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
     batch.rule(table, &from, "", |e| e.jump(chain(table, Direction::In)));
     if !egress {
@@ -276,23 +278,23 @@ fn devices(batch: &mut Batch, links: &[LinkFault], wire: &Wire, egress: bool) {
     batch.rule(table, &to, "", |e| e.jump(chain(table, Direction::Out)));
     if links.iter().any(LinkFault::is_shaped) {
         batch.rule(table, &to, "", |e| {
-            e.marked(mark(&wire.interface));
+            e.marked(mark(&attachment.interface));
             e.accept();
         });
     }
 }
 
 /// Iterates over the selectors of the shaped links of this direction.
-fn shaped(links: &[LinkFault], way: Direction) -> impl Iterator<Item = Selector<'_>> {
-    let passes = |held: &LinkFault| held.link.delivery != Delivery::Drop && held.is_shaped();
-    selectors(links, way).filter(move |selector| passes(selector.held))
+fn shaped(links: &[LinkFault], direction: Direction) -> impl Iterator<Item = Selector<'_>> {
+    let passes = |fault: &LinkFault| fault.link.delivery != Delivery::Drop && fault.is_shaped();
+    selectors(links, direction).filter(move |selector| passes(selector.fault))
 }
 
 /// Forwards frames to the agent's own shaper, and back to the interface.
-fn through_tap(batch: &mut Batch, links: &[LinkFault], wire: &Wire, tap: &Device) {
-    let (table, Interface { index, name, .. }) = (Table::Device, &wire.interface);
+fn through_tap(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, tap: &Device) {
+    let (table, Interface { index, name, .. }) = (Table::Device, &attachment.interface);
     for selector in shaped(links, Direction::Out) {
-        batch.rule(table, &leaving(name), &note(selector.number), |e| {
+        batch.rule(table, &egress_chain(name), &comment(selector.number), |e| {
             selector.write(e, Direction::Out, true);
             e.count();
             e.forward(tap.index);
@@ -300,9 +302,9 @@ fn through_tap(batch: &mut Batch, links: &[LinkFault], wire: &Wire, tap: &Device
     }
     let back = format!("shaped {name}");
     batch.empty_chain(table, &back, Some(Hook::Ingress(&tap.name)));
-    if let Some(hardware) = wire.interface.ethernet {
+    if let Some(hardware) = attachment.interface.ethernet {
         for selector in shaped(links, Direction::In) {
-            batch.rule(table, &arriving(name), &note(selector.number), |e| {
+            batch.rule(table, &ingress_chain(name), &comment(selector.number), |e| {
                 // Match only unicast frames: a broadcast would be sent back to the network.
                 e.received_by(hardware);
                 selector.write(e, Direction::In, true);
@@ -322,39 +324,41 @@ fn through_tap(batch: &mut Batch, links: &[LinkFault], wire: &Wire, tap: &Device
         });
     }
     batch.rule(table, &back, "", |e| {
-        e.mark(mark(&wire.interface));
+        e.mark(mark(&attachment.interface));
         e.forward(*index);
     });
 }
 
 /// Forwards frames into netem's lanes.
-fn into_lanes(batch: &mut Batch, links: &[LinkFault], wire: &Wire, lanes: &[Lane]) {
-    let (table, to) = (Table::Device, leaving(&wire.interface.name));
+fn into_lanes(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, lanes: &[Lane]) {
+    let (table, to) = (Table::Device, egress_chain(&attachment.interface.name));
     for selector in shaped(links, Direction::Out) {
-        let Selector { number, held, .. } = selector;
+        let Selector { number, fault, .. } = selector;
         let Some(lane) = lanes.iter().find(|lane| lane.link == Some(number)) else { continue };
-        if loses_first(&held.link) {
-            batch.rule(table, &to, &note(number), |e| {
+        if filter_applies_loss(&fault.link) {
+            batch.rule(table, &to, &comment(number), |e| {
                 selector.write(e, Direction::Out, true);
-                e.share(held.link.loss.fraction());
+                e.share(fault.link.loss.fraction());
                 e.count();
                 e.drop();
             });
         }
-        batch.rule(table, &to, &note(number), |e| {
+        batch.rule(table, &to, &comment(number), |e| {
             selector.write(e, Direction::Out, true);
             e.count();
-            e.mark(mark(&wire.interface));
+            e.mark(mark(&attachment.interface));
             e.forward(lane.entry);
         });
     }
 }
 
 /// Forwards the frames from a lane to the interface that they were about to leave by.
-fn out_of_lane(batch: &mut Batch, wires: &[Wire], lane: &Lane) {
+fn out_of_lane(batch: &mut Batch, attachments: &[Attachment], lane: &Lane) {
     let back = format!("shaped {}", lane.exit);
     batch.empty_chain(Table::Device, &back, Some(Hook::Ingress(&lane.exit)));
-    for Wire { interface, .. } in wires.iter().filter(|wire| wire.interface.ethernet.is_some()) {
+    for Attachment { interface, .. } in
+        attachments.iter().filter(|attachment| attachment.interface.ethernet.is_some())
+    {
         batch.rule(Table::Device, &back, "", |e| {
             e.marked(mark(interface));
             e.forward(interface.index);

@@ -29,19 +29,22 @@ enum By {
 pub(super) struct Selector<'a> {
     /// The index of the link.
     pub number: usize,
-    pub held: &'a LinkFault,
+    pub fault: &'a LinkFault,
     by: By,
 }
 
 /// Iterates over the selectors of the links of this direction.
-pub(super) fn selectors(links: &[LinkFault], way: Direction) -> impl Iterator<Item = Selector<'_>> {
-    let links = links.iter().enumerate().filter(move |(_, held)| held.way == way);
-    links.flat_map(|(number, held)| {
-        let addresses = held.peers.iter().map(|peer| By::Address(peer.to_canonical()));
-        let hardware = held.segment.hardware.iter();
+pub(super) fn selectors(
+    links: &[LinkFault],
+    direction: Direction,
+) -> impl Iterator<Item = Selector<'_>> {
+    let links = links.iter().enumerate().filter(move |(_, fault)| fault.way == direction);
+    links.flat_map(|(number, fault)| {
+        let addresses = fault.peers.iter().map(|peer| By::Address(peer.to_canonical()));
+        let hardware = fault.segment.hardware.iter();
         let hardware = hardware.flat_map(|mac| KINDS.map(|kind| By::Hardware(*mac, kind)));
-        let multicast = KINDS.into_iter().filter(|_| held.segment.multicast).map(By::Multicast);
-        addresses.chain(hardware).chain(multicast).map(move |by| Selector { number, held, by })
+        let multicast = KINDS.into_iter().filter(|_| fault.segment.multicast).map(By::Multicast);
+        addresses.chain(hardware).chain(multicast).map(move |by| Selector { number, fault, by })
     })
 }
 
@@ -55,8 +58,8 @@ impl Selector<'_> {
     }
 
     /// Matches the packets that travel in this direction. `in_frame`: the rule is in the table of devices.
-    pub fn write(&self, e: &mut Expressions, way: Direction, in_frame: bool) {
-        let end = match way {
+    pub fn write(&self, e: &mut Expressions, direction: Direction, in_frame: bool) {
+        let end = match direction {
             Direction::In => End::Source,
             Direction::Out => End::Destination,
         };
@@ -76,9 +79,9 @@ impl Selector<'_> {
         if version == Version::V6 {
             e.icmpv6_data(matches!(kind, Kind::IcmpV6));
         }
-        let peers = self.held.peers.iter().map(IpAddr::to_canonical);
+        let peers = self.fault.peers.iter().map(IpAddr::to_canonical);
         peers
-            .filter(|peer| Version::of(*peer) == version)
+            .filter(|peer| Version::from(*peer) == version)
             .for_each(|peer| e.other_address(end, peer));
     }
 }

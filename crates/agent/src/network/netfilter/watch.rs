@@ -5,7 +5,7 @@ use super::expression::{End, Version};
 use crate::network::protocol::Watched;
 
 /// The comment of a counting rule, before the index of its counter.
-pub(super) const NOTE: &str = "firedrill watch ";
+pub(super) const COMMENT_PREFIX: &str = "firedrill watch ";
 const CHAIN: &str = "watching";
 
 /// Replaces the rules. Returns the number of counters.
@@ -13,9 +13,9 @@ pub(super) fn write(batch: &mut Batch, watched: &[Watched]) -> usize {
     let table = Table::Internet;
     batch.empty_chain(table, CHAIN, Some(Hook::Output));
     let mut counters = 0;
-    let mut next_note = || {
+    let mut next_comment = || {
         counters += 1;
-        format!("{NOTE}{}", counters - 1)
+        format!("{COMMENT_PREFIX}{}", counters - 1)
     };
     for (index, watched) in watched.iter().enumerate() {
         // Most packets go to other addresses, and skip the rules of the ports.
@@ -24,7 +24,7 @@ pub(super) fn write(batch: &mut Batch, watched: &[Watched]) -> usize {
         match watched {
             Watched::Ports { addresses, ports } => {
                 for (transport, port) in ports {
-                    batch.rule(table, &chain, &next_note(), |e| {
+                    batch.rule(table, &chain, &next_comment(), |e| {
                         e.port(*transport, End::Destination, *port);
                         e.count();
                     });
@@ -37,9 +37,9 @@ pub(super) fn write(batch: &mut Batch, watched: &[Watched]) -> usize {
                 }
             }
             Watched::Multicast => {
-                let note = next_note();
+                let comment = next_comment();
                 for version in [Version::V4, Version::V6] {
-                    batch.rule(table, CHAIN, &note, |e| {
+                    batch.rule(table, CHAIN, &comment, |e| {
                         e.multicast(version);
                         e.count();
                     });

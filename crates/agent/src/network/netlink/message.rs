@@ -12,14 +12,14 @@ pub(in crate::network) struct Messages {
     bytes: Vec<u8>,
     sequence: u32,
     /// Sequence number of the last message that the kernel answers.
-    answered: u32,
+    last_answered: u32,
     /// Offset of the message under construction.
     message: Option<usize>,
 }
 
 impl Messages {
     pub(super) fn after(sequence: u32) -> Messages {
-        Messages { bytes: vec![], sequence, answered: sequence, message: None }
+        Messages { bytes: vec![], sequence, last_answered: sequence, message: None }
     }
 
     /// Begins a message; `body` is the fixed part between the header and the attributes.
@@ -28,7 +28,7 @@ impl Messages {
         self.message = Some(self.bytes.len());
         self.sequence = self.sequence.wrapping_add(1);
         if flags & (ACK | DUMP) != 0 {
-            self.answered = self.sequence;
+            self.last_answered = self.sequence;
         }
         self.bytes.extend(0u32.to_ne_bytes());
         self.bytes.extend(kind.to_ne_bytes());
@@ -74,7 +74,7 @@ impl Messages {
     /// Returns the bytes, the last sequence number, and the last one that the kernel answers.
     pub(super) fn finish(mut self) -> (Vec<u8>, u32, u32) {
         self.close();
-        (self.bytes, self.sequence, self.answered)
+        (self.bytes, self.sequence, self.last_answered)
     }
 
     fn begin(&mut self, kind: u16) -> usize {

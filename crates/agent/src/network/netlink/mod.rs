@@ -39,7 +39,7 @@ const ERROR: u16 = 2;
 const DONE: u16 = 3;
 
 /// Timeout of a dump, which the kernel answers from memory.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Send buffer size for the longest transaction; the kernel caps it at its own limit.
 const SEND_BUFFER: usize = 4 << 20;
 const RECEIVE_BUFFER: usize = 64 << 10;
@@ -54,7 +54,7 @@ pub(super) struct Netlink {
 pub(super) enum Family {
     Route,
     Netfilter,
-    SocketDiagnosis,
+    SockDiag,
 }
 
 impl Family {
@@ -62,7 +62,7 @@ impl Family {
         match self {
             Family::Route => None,
             Family::Netfilter => Some(netlink::NETFILTER),
-            Family::SocketDiagnosis => Some(netlink::SOCK_DIAG),
+            Family::SockDiag => Some(netlink::SOCK_DIAG),
         }
     }
 }
@@ -72,7 +72,7 @@ impl Netlink {
         let (raw, flags) = (SocketType::RAW, SocketFlags::CLOEXEC);
         let socket = socket_with(AddressFamily::NETLINK, raw, flags, family.protocol())?;
         bind(&socket, &SocketAddrNetlink::new(0, 0))?;
-        set_socket_timeout(&socket, Timeout::Recv, Some(PATIENCE))?;
+        set_socket_timeout(&socket, Timeout::Recv, Some(RECEIVE_TIMEOUT))?;
         set_socket_send_buffer_size(&socket, SEND_BUFFER)?;
         Ok(Netlink { socket, sequence: 1 })
     }
@@ -83,17 +83,17 @@ impl Netlink {
     }
 
     /// Sends messages and waits for the last acknowledgement. Returns the kernel's first error.
-    pub(super) fn tell(&mut self, messages: Messages) -> io::Result<()> {
+    pub(super) fn execute(&mut self, messages: Messages) -> io::Result<()> {
         let last = self.send(messages)?;
-        let mut refusal = None;
+        let mut first_error = None;
         let mut buffer = vec![0; RECEIVE_BUFFER];
         loop {
-            let count = self.receive(&mut buffer, refusal.is_some());
-            let count = match (count, refusal.take()) {
+            let count = self.receive(&mut buffer, first_error.is_some());
+            let count = match (count, first_error.take()) {
                 // After an error the last acknowledgement may be missing, so do not wait for further messages.
-                (Err(_), Some(refusal)) => return Err(refusal),
-                (count, held) => {
-                    refusal = held;
+                (Err(_), Some(first_error)) => return Err(first_error),
+                (count, earlier) => {
+                    first_error = earlier;
                     count?
                 }
             };
@@ -102,19 +102,19 @@ impl Netlink {
                     continue;
                 }
                 match reply.error() {
-                    Some(error) => refusal = refusal.or(Some(error)),
-                    None if reply.sequence == last => return refusal.map_or(Ok(()), Err),
+                    Some(error) => first_error = first_error.or(Some(error)),
+                    None if reply.sequence == last => return first_error.map_or(Ok(()), Err),
                     None => {}
                 }
             }
         }
     }
 
-    /// Sends a dump request, and calls `each` for every message of the reply.
+    /// Sends a dump request, and calls `on_reply` for every message of the reply.
     pub(super) fn dump(
         &mut self,
         request: Messages,
-        mut each: impl FnMut(&Reply),
+        mut on_reply: impl FnMut(&Reply),
     ) -> io::Result<()> {
         let last = self.send(request)?;
         let mut buffer = vec![0; RECEIVE_BUFFER];
@@ -125,7 +125,7 @@ impl Netlink {
                     _ if reply.sequence != last => {}
                     DONE => return Ok(()),
                     ERROR => return reply.error().map_or(Ok(()), Err),
-                    _ => each(&reply),
+                    _ => on_reply(&reply),
                 }
             }
         }
@@ -133,14 +133,14 @@ impl Netlink {
 
     /// Returns the sequence number of the last reply to wait for.
     fn send(&mut self, messages: Messages) -> io::Result<u32> {
-        let (bytes, last, answered) = messages.finish();
+        let (bytes, last, last_answered) = messages.finish();
         self.sequence = last;
         send(&self.socket, &bytes, SendFlags::empty())?;
-        Ok(answered)
+        Ok(last_answered)
     }
 
-    fn receive(&self, buffer: &mut [u8], at_once: bool) -> io::Result<usize> {
-        let flags = if at_once { RecvFlags::DONTWAIT } else { RecvFlags::empty() };
+    fn receive(&self, buffer: &mut [u8], nonblocking: bool) -> io::Result<usize> {
+        let flags = if nonblocking { RecvFlags::DONTWAIT } else { RecvFlags::empty() };
         let (count, _) = rustix::io::retry_on_intr(|| recv(&self.socket, &mut *buffer, flags))?;
         Ok(count)
     }

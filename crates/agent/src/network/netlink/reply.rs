@@ -51,20 +51,20 @@ impl<'a> Attributes<'a> {
 
 impl<'a> IntoIterator for Attributes<'a> {
     type Item = (u16, &'a [u8]);
-    type IntoIter = Walk<'a>;
-    fn into_iter(self) -> Walk<'a> {
-        Walk(self.0)
+    type IntoIter = AttributeIter<'a>;
+    fn into_iter(self) -> AttributeIter<'a> {
+        AttributeIter(self.0)
     }
 }
 
 #[derive(Debug)]
-pub(in crate::network) struct Walk<'a>(&'a [u8]);
+pub(in crate::network) struct AttributeIter<'a>(&'a [u8]);
 
-impl<'a> Iterator for Walk<'a> {
+impl<'a> Iterator for AttributeIter<'a> {
     type Item = (u16, &'a [u8]);
     fn next(&mut self) -> Option<(u16, &'a [u8])> {
-        let length = usize::from(short(self.0, 0)?);
-        let kind = short(self.0, 2)? & KIND;
+        let length = usize::from(read_u16(self.0, 0)?);
+        let kind = read_u16(self.0, 2)? & KIND;
         let value = self.0.get(4..length)?;
         self.0 = self.0.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some((kind, value))
@@ -75,7 +75,7 @@ impl<'a> Iterator for Walk<'a> {
 pub(super) fn replies(mut bytes: &[u8]) -> impl Iterator<Item = Reply<'_>> {
     std::iter::from_fn(move || {
         let length = number(bytes, 0)? as usize;
-        let kind = short(bytes, 4)?;
+        let kind = read_u16(bytes, 4)?;
         let sequence = number(bytes, 8)?;
         let body = bytes.get(HEADER..length)?;
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
@@ -88,6 +88,6 @@ pub(in crate::network) fn number(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_ne_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
 }
 
-fn short(bytes: &[u8], at: usize) -> Option<u16> {
+fn read_u16(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_ne_bytes(bytes.get(at..at + 2)?.try_into().ok()?))
 }

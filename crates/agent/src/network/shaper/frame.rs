@@ -6,7 +6,7 @@ use std::net::IpAddr;
 pub(super) const HEADER: usize = 14;
 
 /// Returns the source and destination address of an IPv4 or IPv6 frame.
-pub(super) fn ends(frame: &[u8]) -> Option<[IpAddr; 2]> {
+pub(super) fn addresses(frame: &[u8]) -> Option<[IpAddr; 2]> {
     let v4 = |at: usize| Some(<[u8; 4]>::try_from(frame.get(at..at + 4)?).ok()?.into());
     let v6 = |at: usize| Some(<[u8; 16]>::try_from(frame.get(at..at + 16)?).ok()?.into());
     match frame.get(12..HEADER)? {
@@ -57,7 +57,7 @@ mod tests {
 
         #[test]
         fn any_bytes_are_read_without_panic(mut bytes: Vec<u8>, at in 0.0..1.0_f64) {
-            let _ = (ends(&bytes), sender(&bytes), receiver(&bytes));
+            let _ = (addresses(&bytes), sender(&bytes), receiver(&bytes));
             flip(&mut bytes, at);
         }
     }

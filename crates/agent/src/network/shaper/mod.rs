@@ -8,10 +8,19 @@
 //! root qdiscs stay unchanged, and everything disappears with the process.
 //!
 //! Invariant: when the shaping of a link ends, its queued frames leave immediately and in order.
+//!
+//! This needs no AF_PACKET socket. Checksums are complete, because a TAP device without offloads makes the kernel
+//! finish and segment packets first. Clients have no agent, so their bandwidth limit is such a limit of incoming
+//! traffic.
+//!
+//! The frames of a link keep their order; only `reorder` changes it. Jitter is therefore a delay that changes slowly
+//! ([`Jitter`]).
+//!
+//! Rejected alternative: nfqueue cannot duplicate packets, and small kernels lack its modules.
 
-mod fate;
 mod frame;
 mod queue;
+mod random;
 mod tap;
 
 use std::io;
@@ -24,25 +33,25 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::thread::set_current_timer_slack;
 
-pub(super) use self::fate::Sway;
-use self::queue::{Leaving, Queue};
+use self::queue::{Next, Queue};
+pub(super) use self::random::Jitter;
 use self::tap::Tap;
-pub(super) use self::tap::Trial;
+pub(super) use self::tap::TestTap;
 use super::interfaces::Interface;
-use super::netfilter::Wire;
+use super::netfilter::Attachment;
 use super::protocol::{LinkFault, Shaping};
 
 /// Maximum number of frames read from a device before due frames are sent.
-const AT_ONCE: usize = 32;
+const READ_BATCH: usize = 32;
 /// Maximum frame length in bytes; the MTU of a device must be smaller.
 const FRAME_MAX: usize = 66 << 10;
 
 /// Checks that a TAP device can be created. `no_netem` is the reason why it is needed.
 pub(super) fn check_support(no_netem: String) -> Shaping {
-    match Trial::open() {
+    match TestTap::open() {
         Ok(_) => Shaping::Tap(no_netem),
-        Err(why) => Shaping::Nothing(format!(
-            "{no_netem}, and the agent cannot create a TAP device ({why}): the container needs \
+        Err(cause) => Shaping::Nothing(format!(
+            "{no_netem}, and the agent cannot create a TAP device ({cause}): the container needs \
              /dev/net/tun and NET_ADMIN"
         )),
     }
@@ -73,36 +82,36 @@ impl Shaper {
         let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         let state = Mutex::new(State { queue: Queue::default(), taps: vec![] });
         let shared = Arc::new(Shared { wake, state });
-        let own = shared.clone();
-        std::thread::Builder::new().name("shaper".into()).spawn(move || own.work())?;
+        let for_thread = shared.clone();
+        std::thread::Builder::new().name("shaper".into()).spawn(move || for_thread.work())?;
         Ok(Shaper { shared })
     }
 
     /// Creates a TAP device for each Ethernet interface that has none, and removes those of missing interfaces.
-    pub(super) fn stand_before(&self, interfaces: Vec<Interface>) -> io::Result<Vec<Wire>> {
+    pub(super) fn attach_taps(&self, interfaces: Vec<Interface>) -> io::Result<Vec<Attachment>> {
         let mut state = self.shared.state();
-        let present = |tap: &Arc<Tap>| interfaces.iter().any(|i| tap.stands_before(i));
+        let present = |tap: &Arc<Tap>| interfaces.iter().any(|i| tap.is_attached_to(i));
         state.taps.retain(present);
-        let mut wires = vec![];
+        let mut attachments = vec![];
         for interface in interfaces {
             let Some(hardware) = interface.ethernet else {
-                wires.push(Wire::bare(interface));
+                attachments.push(Attachment::bare(interface));
                 continue;
             };
-            let held = state.taps.iter().find(|tap| tap.stands_before(&interface)).cloned();
-            let tap = match held {
+            let existing = state.taps.iter().find(|tap| tap.is_attached_to(&interface)).cloned();
+            let tap = match existing {
                 Some(tap) => tap,
-                None => Arc::new(Tap::before(&interface, hardware)?),
+                None => Arc::new(Tap::attach(&interface, hardware)?),
             };
             let device = Some(tap.device());
-            if !state.taps.iter().any(|held| Arc::ptr_eq(held, &tap)) {
+            if !state.taps.iter().any(|other| Arc::ptr_eq(other, &tap)) {
                 state.taps.push(tap);
             }
-            wires.push(Wire { interface, shaper: device });
+            attachments.push(Attachment { interface, shaper: device });
         }
         drop(state);
         self.shared.wake();
-        Ok(wires)
+        Ok(attachments)
     }
 
     /// Replaces the shaped links with exactly these.
@@ -133,16 +142,16 @@ impl Shared {
                 let mut state = self.state();
                 taps.clone_from(&state.taps);
                 let now = Instant::now();
-                while let Leaving::Now { device, frame } = state.queue.next(now) {
+                while let Next::Now { device, frame } = state.queue.next(now) {
                     write(&taps, device, &frame);
                 }
                 state.queue.due()
             };
             for tap in self.wait(&taps, due) {
-                for _ in 0..AT_ONCE {
+                for _ in 0..READ_BATCH {
                     let Ok(count) = rustix::io::read(tap, &mut buffer) else { break };
                     let frame = buffer.get(..count).unwrap_or_default();
-                    self.state().queue.take(tap.line(), frame, Instant::now());
+                    self.state().queue.enqueue(tap.interface_id(), frame, Instant::now());
                 }
             }
         }
@@ -172,7 +181,7 @@ impl Shared {
 
 /// Returns a frame to the kernel. The frame is lost if its interface was removed or the device queue is full.
 fn write(taps: &[Arc<Tap>], device: u32, frame: &[u8]) {
-    if let Some(tap) = taps.iter().find(|tap| tap.line().interface == device) {
+    if let Some(tap) = taps.iter().find(|tap| tap.interface_id().interface == device) {
         let _ = rustix::io::write(tap.as_fd(), frame);
     }
 }

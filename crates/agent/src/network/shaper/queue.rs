@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::fate::{Chances, Sway};
-use super::frame::{ends, flip, receiver, sender};
+use super::frame::{addresses, flip, receiver, sender};
+use super::random::{Jitter, RandomFaults};
 use crate::network::protocol::{Direction, LinkFault};
 use firedrill_core::condition::Link;
 
@@ -25,14 +25,14 @@ const BYTES_MAX: usize = 64 << 20;
 
 /// An interface with its hardware address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct InterfaceId {
     pub(super) interface: u32,
     pub(super) hardware: [u8; 6],
 }
 
 /// The next action.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Leaving {
+pub(super) enum Next {
     /// Send this frame.
     Now {
         /// Index of the interface.
@@ -46,11 +46,11 @@ pub(super) enum Leaving {
 
 #[derive(Debug)]
 pub(super) struct Queue {
-    waiting: BinaryHeap<Reverse<Waiting>>,
+    waiting: BinaryHeap<Reverse<QueuedFrame>>,
     bytes: usize,
     /// Number of frames so far. Breaks ties between frames that are due at the same time.
-    came: u64,
-    links: Vec<Shaped>,
+    sequence: u64,
+    links: Vec<ShapedLink>,
     by_address: HashMap<(Direction, IpAddr), usize>,
     /// Number of links so far. The numbers of removed links are not reused.
     numbers: u64,
@@ -62,7 +62,7 @@ impl Default for Queue {
         Queue {
             waiting: BinaryHeap::new(),
             bytes: 0,
-            came: 0,
+            sequence: 0,
             links: vec![],
             by_address: HashMap::new(),
             numbers: 0,
@@ -73,22 +73,22 @@ impl Default for Queue {
 
 /// A queued frame, ordered by its due time.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Waiting {
+struct QueuedFrame {
     due: Instant,
-    came: u64,
+    sequence: u64,
     link: u64,
     device: u32,
     frame: Vec<u8>,
 }
 
 #[derive(Debug)]
-struct Shaped {
+struct ShapedLink {
     number: u64,
-    held: LinkFault,
-    chances: Chances,
-    sway: Sway,
+    fault: LinkFault,
+    random_faults: RandomFaults,
+    jitter_state: Jitter,
     /// When the last frame has passed the bandwidth limit.
-    free: Option<Instant>,
+    busy_until: Option<Instant>,
     /// When the last frame that does not overtake is due.
     last: Option<Instant>,
 }
@@ -98,24 +98,32 @@ impl Queue {
     /// frames of removed links become due.
     pub(super) fn set(&mut self, links: Vec<LinkFault>, now: Instant) {
         let mut before = std::mem::take(&mut self.links);
-        for held in links {
-            let same = before
-                .iter()
-                .position(|shaped| shaped.held.peers == held.peers && shaped.held.way == held.way);
+        for fault in links {
+            let same = before.iter().position(|shaped| {
+                shaped.fault.peers == fault.peers && shaped.fault.way == fault.way
+            });
             let shaped = match same.map(|at| before.swap_remove(at)) {
-                Some(shaped) => Shaped { held, ..shaped },
+                Some(shaped) => ShapedLink { fault, ..shaped },
                 None => {
                     self.numbers += 1;
-                    let (chances, sway) = (Chances::default(), Sway::default());
-                    Shaped { number: self.numbers, held, chances, sway, free: None, last: None }
+                    let (random_faults, jitter_state) =
+                        (RandomFaults::default(), Jitter::default());
+                    ShapedLink {
+                        number: self.numbers,
+                        fault,
+                        random_faults,
+                        jitter_state,
+                        busy_until: None,
+                        last: None,
+                    }
                 }
             };
             self.links.push(shaped);
         }
         let links = self.links.iter().enumerate();
         self.by_address = links
-            .flat_map(|(at, Shaped { held, .. })| {
-                held.peers.iter().map(move |peer| ((held.way, peer.to_canonical()), at))
+            .flat_map(|(at, ShapedLink { fault, .. })| {
+                fault.peers.iter().map(move |peer| ((fault.way, peer.to_canonical()), at))
             })
             .collect();
         let gone: HashSet<u64> = before.iter().map(|shaped| shaped.number).collect();
@@ -123,7 +131,7 @@ impl Queue {
             let waiting = std::mem::take(&mut self.waiting).into_iter();
             self.waiting = waiting
                 .map(|Reverse(w)| match gone.contains(&w.link) {
-                    true => Reverse(Waiting { due: now.min(w.due), ..w }),
+                    true => Reverse(QueuedFrame { due: now.min(w.due), ..w }),
                     false => Reverse(w),
                 })
                 .collect();
@@ -131,66 +139,66 @@ impl Queue {
     }
 
     /// Queues a frame that was read from a TAP device.
-    pub(super) fn take(&mut self, line: Line, frame: &[u8], now: Instant) {
-        let arrives = receiver(frame) == Some(line.hardware);
-        let link = ends(frame).map(|[from, to]| match arrives {
+    pub(super) fn enqueue(&mut self, interface_id: InterfaceId, frame: &[u8], now: Instant) {
+        let arrives = receiver(frame) == Some(interface_id.hardware);
+        let link = addresses(frame).map(|[from, to]| match arrives {
             true => (Direction::In, from.to_canonical()),
             false => (Direction::Out, to.to_canonical()),
         });
         let by_address = link.and_then(|link| self.by_address.get(&link).copied());
-        let Some(at) = by_address.or_else(|| self.by_hardware(line, frame)) else {
+        let Some(at) = by_address.or_else(|| self.by_hardware(interface_id, frame)) else {
             // Its link has healed meanwhile. Drop frames that the TAP device itself sent.
-            if arrives || sender(frame) == Some(line.hardware) {
-                self.push(now, 0, line, frame.to_vec());
+            if arrives || sender(frame) == Some(interface_id.hardware) {
+                self.push(now, 0, interface_id, frame.to_vec());
             }
             return;
         };
         let Queue { links, random, .. } = self;
         let Some(shaped) = links.get_mut(at) else { return };
-        let link = shaped.held.link;
-        let fate = shaped.chances.draw(&link, random);
-        if !fate.arrives {
+        let link = shaped.fault.link;
+        let action = shaped.random_faults.draw(&link, random);
+        if !action.is_delivered {
             return;
         }
-        for _ in 0..if fate.twice { 2 } else { 1 } {
+        for _ in 0..if action.is_duplicated { 2 } else { 1 } {
             let Queue { links, random, .. } = self;
             let Some(shaped) = links.get_mut(at) else { return };
-            let Some(passed) = shaped.pass(&link, frame.len(), now) else { return };
-            let due = match fate.overtakes {
+            let Some(passed) = shaped.pass_limit(&link, frame.len(), now) else { return };
+            let due = match action.overtakes {
                 true => passed,
                 false => {
-                    let added = shaped.sway.added(&link, passed, random);
-                    shaped.in_turn(passed + added)
+                    let delay = shaped.jitter_state.delay(&link, passed, random);
+                    shaped.keep_order(passed + delay)
                 }
             };
             let number = shaped.number;
             let mut frame = frame.to_vec();
-            if let Some(at) = fate.flipped {
+            if let Some(at) = action.flipped {
                 flip(&mut frame, at);
             }
-            self.push(due, number, line, frame);
+            self.push(due, number, interface_id, frame);
         }
     }
 
     /// Finds the link of an outgoing frame by its destination hardware address.
-    fn by_hardware(&self, line: Line, frame: &[u8]) -> Option<usize> {
+    fn by_hardware(&self, interface_id: InterfaceId, frame: &[u8]) -> Option<usize> {
         let receiver = receiver(frame)?;
-        let is_multicast = receiver[0] & 1 == 1 && sender(frame) == Some(line.hardware);
-        self.links.iter().position(|Shaped { held, .. }| {
-            let segment = &held.segment;
-            held.way == Direction::Out
+        let is_multicast = receiver[0] & 1 == 1 && sender(frame) == Some(interface_id.hardware);
+        self.links.iter().position(|ShapedLink { fault, .. }| {
+            let segment = &fault.segment;
+            fault.way == Direction::Out
                 && (segment.hardware.contains(&receiver) || is_multicast && segment.multicast)
         })
     }
 
-    fn push(&mut self, due: Instant, link: u64, line: Line, frame: Vec<u8>) {
+    fn push(&mut self, due: Instant, link: u64, interface_id: InterfaceId, frame: Vec<u8>) {
         if self.bytes + frame.len() > BYTES_MAX {
             return;
         }
         self.bytes += frame.len();
-        self.came += 1;
-        let (came, device) = (self.came, line.interface);
-        self.waiting.push(Reverse(Waiting { due, came, link, device, frame }));
+        self.sequence += 1;
+        let (sequence, device) = (self.sequence, interface_id.interface);
+        self.waiting.push(Reverse(QueuedFrame { due, sequence, link, device, frame }));
     }
 
     pub(super) fn due(&self) -> Option<Instant> {
@@ -198,37 +206,37 @@ impl Queue {
     }
 
     /// Returns the next frame that is due at `now`.
-    pub(super) fn next(&mut self, now: Instant) -> Leaving {
+    pub(super) fn next(&mut self, now: Instant) -> Next {
         if self.due().is_none_or(|due| due > now) {
-            return Leaving::Later;
+            return Next::Later;
         }
         match self.waiting.pop() {
-            Some(Reverse(Waiting { device, frame, .. })) => {
+            Some(Reverse(QueuedFrame { device, frame, .. })) => {
                 self.bytes -= frame.len();
-                Leaving::Now { device, frame }
+                Next::Now { device, frame }
             }
-            None => Leaving::Later,
+            None => Next::Later,
         }
     }
 }
 
-impl Shaped {
+impl ShapedLink {
     /// Returns when a frame has passed the bandwidth limit; `None` if the backlog is full.
-    fn pass(&mut self, link: &Link, bytes: usize, now: Instant) -> Option<Instant> {
+    fn pass_limit(&mut self, link: &Link, bytes: usize, now: Instant) -> Option<Instant> {
         let Some(bandwidth) = link.bandwidth else { return Some(now) };
-        let takes =
+        let duration_of =
             |bits: u64| Duration::from_secs_f64(bits as f64 / bandwidth.bits_per_second() as f64);
-        let free = self.free.map_or(now, |free| free.max(now));
-        if free - now > BACKLOG.max(takes(BACKLOG_BITS)) {
+        let busy_until = self.busy_until.map_or(now, |busy_until| busy_until.max(now));
+        if busy_until - now > BACKLOG.max(duration_of(BACKLOG_BITS)) {
             return None;
         }
-        let passed = free + takes(bytes as u64 * 8);
-        self.free = Some(passed);
+        let passed = busy_until + duration_of(bytes as u64 * 8);
+        self.busy_until = Some(passed);
         Some(passed)
     }
 
     /// Returns the due time, moved back if needed so that the frame does not overtake the previous one.
-    fn in_turn(&mut self, due: Instant) -> Instant {
+    fn keep_order(&mut self, due: Instant) -> Instant {
         let due = self.last.map_or(due, |last| last.max(due));
         self.last = Some(due);
         due

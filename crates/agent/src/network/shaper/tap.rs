@@ -9,9 +9,9 @@ use std::path::Path;
 use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
 use tappers::Interface as Name;
 
-use super::queue::Line;
-use crate::network::devices::{bring_up, index_of, receive_for_others};
-use crate::network::interfaces::{Interface, OWN};
+use super::queue::InterfaceId;
+use crate::network::devices::{allow_asymmetric_routing, bring_up, index_of};
+use crate::network::interfaces::{DEVICE_PREFIX, Interface};
 use crate::network::netfilter::Device;
 
 /// Queue length of the device in frames: enough for a burst of a few milliseconds.
@@ -24,26 +24,26 @@ pub(super) struct Tap {
     device: tappers::linux::Tap,
     name: String,
     index: u32,
-    line: Line,
+    interface_id: InterfaceId,
 }
 
 impl std::fmt::Debug for Tap {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        f.debug_struct("Tap").field("name", &self.name).field("line", &self.line).finish()
+        f.debug_struct("Tap").field("name", &self.name).field("line", &self.interface_id).finish()
     }
 }
 
 /// A TAP device for feature tests. The kernel removes it when this value is dropped or the process exits.
-pub(in crate::network) struct Trial {
+pub(in crate::network) struct TestTap {
     _device: tappers::linux::Tap,
     name: String,
 }
 
-impl Trial {
-    pub fn open() -> io::Result<Trial> {
-        make_tun();
-        let name = format!("{OWN}-try");
-        Ok(Trial { _device: open(&name)?, name })
+impl TestTap {
+    pub fn open() -> io::Result<TestTap> {
+        create_tun_file();
+        let name = format!("{DEVICE_PREFIX}-try");
+        Ok(TestTap { _device: open(&name)?, name })
     }
 
     pub fn name(&self) -> &str {
@@ -52,26 +52,32 @@ impl Trial {
 }
 
 impl Tap {
-    pub(super) fn before(interface: &Interface, hardware: [u8; 6]) -> io::Result<Tap> {
-        let name = format!("{OWN}{}", interface.index);
+    pub(super) fn attach(interface: &Interface, hardware: [u8; 6]) -> io::Result<Tap> {
+        let name = format!("{DEVICE_PREFIX}{}", interface.index);
         let device = open(&name)?;
         device.set_nonblocking(true)?;
         let index = index_of(&name)?;
         bring_up(index, interface.mtu, QUEUE)?;
-        receive_for_others(index)?;
-        Ok(Tap { device, name, index, line: Line { interface: interface.index, hardware } })
+        allow_asymmetric_routing(index)?;
+        Ok(Tap {
+            device,
+            name,
+            index,
+            interface_id: InterfaceId { interface: interface.index, hardware },
+        })
     }
 
-    pub(super) fn stands_before(&self, interface: &Interface) -> bool {
-        self.line.interface == interface.index && Some(self.line.hardware) == interface.ethernet
+    pub(super) fn is_attached_to(&self, interface: &Interface) -> bool {
+        self.interface_id.interface == interface.index
+            && Some(self.interface_id.hardware) == interface.ethernet
     }
 
     pub(super) fn device(&self) -> Device {
         Device { index: self.index, name: self.name.clone() }
     }
 
-    pub(super) fn line(&self) -> Line {
-        self.line
+    pub(super) fn interface_id(&self) -> InterfaceId {
+        self.interface_id
     }
 }
 
@@ -83,7 +89,7 @@ impl AsFd for Tap {
 
 /// Creates the device file for TAP devices if the container lacks it. If that is not allowed, the later `open`
 /// reports the error.
-fn make_tun() {
+fn create_tun_file() {
     let (folder, file) = TUN;
     if Path::new(file).exists() || create_dir_all(folder).is_err() {
         return;
@@ -91,8 +97,8 @@ fn make_tun() {
     let mode = Mode::RUSR | Mode::WUSR;
     let made =
         mknodat(CWD, file, FileType::CharacterDevice, mode, makedev(TUN_NUMBER.0, TUN_NUMBER.1));
-    if let Err(why) = made {
-        tracing::debug!("cannot create {file}: {why}");
+    if let Err(cause) = made {
+        tracing::debug!("cannot create {file}: {cause}");
     }
 }
 

@@ -15,7 +15,7 @@
 //!
 //! The kernel copies the eight bytes with `memcpy`, which must be a single store. On processors where it uses `rep
 //! movsb`, no manual guarantees that. It was measured instead: 4 billion reads during 1.5 million writes on an AMD
-//! EPYC, none mixed. A test measures it (`a_word_is_written_whole`), and `whole` checks it on each machine before
+//! EPYC, none mixed. An end-to-end test measures it, and `atomic_write` checks it on each machine before
 //! firedrill writes to other processes. Emulated processors do not have this property: QEMU without KVM fetches an
 //! instruction in pieces, and a thread there was seen to execute half a jump. Clock skew is not supported on such
 //! machines.
@@ -56,13 +56,14 @@ pub struct Site {
 
 /// Finds a site in `function`, whose code is part of `text` in `image`. Returns `None` if no instruction is suitable.
 pub fn site(image: &[u8], text: &Range<usize>, function: &Range<usize>) -> Option<Site> {
-    let mut before = Before::default();
+    let mut prologue = Prologue::default();
     let mut second_best = None;
     for instruction in decoder(image, function).iter() {
         let at = usize::try_from(instruction.ip()).ok()?;
         let end = at + instruction.len();
-        let word = word_of(at).filter(|_| movable(&instruction) && instruction.len() >= JUMP);
-        if let (Some(word), Some(undo)) = (word, before.undo())
+        let word =
+            word_offset(at).filter(|_| is_movable(&instruction) && instruction.len() >= JUMP);
+        if let (Some(word), Some(undo)) = (word, prologue.undo())
             && !is_entered(image, text, function.start, end)
         {
             let site = Site { at, word, end, undo };
@@ -71,7 +72,7 @@ pub fn site(image: &[u8], text: &Range<usize>, function: &Range<usize>) -> Optio
             }
             second_best = second_best.or(Some(site));
         }
-        if !before.pass(&instruction) {
+        if !prologue.record(&instruction) {
             break;
         }
     }
@@ -95,7 +96,7 @@ pub fn displacement(image: &[u8], instruction: Range<usize>) -> Option<Range<usi
 
 /// Returns the offset of the eight bytes to write so that the five at `at` change atomically, aligned if possible.
 /// `None` if the five bytes cross a fetch block.
-fn word_of(at: usize) -> Option<usize> {
+fn word_offset(at: usize) -> Option<usize> {
     let (aligned, block) = (at / WORD * WORD, at / BLOCK * BLOCK);
     if at + JUMP <= aligned + WORD {
         return Some(aligned);
@@ -103,8 +104,8 @@ fn word_of(at: usize) -> Option<usize> {
     (at + JUMP <= block + BLOCK).then(|| at.min(block + BLOCK - WORD))
 }
 
-/// Returns true if the instruction works at another address once its displacement is adjusted (`stub::moved`).
-fn movable(instruction: &Instruction) -> bool {
+/// Returns true if the instruction works at another address once its displacement is adjusted (`stub::relocated`).
+fn is_movable(instruction: &Instruction) -> bool {
     match instruction.flow_control() {
         FlowControl::Next => true,
         FlowControl::ConditionalBranch => instruction.is_jcc_short_or_near(),
@@ -125,7 +126,7 @@ fn is_entered(image: &[u8], text: &Range<usize>, start: usize, end: usize) -> bo
 
 /// Effects of the instructions since the entry.
 #[derive(Debug, Default)]
-struct Before {
+struct Prologue {
     /// Registers on the stack, in the order in which they were pushed.
     pushed: Vec<Register>,
     /// Number of pushed registers when `rbp` became the frame pointer.
@@ -136,10 +137,10 @@ struct Before {
     compared: Option<Instruction>,
 }
 
-impl Before {
+impl Prologue {
     /// Records the effects of an instruction. Returns false if they cannot be undone, or if some calls do not reach
     /// the code after it.
-    fn pass(&mut self, instruction: &Instruction) -> bool {
+    fn record(&mut self, instruction: &Instruction) -> bool {
         let i = instruction;
         let is = |n: u32, register: Register| {
             i.op_count() > n && i.op_kind(n) == OpKind::Register && i.op_register(n) == register
@@ -159,7 +160,7 @@ impl Before {
                 self.moved = true;
                 self.frame.is_some()
             }
-            _ if i.is_jcc_short_or_near() => compared.is_some_and(|c| spares_the_rest(&c, i)),
+            _ if i.is_jcc_short_or_near() => compared.is_some_and(|c| skips_no_wall_clock(&c, i)),
             _ if i.flow_control() != FlowControl::Next => false,
             mnemonic => {
                 if matches!(mnemonic, Mnemonic::Cmp | Mnemonic::Test) {
@@ -222,7 +223,7 @@ impl Before {
 /// Returns true if no call that concerns the wall clock takes this branch. Two such branches are known: for a clock
 /// ID out of range (the highest wall clock is 11, CLOCK_TAI), and for a null `struct timeval` pointer, where there is
 /// no time to change.
-fn spares_the_rest(compared: &Instruction, branch: &Instruction) -> bool {
+fn skips_no_wall_clock(compared: &Instruction, branch: &Instruction) -> bool {
     let first = |register: Register| {
         compared.op0_kind() == OpKind::Register && compared.op0_register() == register
     };

@@ -23,15 +23,21 @@
 //!   correct, but each read takes some tens of nanoseconds longer.
 //!
 //! Invariants: firedrill writes only to an image that matches the machine's own vDSO byte for byte, or that this same
-//! program has modified. Only one writer is active at a time (`process::turn`), across all agents. Otherwise one
+//! program has modified. Only one writer is active at a time (`process::write_lock`), across all agents. Otherwise one
 //! could write a jump while another removes the stub it leads to, and the process would crash.
+//!
+//! Rejected alternatives:
+//! - ptrace interrupts system calls, and allows only one tracer.
+//! - SIGSTOP does not revert by itself, and a namespace's first process ignores it from within.
+//! - `LD_PRELOAD` must be present from the start, and does not work in static programs.
+//! - Time namespaces shift only monotonic clocks.
 
+mod atomic_write;
 mod entry;
 mod process;
 mod release;
 mod stub;
 mod vdso;
-mod whole;
 mod witness;
 
 use std::fs;
@@ -89,7 +95,7 @@ pub struct Reading {
 /// Skews the clocks of processes.
 pub struct ClockSkewer {
     proc: PathBuf,
-    whom: Box<dyn Fn(u32) -> bool + Send + Sync>,
+    is_selected: Box<dyn Fn(u32) -> bool + Send + Sync>,
     vdso: Vdso,
     stub: Stub,
 }
@@ -103,30 +109,31 @@ impl ClockSkewer {
     /// tests for about 20 ms whether this machine writes words atomically.
     pub fn new(
         proc: impl Into<PathBuf>,
-        whom: impl Fn(u32) -> bool + Send + Sync + 'static,
+        is_selected: impl Fn(u32) -> bool + Send + Sync + 'static,
     ) -> Result<ClockSkewer, ClockError> {
         if !cfg!(target_arch = "x86_64") {
             return Err(ClockError::Architecture(std::env::consts::ARCH));
         }
-        let vdso = own_vdso()?;
-        let stub = Stub::new(&vdso).map_err(on_this_kernel)?;
-        let whole = whole::words_are_written_whole().map_err(|e| unread("/proc/self/mem", e))?;
-        if !whole {
-            return Err(on_this_kernel(VdsoError::TornWrites));
+        let vdso = read_agent_vdso()?;
+        let stub = Stub::new(&vdso).map_err(kernel_error)?;
+        let is_atomic =
+            atomic_write::are_word_writes_atomic().map_err(|e| proc_error("/proc/self/mem", e))?;
+        if !is_atomic {
+            return Err(kernel_error(VdsoError::TornWrites));
         }
-        Ok(ClockSkewer { proc: proc.into(), whom: Box::new(whom), vdso, stub })
+        Ok(ClockSkewer { proc: proc.into(), is_selected: Box::new(is_selected), vdso, stub })
     }
 
     /// Sets the wall clock offset of each process to `skew`, for `lease` from now unless this is called again.
     /// Idempotent; a zero skew is a [`ClockSkewer::release`]. Blocks for about 0.1 ms per process.
     pub fn hold(&self, skew: ClockSkew, lease: Duration) -> Result<Held, ClockError> {
         if skew.is_none() {
-            self.release(release::PATIENCE)?;
+            self.release(release::RELEASE_TIMEOUT)?;
             return Ok(Held::default());
         }
         let mut held = Held::default();
-        for (pid, folder) in self.wanted()? {
-            match self.reach(&folder, skew, lease) {
+        for (pid, folder) in self.selected()? {
+            match self.skew_with_retries(&folder, skew, lease) {
                 Ok(None) => {}
                 Ok(Some(fresh)) => {
                     held.skewed += 1;
@@ -148,11 +155,11 @@ impl ClockSkewer {
     pub fn measure(&self) -> Result<Vec<Reading>, ClockError> {
         let mut readings = vec![];
         let now = monotonic();
-        for (pid, folder) in self.wanted()? {
-            let Ok(Some((_, state))) = self.look(&folder) else { continue };
-            let all = self.stub.switches.len();
+        for (pid, folder) in self.selected()? {
+            let Ok(Some((_, state))) = self.inspect(&folder) else { continue };
+            let all = self.stub.patches.len();
             let (patched, offset) = match state {
-                State::Ours { diverted, offset, deadline, .. } => {
+                State::Patched { diverted, offset, deadline, .. } => {
                     let holds = diverted > 0 && now < deadline;
                     (diverted == all, if holds { offset } else { ClockSkew::NONE })
                 }
@@ -164,19 +171,20 @@ impl ClockSkewer {
     }
 
     /// Returns the IDs and `/proc` folders of the selected processes.
-    fn wanted(&self) -> Result<Vec<(u32, PathBuf)>, ClockError> {
-        let here = |source| ClockError::Proc { path: self.proc.display().to_string(), source };
-        let mut pids = process::numbered(&self.proc).map_err(here)?;
+    fn selected(&self) -> Result<Vec<(u32, PathBuf)>, ClockError> {
+        let list_error =
+            |source| ClockError::Proc { path: self.proc.display().to_string(), source };
+        let mut pids = process::numeric_entries(&self.proc).map_err(list_error)?;
         // The procfs of another namespace has no `self` link for this process, but does not list this process either.
-        let own = fs::read_link(self.proc.join("self")).ok();
-        let own = own.and_then(|own| own.to_str()?.parse::<u32>().ok());
-        pids.retain(|pid| Some(*pid) != own && (self.whom)(*pid));
+        let self_pid = fs::read_link(self.proc.join("self")).ok();
+        let self_pid = self_pid.and_then(|self_pid| self_pid.to_str()?.parse::<u32>().ok());
+        pids.retain(|pid| Some(*pid) != self_pid && (self.is_selected)(*pid));
         Ok(pids.into_iter().map(|pid| (pid, self.proc.join(pid.to_string()))).collect())
     }
 
     /// Skews one process. Returns true if it was not skewed before, and `None` if it has no vDSO or no longer exists.
     /// Retries after an error, because the process may have executed another program meanwhile.
-    fn reach(
+    fn skew_with_retries(
         &self,
         folder: &Path,
         skew: ClockSkew,
@@ -185,15 +193,15 @@ impl ClockSkewer {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let _turn = process::turn()?;
-            let tried = match self.look(folder) {
+            let _lock = process::write_lock()?;
+            let result = match self.inspect(folder) {
                 Ok(None) => return Ok(None),
                 Ok(Some((memory, state))) => self.skew(folder, &memory, &state, skew, lease),
                 Err(why) => Err(why),
             };
-            match tried {
+            match result {
                 Ok(fresh) => return Ok(Some(fresh)),
-                Err(_) if !process::lives(folder) => return Ok(None),
+                Err(_) if !process::is_alive(folder) => return Ok(None),
                 Err(error) if attempts == TRIES => return Err(error),
                 Err(_) => {}
             }
@@ -201,7 +209,7 @@ impl ClockSkewer {
     }
 
     /// Reads the state of one process; `None` if it has no vDSO.
-    fn look(&self, folder: &Path) -> Result<Option<(Memory, State)>, PatchError> {
+    fn inspect(&self, folder: &Path) -> Result<Option<(Memory, State)>, PatchError> {
         let Some(memory) = Memory::open(folder)? else { return Ok(None) };
         let image = memory.read(self.vdso.bytes.len())?;
         let state = self.stub.state(&self.vdso, &image);
@@ -217,35 +225,37 @@ impl ClockSkewer {
         skew: ClockSkew,
         lease: Duration,
     ) -> Result<bool, PatchError> {
-        let (turn, diverted) = match state {
+        let (generation, diverted) = match state {
             State::Foreign => {
                 return Err(PatchError::ForeignVdso);
             }
             State::Pristine | State::Unfinished => (0, 0),
-            State::Ours { turn, diverted, .. } => (*turn, *diverted),
+            State::Patched { generation, diverted, .. } => (*generation, *diverted),
         };
         if process::time_namespace(folder) != process::time_namespace(&self.proc.join("self")) {
             return Err(PatchError::TimeNamespace);
         }
-        let written = || -> io::Result<()> {
-            if !matches!(state, State::Ours { .. }) {
+        let write = || -> io::Result<()> {
+            if !matches!(state, State::Patched { .. }) {
                 let (at, magic) = self.stub.magic();
                 let body = self.stub.bytes.get(magic.len()..).unwrap_or_default();
                 memory.write(at + magic.len(), body)?;
                 memory.write(at, magic)?;
             }
             let lease = u64::try_from(lease.as_nanos()).unwrap_or(u64::MAX);
-            for (at, bytes) in self.stub.words(turn, skew, monotonic().saturating_add(lease)) {
+            for (at, bytes) in
+                self.stub.offset_writes(generation, skew, monotonic().saturating_add(lease))
+            {
                 memory.write(at, &bytes)?;
             }
-            if diverted < self.stub.switches.len() {
-                for switch in &self.stub.switches {
-                    memory.write(switch.at, &switch.diverted)?;
+            if diverted < self.stub.patches.len() {
+                for patch in &self.stub.patches {
+                    memory.write(patch.at, &patch.diverted)?;
                 }
             }
             Ok(())
         };
-        written()?;
+        write()?;
         Ok(diverted == 0)
     }
 }
@@ -262,19 +272,19 @@ fn monotonic() -> u64 {
     seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).unwrap_or_default()
 }
 
-fn on_this_kernel(cause: VdsoError) -> ClockError {
+fn kernel_error(cause: VdsoError) -> ClockError {
     let release = rustix::system::uname().release().to_string_lossy().into_owned();
     ClockError::Kernel { cause, release }
 }
 
-fn unread(path: &str, source: io::Error) -> ClockError {
+fn proc_error(path: &str, source: io::Error) -> ClockError {
     ClockError::Proc { path: path.into(), source }
 }
 
-fn own_vdso() -> Result<Vdso, ClockError> {
+fn read_agent_vdso() -> Result<Vdso, ClockError> {
     let maps = "/proc/self/maps";
-    let text = fs::read_to_string(maps).map_err(|source| unread(maps, source))?;
-    let missing = || on_this_kernel(VdsoError::NotMapped);
+    let text = fs::read_to_string(maps).map_err(|source| proc_error(maps, source))?;
+    let missing = || kernel_error(VdsoError::NotMapped);
     let line = text.lines().find(|line| line.ends_with("[vdso]")).ok_or_else(missing)?;
     let address = |hex: &str| usize::from_str_radix(hex, 16).ok();
     let range = line.split(' ').next().and_then(|range| range.split_once('-'));
@@ -284,8 +294,8 @@ fn own_vdso() -> Result<Vdso, ClockError> {
         Some(memory) => memory.read(length),
         None => Err(io::ErrorKind::NotFound.into()),
     });
-    let bytes = read.map_err(|source| unread("/proc/self/mem", source))?;
-    Vdso::parse(bytes).map_err(on_this_kernel)
+    let bytes = read.map_err(|source| proc_error("/proc/self/mem", source))?;
+    Vdso::parse(bytes).map_err(kernel_error)
 }
 
 #[cfg(test)]

@@ -59,21 +59,21 @@ fn vdso_of(vector: &[u8]) -> Option<u64> {
 }
 
 /// Lock timeout. A write takes microseconds, but its process may be stopped while it holds the lock.
-const TURN: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits, at most [`TURN`], for the lock that every agent takes before it writes to a process visible from here. The
-/// lock is held until the file is dropped or the process that holds it is killed.
-pub fn turn() -> io::Result<File> {
-    turn_within(TURN)
+/// Waits, at most [`LOCK_TIMEOUT`], for the lock that every agent takes before it writes to a process visible from
+/// here. The lock is held until the file is dropped or the process that holds it is killed.
+pub fn write_lock() -> io::Result<File> {
+    write_lock_within(LOCK_TIMEOUT)
 }
 
-fn turn_within(patience: Duration) -> io::Result<File> {
+fn write_lock_within(timeout: Duration) -> io::Result<File> {
     // Lock the namespace file itself: all agents that see these processes share it, and no file needs to be created.
     let namespace = File::open("/proc/self/ns/pid")?;
-    let began = Instant::now();
-    while let Err(held) = namespace.try_lock() {
-        if began.elapsed() >= patience || !matches!(held, TryLockError::WouldBlock) {
-            return Err(held.into());
+    let started_at = Instant::now();
+    while let Err(error) = namespace.try_lock() {
+        if started_at.elapsed() >= timeout || !matches!(error, TryLockError::WouldBlock) {
+            return Err(error.into());
         }
         std::thread::sleep(Duration::from_micros(100));
     }
@@ -81,7 +81,7 @@ fn turn_within(patience: Duration) -> io::Result<File> {
 }
 
 /// Returns the numeric entries of a folder: the processes in `/proc`, or the threads in `/proc/PID/task`.
-pub fn numbered(folder: &Path) -> io::Result<Vec<u32>> {
+pub fn numeric_entries(folder: &Path) -> io::Result<Vec<u32>> {
     let names =
         fs::read_dir(folder)?.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     Ok(names.filter_map(|name| name.parse().ok()).collect())
@@ -96,7 +96,7 @@ pub fn name(folder: &Path) -> String {
 const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// Returns true if the process runs a program. Zombies and kernel threads have an entry in `/proc` but no memory.
-pub fn lives(folder: &Path) -> bool {
+pub fn is_alive(folder: &Path) -> bool {
     match fs::read(folder.join("auxv")) {
         Ok(vector) => !vector.is_empty(),
         Err(e) if e.kind() == io::ErrorKind::PermissionDenied => {
@@ -109,8 +109,8 @@ pub fn lives(folder: &Path) -> bool {
 
 /// Returns the flags of a process: the ninth field, or the seventh after the name.
 fn flags(stat: &str) -> Option<u64> {
-    let (_, behind) = stat.rsplit_once(") ")?;
-    behind.split_ascii_whitespace().nth(6)?.parse().ok()
+    let (_, rest) = stat.rsplit_once(") ")?;
+    rest.split_ascii_whitespace().nth(6)?.parse().ok()
 }
 
 /// Returns the time namespace of a process, if the kernel supports them. Monotonic clocks of different time
@@ -135,19 +135,19 @@ mod tests {
 
     #[test]
     fn only_one_writer_has_the_lock() {
-        let first = turn().unwrap();
-        assert!(turn_within(Duration::from_millis(2)).is_err(), "two have it");
+        let first = write_lock().unwrap();
+        assert!(write_lock_within(Duration::from_millis(2)).is_err(), "two have it");
         drop(first);
-        turn().unwrap();
+        write_lock().unwrap();
     }
 
     #[test]
     fn kernel_thread_is_recognized_by_its_flags() {
-        let of = |stat| flags(stat).map(|flags| flags & KERNEL_THREAD != 0);
-        assert_eq!(of("2 (kthreadd) S 0 0 0 0 -1 2129984 0 0"), Some(true));
-        assert_eq!(of("7 (a) b) S 1 7 7 0 -1 4194304 0 0"), Some(false));
-        assert_eq!(of("7 (cut"), None);
-        assert!(lives(Path::new("/proc/self")) && !lives(Path::new("/proc/none")));
+        let is_kernel_thread = |stat| flags(stat).map(|flags| flags & KERNEL_THREAD != 0);
+        assert_eq!(is_kernel_thread("2 (kthreadd) S 0 0 0 0 -1 2129984 0 0"), Some(true));
+        assert_eq!(is_kernel_thread("7 (a) b) S 1 7 7 0 -1 4194304 0 0"), Some(false));
+        assert_eq!(is_kernel_thread("7 (cut"), None);
+        assert!(is_alive(Path::new("/proc/self")) && !is_alive(Path::new("/proc/none")));
     }
 
     #[test]

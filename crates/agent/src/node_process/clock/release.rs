@@ -17,11 +17,11 @@ use std::time::{Duration, Instant};
 use super::process::{self, Memory};
 use super::stub::State;
 use super::vdso::Vdso;
-use super::{ClockError, ClockSkewer, unread};
+use super::{ClockError, ClockSkewer, proc_error};
 use firedrill_core::condition::ClockSkew;
 
 /// Default time limit of a release.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of passes. More than one is needed if a process forks between the check and the write.
 const ROUNDS: usize = 16;
 
@@ -37,52 +37,52 @@ pub struct Released {
 }
 
 /// A process whose threads must leave the stub.
-struct Leaving {
+struct Draining {
     pid: u32,
     folder: PathBuf,
     memory: Memory,
-    /// Value of the turn byte after the functions were restored.
-    turn: u8,
+    /// Value of the generation byte after the functions were restored.
+    generation: u8,
     /// Threads that may be in the stub: they existed when the functions were restored, and have not been seen
     /// elsewhere since.
     inside: Vec<u32>,
 }
 
 impl ClockSkewer {
-    /// Restores the correct time in all processes immediately, and then the original vDSO, within `patience`.
+    /// Restores the correct time in all processes immediately, and then the original vDSO, within `timeout`.
     /// Idempotent. Also cleans up after an earlier holder. If another holder starts a new skew meanwhile, that skew
     /// remains.
-    pub fn release(&self, patience: Duration) -> Result<Released, ClockError> {
-        let end = Instant::now() + patience;
+    pub fn release(&self, timeout: Duration) -> Result<Released, ClockError> {
+        let deadline = Instant::now() + timeout;
         let mut released = Released::default();
         for _ in 0..ROUNDS {
-            let (mut leaving, failed) = self.restore()?;
+            let (mut draining, failed) = self.restore()?;
             released.failed = failed;
             released.inert.clear();
-            if leaving.is_empty() {
+            if draining.is_empty() {
                 break;
             }
-            let mut taken = false;
+            let mut is_skewed_again = false;
             loop {
-                leaving.iter_mut().for_each(|process| process.look_again(&self.vdso));
+                draining.iter_mut().for_each(|process| process.recheck(&self.vdso));
                 // Two processes may share memory (vfork), so processes with the same vDSO address wait for each
                 // other.
-                let inside = leaving.iter().filter(|process| !process.inside.is_empty());
+                let inside = draining.iter().filter(|process| !process.inside.is_empty());
                 let held: Vec<u64> = inside.map(|process| process.memory.base()).collect();
-                leaving.retain(|process| {
+                draining.retain(|process| {
                     let waits = held.contains(&process.memory.base());
-                    let wiped = if waits { Some(false) } else { self.wipe(process) };
-                    released.exact += usize::from(wiped == Some(true));
-                    taken |= wiped.is_none();
+                    let erased = if waits { Some(false) } else { self.erase(process) };
+                    released.exact += usize::from(erased == Some(true));
+                    is_skewed_again |= erased.is_none();
                     waits
                 });
-                if leaving.is_empty() || Instant::now() >= end {
+                if draining.is_empty() || Instant::now() >= deadline {
                     break;
                 }
                 std::thread::sleep(Duration::from_millis(2));
             }
-            released.inert.extend(leaving.iter().map(|process| process.pid));
-            if taken || Instant::now() >= end {
+            released.inert.extend(draining.iter().map(|process| process.pid));
+            if is_skewed_again || Instant::now() >= deadline {
                 break;
             }
         }
@@ -91,78 +91,79 @@ impl ClockSkewer {
 
     /// Restores the functions of every process that contains the stub. Repeats until no process has a diverted
     /// function, because a child may be forked between the check and the write.
-    fn restore(&self) -> Result<(Vec<Leaving>, Vec<u32>), ClockError> {
-        let (mut leaving, mut failed) = (BTreeMap::new(), BTreeSet::new());
+    fn restore(&self) -> Result<(Vec<Draining>, Vec<u32>), ClockError> {
+        let (mut draining, mut failed) = (BTreeMap::new(), BTreeSet::new());
         for _ in 0..ROUNDS {
-            let mut led = false;
-            for (pid, folder) in self.wanted()? {
-                let _turn = process::turn().map_err(|e| unread("/proc/self/ns/pid", e))?;
-                let Ok(Some((memory, state))) = self.look(&folder) else { continue };
-                let (turn, leads) = match state {
-                    State::Ours { turn, diverted, .. } => (turn, diverted > 0),
+            let mut was_diverted = false;
+            for (pid, folder) in self.selected()? {
+                let _lock =
+                    process::write_lock().map_err(|e| proc_error("/proc/self/ns/pid", e))?;
+                let Ok(Some((memory, state))) = self.inspect(&folder) else { continue };
+                let (generation, is_diverted) = match state {
+                    State::Patched { generation, diverted, .. } => (generation, diverted > 0),
                     State::Unfinished => (0, false),
                     State::Pristine | State::Foreign => continue,
                 };
-                if !leads && leaving.contains_key(&pid) {
+                if !is_diverted && draining.contains_key(&pid) {
                     continue;
                 }
-                match self.restore_one(&memory, turn) {
+                match self.restore_one(&memory, generation) {
                     Ok(()) => {
-                        led |= leads;
-                        let one = Leaving::of(pid, folder, memory, turn.wrapping_add(1));
-                        leaving.extend(one.map(|one| (pid, one)));
+                        was_diverted |= is_diverted;
+                        let one = Draining::new(pid, folder, memory, generation.wrapping_add(1));
+                        draining.extend(one.map(|one| (pid, one)));
                     }
-                    Err(_) if process::lives(&folder) => {
+                    Err(_) if process::is_alive(&folder) => {
                         failed.insert(pid);
                     }
                     Err(_) => {}
                 }
             }
-            if !led {
+            if !was_diverted {
                 break;
             }
         }
-        Ok((leaving.into_values().collect(), failed.into_iter().collect()))
+        Ok((draining.into_values().collect(), failed.into_iter().collect()))
     }
 
-    fn restore_one(&self, memory: &Memory, turn: u8) -> io::Result<()> {
-        for (at, bytes) in self.stub.words(turn, ClockSkew::NONE, 0) {
+    fn restore_one(&self, memory: &Memory, generation: u8) -> io::Result<()> {
+        for (at, bytes) in self.stub.offset_writes(generation, ClockSkew::NONE, 0) {
             memory.write(at, &bytes)?;
         }
-        self.stub.switches.iter().try_for_each(|s| memory.write(s.at, &s.original))
+        self.stub.patches.iter().try_for_each(|s| memory.write(s.at, &s.original))
     }
 
     /// Erases the stub, starting with the bytes that mark it as complete. Returns `None` if another holder has
     /// written to the process since, because threads may be in the stub again.
-    fn wipe(&self, process: &Leaving) -> Option<bool> {
-        let _turn = process::turn().ok()?;
+    fn erase(&self, process: &Draining) -> Option<bool> {
+        let _lock = process::write_lock().ok()?;
         match process.memory.read(self.vdso.bytes.len()) {
             // Already erased through another process with the same memory.
             Ok(image) if image == self.vdso.bytes => return Some(true),
-            Ok(image) if !self.stub.is_as_left(&image, process.turn) => return None,
+            Ok(image) if !self.stub.is_unchanged(&image, process.generation) => return None,
             _ => {}
         }
         let place = self.stub.place();
         let magic = place.start..place.start + self.stub.magic().1.len();
-        let kernels = |part: Range<usize>| self.vdso.bytes.get(part).unwrap_or_default();
-        let writings =
-            [magic.clone(), place].map(|part| process.memory.write(part.start, kernels(part)));
+        let original = |part: Range<usize>| self.vdso.bytes.get(part).unwrap_or_default();
+        let writes =
+            [magic.clone(), place].map(|part| process.memory.write(part.start, original(part)));
         let image = process.memory.read(self.vdso.bytes.len());
         let restored = image.is_ok_and(|image| image == self.vdso.bytes);
-        Some(writings.iter().all(Result::is_ok) && restored)
+        Some(writes.iter().all(Result::is_ok) && restored)
     }
 }
 
-impl Leaving {
+impl Draining {
     /// Returns `None` if the process no longer exists.
-    fn of(pid: u32, folder: PathBuf, memory: Memory, turn: u8) -> Option<Leaving> {
-        let inside = process::numbered(&folder.join("task")).ok()?;
-        Some(Leaving { pid, folder, memory, turn, inside })
+    fn new(pid: u32, folder: PathBuf, memory: Memory, generation: u8) -> Option<Draining> {
+        let inside = process::numeric_entries(&folder.join("task")).ok()?;
+        Some(Draining { pid, folder, memory, generation, inside })
     }
 
     /// Checks the threads that may still be in the stub.
-    fn look_again(&mut self, vdso: &Vdso) {
-        let Leaving { folder, memory, inside, .. } = self;
+    fn recheck(&mut self, vdso: &Vdso) {
+        let Draining { folder, memory, inside, .. } = self;
         inside.retain(|thread| {
             let thread = folder.join(format!("task/{thread}"));
             thread.exists() && !process::is_elsewhere(&thread, memory, vdso.bytes.len())

@@ -6,8 +6,8 @@
 //! overwritten instruction and those before it. Precision, clock sources and fallbacks thus remain those of the
 //! kernel.
 //!
-//! The offset and the deadline are in one of four slots; the turn byte selects the current one. A writer fills the
-//! next slot and then increments the byte. A reader repeats its read if the byte has changed, so it never mixes two
+//! The offset and the deadline are in one of four slots; the generation byte selects the current one. A writer fills
+//! the next slot and then increments the byte. A reader repeats its read if the byte has changed, so it never mixes two
 //! updates. This relies only on single bytes being written atomically.
 //!
 //! Invariant: the code is the same for all processes of a machine; only the offset and the deadline differ. Pure.
@@ -25,12 +25,12 @@ const LISTING: &str = include_str!("stub.lst");
 
 /// Marks a complete stub. Its last byte changes with the listing.
 const MAGIC: &[u8; 8] = b"fdskew\0\x01";
-/// Offset of the turn byte, which selects the current slot.
-const TURN: usize = 0x08;
+/// Offset of the generation byte, which selects the current slot.
+const GENERATION: usize = 0x08;
 const SLOTS: usize = 0x20;
 const SLOT: usize = 0x20;
-const COUNT: usize = 4;
-const WORDS: Range<usize> = TURN..SLOTS + COUNT * SLOT;
+const SLOT_COUNT: usize = 4;
+const MUTABLE: Range<usize> = GENERATION..SLOTS + SLOT_COUNT * SLOT;
 /// Offsets of the listing and of its functions, to which the gates lead.
 const CODE: usize = 0xb0;
 const CLOCK_GETTIME: usize = 0xb0;
@@ -47,7 +47,7 @@ const SIZE: usize = GATES + 3 * GATE;
 
 /// A word of a function, in its original form and with the jump.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Switch {
+pub struct Patch {
     /// Offset in the image.
     pub at: usize,
     /// Original bytes.
@@ -64,7 +64,7 @@ pub struct Stub {
     /// Contents, with an offset of zero.
     pub bytes: Vec<u8>,
     /// The words to overwrite in the time functions.
-    pub switches: Vec<Switch>,
+    pub patches: Vec<Patch>,
 }
 
 /// State of a process's vDSO.
@@ -75,11 +75,11 @@ pub enum State {
     /// No function leads to the stub, and the stub is incomplete: its writer was killed.
     Unfinished,
     /// The stub is complete.
-    Ours {
+    Patched {
         /// Number of diverted functions.
         diverted: usize,
-        /// Value of the turn byte.
-        turn: u8,
+        /// Value of the generation byte.
+        generation: u8,
         /// Offset of the clock.
         offset: ClockSkew,
         /// Deadline in nanoseconds of the monotonic clock.
@@ -92,16 +92,16 @@ pub enum State {
 impl Stub {
     /// Creates the stub for this image. The error says which function was not understood.
     pub fn new(vdso: &Vdso) -> Result<Stub, VdsoError> {
-        Stub::of_listing(vdso, LISTING)
+        Stub::from_listing(vdso, LISTING)
     }
 
     /// Creates a stub from another listing, so that tests can check that they detect a broken one.
-    pub(super) fn of_listing(vdso: &Vdso, listing: &str) -> Result<Stub, VdsoError> {
+    pub(super) fn from_listing(vdso: &Vdso, listing: &str) -> Result<Stub, VdsoError> {
         let room = [&vdso.room, &vdso.wider_room].into_iter().find(|room| room.len() >= SIZE);
         let base = room.ok_or(VdsoError::NoSpace(SIZE))?.start;
-        let mut stub = Stub { base, bytes: vec![0; SIZE], switches: vec![] };
+        let mut stub = Stub { base, bytes: vec![0; SIZE], patches: vec![] };
         stub.put(0, SIZE, MAGIC)
-            .and(stub.put(CODE, SIZE, &assembled(listing)?))
+            .and(stub.put(CODE, SIZE, &assemble(listing)?))
             .ok_or(VdsoError::StubTooLong)?;
         let functions = [
             (
@@ -115,10 +115,10 @@ impl Stub {
         ];
         for (n, (name, function, to, trampoline)) in functions.into_iter().enumerate() {
             let Some(function) = function else { continue };
-            let not = || VdsoError::UnsupportedFunction(name);
-            let site = entry::site(&vdso.bytes, &vdso.text, function).ok_or_else(not)?;
+            let unsupported = || VdsoError::UnsupportedFunction(name);
+            let site = entry::site(&vdso.bytes, &vdso.text, function).ok_or_else(unsupported)?;
             stub.divert(vdso, function, &site, (GATES + n * GATE, to, trampoline))
-                .ok_or_else(not)?;
+                .ok_or_else(unsupported)?;
         }
         Ok(stub)
     }
@@ -133,7 +133,11 @@ impl Stub {
         if let Some(trampoline) = trampoline {
             let mut code = vec![];
             for instruction in entry::decoder(&vdso.bytes, &(function.start..site.end)).iter() {
-                code.extend(moved(&vdso.bytes, &instruction, self.base + trampoline + code.len())?);
+                code.extend(relocated(
+                    &vdso.bytes,
+                    &instruction,
+                    self.base + trampoline + code.len(),
+                )?);
             }
             code.extend(jump(self.base + trampoline + code.len(), site.end)?);
             self.put(trampoline, TRAMPOLINE, &code)?;
@@ -145,12 +149,12 @@ impl Stub {
         let mut diverted = original;
         let within = site.at - site.word;
         diverted.get_mut(within..within + JUMP)?.copy_from_slice(&jump(site.at, self.base + gate)?);
-        self.switches.push(Switch { at: site.word, original, diverted });
+        self.patches.push(Patch { at: site.word, original, diverted });
         Some(())
     }
 
-    fn put(&mut self, at: usize, most: usize, code: &[u8]) -> Option<()> {
-        let place = self.bytes.get_mut(at..at + code.len()).filter(|_| code.len() <= most)?;
+    fn put(&mut self, at: usize, max_length: usize, code: &[u8]) -> Option<()> {
+        let place = self.bytes.get_mut(at..at + code.len()).filter(|_| code.len() <= max_length)?;
         place.copy_from_slice(code);
         Some(())
     }
@@ -165,21 +169,26 @@ impl Stub {
         (self.base, MAGIC)
     }
 
-    /// Returns the writes that set an offset and a deadline, in order: first the slot, then the turn byte.
-    pub fn words(&self, turn: u8, offset: ClockSkew, deadline: u64) -> [(usize, Vec<u8>); 2] {
-        let turn = turn.wrapping_add(1);
+    /// Returns the writes that set an offset and a deadline, in order: first the slot, then the generation byte.
+    pub fn offset_writes(
+        &self,
+        generation: u8,
+        offset: ClockSkew,
+        deadline: u64,
+    ) -> [(usize, Vec<u8>); 2] {
+        let generation = generation.wrapping_add(1);
         let nanoseconds = offset.nanoseconds();
         let (seconds, rest) =
             (nanoseconds.div_euclid(1_000_000_000), nanoseconds.rem_euclid(1_000_000_000));
         let slot = [seconds.to_le_bytes(), rest.to_le_bytes(), deadline.to_le_bytes()].concat();
-        [(self.base + slot_of(turn), slot), (self.base + TURN, vec![turn])]
+        [(self.base + slot_of(generation), slot), (self.base + GENERATION, vec![generation])]
     }
 
-    /// Returns true if the image was not modified since its functions were restored. `turn` is the value of the turn
-    /// byte at that time.
-    pub fn is_as_left(&self, image: &[u8], turn: u8) -> bool {
-        let restored = |s: &Switch| image.get(s.at..s.at + WORD) == Some(&s.original[..]);
-        image.get(self.base + TURN) == Some(&turn) && self.switches.iter().all(restored)
+    /// Returns true if the image was not modified since its functions were restored. `generation` is the value of the
+    /// generation byte at that time.
+    pub fn is_unchanged(&self, image: &[u8], generation: u8) -> bool {
+        let restored = |s: &Patch| image.get(s.at..s.at + WORD) == Some(&s.original[..]);
+        image.get(self.base + GENERATION) == Some(&generation) && self.patches.iter().all(restored)
     }
 
     /// Compares a process's image with the machine's vDSO.
@@ -188,53 +197,54 @@ impl Stub {
             return State::Pristine;
         }
         let place = self.place();
-        let mut bare = image.to_vec();
+        let mut unpatched = image.to_vec();
         let mut diverted = 0;
-        for switch in &self.switches {
-            let Some(word) = bare.get_mut(switch.at..switch.at + WORD) else {
+        for patch in &self.patches {
+            let Some(word) = unpatched.get_mut(patch.at..patch.at + WORD) else {
                 return State::Foreign;
             };
-            diverted += usize::from(word == switch.diverted);
-            if word == switch.diverted {
-                word.copy_from_slice(&switch.original);
+            diverted += usize::from(word == patch.diverted);
+            if word == patch.diverted {
+                word.copy_from_slice(&patch.original);
             }
         }
         let Some(stub) = image.get(place.clone()) else { return State::Foreign };
-        let (Some(room), Some(kernels)) = (bare.get_mut(place.clone()), vdso.bytes.get(place))
+        let (Some(room), Some(original)) =
+            (unpatched.get_mut(place.clone()), vdso.bytes.get(place))
         else {
             return State::Foreign;
         };
-        room.copy_from_slice(kernels);
-        if bare != vdso.bytes {
+        room.copy_from_slice(original);
+        if unpatched != vdso.bytes {
             return State::Foreign;
         }
         let same = |part: Range<usize>| stub.get(part.clone()) == self.bytes.get(part);
-        match (same(0..MAGIC.len()), same(WORDS.end..SIZE)) {
-            (true, true) => read_words(stub, diverted).unwrap_or(State::Foreign),
+        match (same(0..MAGIC.len()), same(MUTABLE.end..SIZE)) {
+            (true, true) => read_state(stub, diverted).unwrap_or(State::Foreign),
             (false, _) if diverted == 0 => State::Unfinished,
             _ => State::Foreign,
         }
     }
 }
 
-fn slot_of(turn: u8) -> usize {
-    SLOTS + usize::from(turn) % COUNT * SLOT
+fn slot_of(generation: u8) -> usize {
+    SLOTS + usize::from(generation) % SLOT_COUNT * SLOT
 }
 
-fn read_words(stub: &[u8], diverted: usize) -> Option<State> {
-    let turn = *stub.get(TURN)?;
+fn read_state(stub: &[u8], diverted: usize) -> Option<State> {
+    let generation = *stub.get(GENERATION)?;
     let word = |n: usize| {
-        let at = slot_of(turn) + n * 8;
+        let at = slot_of(generation) + n * 8;
         Some(i64::from_le_bytes(stub.get(at..at + 8)?.try_into().ok()?))
     };
     let offset = word(0)?.checked_mul(1_000_000_000)?.checked_add(word(1)?)?;
     let by = std::time::Duration::from_nanos(offset.unsigned_abs());
     let offset = if offset < 0 { ClockSkew::behind(by) } else { ClockSkew::ahead(by) }?;
-    Some(State::Ours { diverted, turn, offset, deadline: word(2)?.cast_unsigned() })
+    Some(State::Patched { diverted, generation, offset, deadline: word(2)?.cast_unsigned() })
 }
 
 /// Assembles a listing: the bytes are in the second column of each line that begins with an address.
-fn assembled(listing: &str) -> Result<Vec<u8>, VdsoError> {
+fn assemble(listing: &str) -> Result<Vec<u8>, VdsoError> {
     let mut code = vec![];
     for line in listing.lines() {
         let (bytes, _) = columns(line).unwrap_or_default();
@@ -250,8 +260,8 @@ fn assembled(listing: &str) -> Result<Vec<u8>, VdsoError> {
 pub(super) fn columns(line: &str) -> Option<(&str, &str)> {
     let line = line.strip_prefix("  ")?;
     let (_, rest) = line.trim_start().split_once("  ")?;
-    let (bytes, words) = rest.split_once("  ")?;
-    Some((bytes, words.split(';').next().unwrap_or_default().trim()))
+    let (bytes, text) = rest.split_once("  ")?;
+    Some((bytes, text.split(';').next().unwrap_or_default().trim()))
 }
 
 fn jump(from: usize, to: usize) -> Option<[u8; JUMP]> {
@@ -266,7 +276,7 @@ fn distance(from: usize, to: usize) -> Option<[u8; 4]> {
 
 /// Returns an instruction's bytes for the address `at`, with the same effect. Supports only the instructions that
 /// `entry` selects.
-fn moved(image: &[u8], instruction: &Instruction, at: usize) -> Option<Vec<u8>> {
+fn relocated(image: &[u8], instruction: &Instruction, at: usize) -> Option<Vec<u8>> {
     let ip = usize::try_from(instruction.ip()).ok()?;
     let mut code = image.get(ip..ip + instruction.len())?.to_vec();
     let branch_to = || usize::try_from(instruction.near_branch_target()).ok();

@@ -13,13 +13,13 @@ use firedrill_core::condition::ClockSkew;
 const ROLE: &str = "FIREDRILL_CLOCK_ROLE";
 
 /// Returns whether clocks can be skewed here. If not, prints a message; in CI it panics.
-fn can() -> bool {
-    let can = cfg!(target_arch = "x86_64");
-    assert!(can || std::env::var("CI").as_deref() != Ok("true"), "CI must be x86_64");
-    if !can {
+fn is_supported() -> bool {
+    let is_x86_64 = cfg!(target_arch = "x86_64");
+    assert!(is_x86_64 || std::env::var("CI").as_deref() != Ok("true"), "CI must be x86_64");
+    if !is_x86_64 {
         println!("skipped: clocks can be skewed on x86_64 only");
     }
-    can
+    is_x86_64
 }
 
 /// Returns each line of the listing together with its disassembled bytes.
@@ -56,8 +56,8 @@ fn listing_matches_its_bytes() {
     let mut at = 0xb0;
     for (line, text) in decoded() {
         assert!(line.trim_start().starts_with(&format!("{at:x}  ")), "not at {at:x}: {line}");
-        let (bytes, words) = columns(&line).unwrap();
-        assert_eq!(words, text, "{line}");
+        let (bytes, mnemonic) = columns(&line).unwrap();
+        assert_eq!(mnemonic, text, "{line}");
         at += bytes.split(' ').filter(|b| !b.is_empty()).count();
     }
     assert!(at <= 0x1d0, "the listing runs into what follows it");
@@ -160,26 +160,26 @@ fn branch_targets_are_refused() {
 
 #[test]
 fn any_changed_byte_makes_the_image_foreign() {
-    if !can() {
+    if !is_supported() {
         return;
     }
-    let vdso = own_vdso().unwrap();
+    let vdso = read_agent_vdso().unwrap();
     let stub = Stub::new(&vdso).unwrap();
     let skew: ClockSkew = "-1h 1ns".parse().unwrap();
     let mut image = vdso.bytes.clone();
     assert_eq!(stub.state(&vdso, &image), State::Pristine);
     let mut put = |at: usize, bytes: &[u8]| image[at..at + bytes.len()].copy_from_slice(bytes);
     put(stub.base, &stub.bytes);
-    for (at, bytes) in stub.words(0, skew, 7) {
+    for (at, bytes) in stub.offset_writes(0, skew, 7) {
         put(at, &bytes);
     }
-    for switch in &stub.switches {
-        put(switch.at, &switch.diverted);
+    for patch in &stub.patches {
+        put(patch.at, &patch.diverted);
     }
-    let ours = State::Ours { diverted: 3, turn: 1, offset: skew, deadline: 7 };
-    assert_eq!(stub.state(&vdso, &image), ours);
-    let words = stub.base + 8..stub.base + 0xa0;
-    for at in (0..image.len()).filter(|at| !words.contains(at)) {
+    let patched = State::Patched { diverted: 3, generation: 1, offset: skew, deadline: 7 };
+    assert_eq!(stub.state(&vdso, &image), patched);
+    let mutable = stub.base + 8..stub.base + 0xa0;
+    for at in (0..image.len()).filter(|at| !mutable.contains(at)) {
         let mut changed = image.clone();
         changed[at] ^= 1;
         assert_eq!(stub.state(&vdso, &changed), State::Foreign, "byte {at:#x}");
@@ -209,13 +209,17 @@ fn witness() -> Witness {
 
 /// Returns the first error in the clock of a process with the stub from this listing: a wrong offset, or a time that
 /// is not normalised.
-fn oddity(listing: &str) -> Option<String> {
+fn first_clock_error(listing: &str) -> Option<String> {
     let mut witness = witness();
     witness.measure().unwrap(); // waits until the process has started
-    let (pid, vdso) = (witness.pid(), own_vdso().unwrap());
-    let stub = Stub::of_listing(&vdso, listing).unwrap();
-    let skewer =
-        ClockSkewer { proc: "/proc".into(), whom: Box::new(move |other| other == pid), vdso, stub };
+    let (pid, vdso) = (witness.pid(), read_agent_vdso().unwrap());
+    let stub = Stub::from_listing(&vdso, listing).unwrap();
+    let skewer = ClockSkewer {
+        proc: "/proc".into(),
+        is_selected: Box::new(move |other| other == pid),
+        vdso,
+        stub,
+    };
     // The closer the fraction is to one second, the more often the sum exceeds it.
     for text in ["+1h 999ms 999us 999ns", "-1h 1ns"] {
         let skew: ClockSkew = text.parse().unwrap();
@@ -237,27 +241,27 @@ fn oddity(listing: &str) -> Option<String> {
 
 #[test]
 fn correct_stub_passes_and_broken_stub_is_detected() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let listing = include_str!("stub.lst");
-    assert_eq!(oddity(listing), None);
+    assert_eq!(first_clock_error(listing), None);
     let broken = [
         ("nanoseconds are not carried", "72 0b ", "eb 0b "),
         ("the seconds are not added", "48 03 13", "48 8b 13"),
         ("the deadline is turned round", "73 2b ", "72 2b "),
     ];
-    for (what, right, wrong) in broken {
-        assert_eq!(listing.matches(right).count(), 1, "{right}");
-        let seen = oddity(&listing.replace(right, wrong));
-        assert!(seen.is_some(), "a stub was let pass in which {what}");
-        println!("{what}: {}", seen.unwrap());
+    for (defect, original, replacement) in broken {
+        assert_eq!(listing.matches(original).count(), 1, "{original}");
+        let error = first_clock_error(&listing.replace(original, replacement));
+        assert!(error.is_some(), "a stub was let pass in which {defect}");
+        println!("{defect}: {}", error.unwrap());
     }
 }
 
 #[test]
 fn unreadable_proc_is_reported() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let folder = tempfile::tempdir().unwrap();

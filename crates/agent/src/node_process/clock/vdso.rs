@@ -54,15 +54,15 @@ impl Vdso {
         let contents = file.sections().filter_map(|s| s.file_range());
         let contents = contents.map(|(start, size)| start.saturating_add(size)).max().unwrap_or(0);
         let all = usize::try_from(headers.max(contents)).unwrap_or(usize::MAX).max(loaded);
-        let behind =
+        let space_after =
             |end: usize| end.min(bytes.len()).next_multiple_of(64).min(bytes.len())..bytes.len();
         Ok(Vdso {
             clock_gettime: function("__vdso_clock_gettime")?
                 .ok_or(VdsoError::Missing("__vdso_clock_gettime"))?,
             gettimeofday: function("__vdso_gettimeofday")?,
             time: function("__vdso_time")?,
-            room: behind(all),
-            wider_room: behind(loaded),
+            room: space_after(all),
+            wider_room: space_after(loaded),
             text,
             bytes,
         })

@@ -13,7 +13,7 @@ use rustix::time::{ClockId, Timespec, clock_gettime};
 #[derive(Debug)]
 pub struct Witness {
     child: Child,
-    asked: Option<ChildStdin>,
+    input: Option<ChildStdin>,
     answers: BufReader<ChildStdout>,
 }
 
@@ -32,9 +32,9 @@ impl Witness {
     /// Starts a witness. The command must call [`run_witness`].
     pub fn start(mut command: Command) -> io::Result<Witness> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-        let asked = child.stdin.take();
+        let input = child.stdin.take();
         let answers = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
-        Ok(Witness { child, asked, answers: BufReader::new(answers) })
+        Ok(Witness { child, input, answers: BufReader::new(answers) })
     }
 
     /// Returns its process ID.
@@ -44,10 +44,10 @@ impl Witness {
 
     /// Measures its clocks.
     pub fn measure(&mut self) -> io::Result<Measured> {
-        let asked = self.asked.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        let input = self.input.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
         let now = |clock| nanoseconds(clock_gettime(clock));
         let before = (now(ClockId::Realtime), now(ClockId::Monotonic));
-        asked.write_all(b"\n")?;
+        input.write_all(b"\n")?;
         let mut line = String::new();
         // Skip other output, for example from a test harness.
         while !line.starts_with(WALL) {
@@ -60,14 +60,14 @@ impl Witness {
             }
         }
         let after = (now(ClockId::Realtime), now(ClockId::Monotonic));
-        let odd = || {
+        let unexpected = || {
             io::Error::other(format!(
                 "unexpected output of the process that reads the clock, `{}`",
                 line.trim_end()
             ))
         };
-        let wall = said(&line, WALL).ok_or_else(odd)?;
-        let monotonic = said(&line, MONOTONIC).ok_or_else(odd)?;
+        let wall = parse_clock(&line, WALL).ok_or_else(unexpected)?;
+        let monotonic = parse_clock(&line, MONOTONIC).ok_or_else(unexpected)?;
         let middle = |a: i64, b: i64| a + (b - a) / 2;
         Ok(Measured {
             wall: wall - middle(before.0, after.0),
@@ -79,7 +79,7 @@ impl Witness {
 
 impl Drop for Witness {
     fn drop(&mut self) {
-        self.asked = None;
+        self.input = None;
         let _ = self.child.kill(); // it may have exited already
         let _ = self.child.wait();
     }
@@ -90,9 +90,9 @@ const MONOTONIC: &str = "monotonic=";
 
 /// Runs a witness. It answers each line of input with its wall and monotonic clock, in seconds and nanoseconds, until
 /// the input ends.
-pub fn run_witness(questions: impl BufRead, mut answers: impl Write) -> io::Result<()> {
-    for question in questions.lines() {
-        question?;
+pub fn run_witness(requests: impl BufRead, mut answers: impl Write) -> io::Result<()> {
+    for request in requests.lines() {
+        request?;
         let (wall, monotonic) =
             (clock_gettime(ClockId::Realtime), clock_gettime(ClockId::Monotonic));
         let text = |time: Timespec| format!("{}.{:09}", time.tv_sec, time.tv_nsec);
@@ -103,7 +103,7 @@ pub fn run_witness(questions: impl BufRead, mut answers: impl Write) -> io::Resu
 }
 
 /// Parses a clock in an answer and returns nanoseconds; `None` if it is missing, or its fraction is not nine digits.
-fn said(line: &str, name: &str) -> Option<i64> {
+fn parse_clock(line: &str, name: &str) -> Option<i64> {
     let value = line.split_ascii_whitespace().find_map(|word| word.strip_prefix(name))?;
     let (seconds, rest) = value.split_once('.')?;
     let rest = (rest.len() == 9).then(|| rest.parse::<u32>().ok())??;
@@ -120,12 +120,18 @@ mod tests {
 
     #[test]
     fn only_complete_and_normalised_answers_are_accepted() {
-        assert_eq!(said("wall=12.000000034 monotonic=5.999999999", WALL), Some(12_000_000_034));
-        assert_eq!(said("wall=12.000000034 monotonic=5.999999999", MONOTONIC), Some(5_999_999_999));
-        assert_eq!(said("wall=12.1000000000 monotonic=5.0", WALL), None);
-        assert_eq!(said("wall=12.-00000001", WALL), None);
-        assert_eq!(said("wall=12", WALL), None);
-        assert_eq!(said("", WALL), None);
+        assert_eq!(
+            parse_clock("wall=12.000000034 monotonic=5.999999999", WALL),
+            Some(12_000_000_034)
+        );
+        assert_eq!(
+            parse_clock("wall=12.000000034 monotonic=5.999999999", MONOTONIC),
+            Some(5_999_999_999)
+        );
+        assert_eq!(parse_clock("wall=12.1000000000 monotonic=5.0", WALL), None);
+        assert_eq!(parse_clock("wall=12.-00000001", WALL), None);
+        assert_eq!(parse_clock("wall=12", WALL), None);
+        assert_eq!(parse_clock("", WALL), None);
     }
 
     #[test]
@@ -134,10 +140,8 @@ mod tests {
         run_witness(&b"\n\n"[..], &mut answers).unwrap();
         let answers = String::from_utf8(answers).unwrap();
         assert_eq!(answers.lines().count(), 2);
-        assert!(
-            answers
-                .lines()
-                .all(|line| said(line, WALL).is_some() && said(line, MONOTONIC).is_some())
-        );
+        assert!(answers.lines().all(
+            |line| parse_clock(line, WALL).is_some() && parse_clock(line, MONOTONIC).is_some()
+        ));
     }
 }

@@ -25,7 +25,7 @@ fn dns() -> impl Strategy<Value = Dns> {
 }
 
 /// Returns true if no fault in `a` is stronger than in `b`, for patterns and for names.
-fn within(a: &Dns, b: &Dns) -> bool {
+fn is_at_most(a: &Dns, b: &Dns) -> bool {
     let pattern = |(pattern, is): (&NamePattern, &Resolution)| Some(is) <= b.names.get(pattern);
     a.names.iter().all(pattern) && NAMES.iter().all(|name| a.resolution(name) <= b.resolution(name))
 }
@@ -33,22 +33,22 @@ fn within(a: &Dns, b: &Dns) -> bool {
 type Join = fn(Dns, Dns) -> Dns;
 
 fn broken_law(join: Join, a: &Dns, b: &Dns, c: &Dns) -> Option<&'static str> {
-    let of = |a: &Dns, b: &Dns| join(a.clone(), b.clone());
-    let ab = of(a, b);
+    let joined = |a: &Dns, b: &Dns| join(a.clone(), b.clone());
+    let ab = joined(a, b);
     match () {
-        _ if ab != of(b, a) => Some("commutative"),
-        _ if of(&ab, c) != of(a, &of(b, c)) => Some("associative"),
-        _ if of(a, a) != *a => Some("idempotent"),
-        _ if of(a, &Dns::default()) != *a => Some("default is neutral"),
-        _ if !within(a, &ab) || !within(b, &ab) => Some("never weaker than either side"),
+        _ if ab != joined(b, a) => Some("commutative"),
+        _ if joined(&ab, c) != joined(a, &joined(b, c)) => Some("associative"),
+        _ if joined(a, a) != *a => Some("idempotent"),
+        _ if joined(a, &Dns::default()) != *a => Some("default is neutral"),
+        _ if !is_at_most(a, &ab) || !is_at_most(b, &ab) => Some("never weaker than either side"),
         _ => None,
     }
 }
 
 fn search(join: Join) -> Result<(), String> {
     let config = Config { cases: 512, failure_persistence: None, ..Config::default() };
-    let chance = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner = TestRunner::new_with_rng(config, chance);
+    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
+    let mut runner = TestRunner::new_with_rng(config, rng);
     let law = |(a, b, c): (Dns, Dns, Dns)| match broken_law(join, &a, &b, &c) {
         None => Ok(()),
         Some(law) => Err(TestCaseError::fail(law)),
@@ -95,17 +95,17 @@ fn join_that_drops_one_sided_faults_is_detected() {
 
 #[test]
 fn strongest_matching_pattern_applies() {
-    let wrong = Resolution::Wrong([10, 0, 0, 1].into());
-    let of = |all: &[(&str, Resolution)]| Dns {
+    let forged = Resolution::Wrong([10, 0, 0, 1].into());
+    let dns_with = |all: &[(&str, Resolution)]| Dns {
         names: all.iter().map(|(p, r)| (p.parse().unwrap(), *r)).collect(),
     };
-    let dns = of(&[("*", wrong), ("*.example.com", Resolution::Silence)]);
+    let dns = dns_with(&[("*", forged), ("*.example.com", Resolution::Silence)]);
     assert_eq!(dns.resolution("db.example.com"), Some(Resolution::Silence));
-    assert_eq!(dns.resolution("example.com"), Some(wrong));
-    let dns = of(&[("*", Resolution::Error), ("db.example.com", wrong)]);
+    assert_eq!(dns.resolution("example.com"), Some(forged));
+    let dns = dns_with(&[("*", Resolution::Error), ("db.example.com", forged)]);
     assert_eq!(dns.resolution("db.example.com"), Some(Resolution::Error));
     assert_eq!(Dns::default().resolution("db.example.com"), None);
-    assert_eq!(of(&[("*.net", wrong)]).resolution("db.example.com"), None);
+    assert_eq!(dns_with(&[("*.net", forged)]).resolution("db.example.com"), None);
 }
 
 #[test]
@@ -133,14 +133,14 @@ fn pattern_matches_its_names() {
 fn invalid_pattern_is_refused_with_message() {
     let long = "a".repeat(LABEL_MAX + 1);
     let longer = ["a".repeat(LABEL_MAX).as_str(); 4].join(".");
-    let wrong = ["", ".", "Db.example.com", "db.example.com.", "*.", "*example.com", "a.*.com"];
-    let wrong = wrong.into_iter().chain(["*.*", "a..b", "-a", "a-", "a b", "ex\u{e4}mple.com"]);
-    for text in wrong.chain([long.as_str(), longer.as_str()]) {
+    let invalid = ["", ".", "Db.example.com", "db.example.com.", "*.", "*example.com", "a.*.com"];
+    let invalid = invalid.into_iter().chain(["*.*", "a..b", "-a", "a-", "a b", "ex\u{e4}mple.com"]);
+    for text in invalid.chain([long.as_str(), longer.as_str()]) {
         let error = text.parse::<NamePattern>().unwrap_err().to_string();
         assert!(error.contains(&format!("invalid name pattern `{text}`: write `*`")), "{error}");
     }
-    let right = ["*", "db", "*.example.com", "_etcd._tcp.example.com", "xn--exmple-cua.com", "1.2"];
-    for text in right {
+    let valid = ["*", "db", "*.example.com", "_etcd._tcp.example.com", "xn--exmple-cua.com", "1.2"];
+    for text in valid {
         assert_eq!(text.parse::<NamePattern>().unwrap().to_string(), text);
     }
 }

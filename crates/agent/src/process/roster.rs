@@ -98,7 +98,7 @@ impl Roster {
     /// Returns the live processes of all nodes.
     pub fn members(&self) -> Vec<Member> {
         let roots = self.roots.lock().clone();
-        census(&self.run, &roots)
+        find_members(&self.run, &roots)
     }
     /// Returns the live processes of one node.
     pub fn members_of(&self, node: &NodeId) -> Vec<Member> {
@@ -110,15 +110,15 @@ impl Roster {
 
 /// Returns all processes on this machine that belong to the run, except the caller.
 pub fn marked(run: &str) -> Vec<Pid> {
-    census(run, &HashMap::new()).into_iter().map(|m| m.pid).collect()
+    find_members(run, &HashMap::new()).into_iter().map(|m| m.pid).collect()
 }
 
 /// Kills all processes of the run, except the caller, until none is left or the time limit is reached. Returns the
 /// remaining ones. Blocks.
-pub fn reap(run: &str, within: Duration) -> Vec<Pid> {
-    let end = Instant::now() + within;
+pub fn reap(run: &str, timeout: Duration) -> Vec<Pid> {
+    let end = Instant::now() + timeout;
     loop {
-        let members = census(run, &HashMap::new());
+        let members = find_members(run, &HashMap::new());
         if members.is_empty() || Instant::now() >= end {
             return members.into_iter().map(|m| m.pid).collect();
         }
@@ -127,19 +127,19 @@ pub fn reap(run: &str, within: Duration) -> Vec<Pid> {
     }
 }
 
-fn census(run: &str, roots: &HashMap<Pid, (u64, NodeId)>) -> Vec<Member> {
-    let own = rustix::process::getpid();
+fn find_members(run: &str, roots: &HashMap<Pid, (u64, NodeId)>) -> Vec<Member> {
+    let self_pid = rustix::process::getpid();
     let mut owners: HashMap<i32, NodeId> = HashMap::new();
     let mut others: Vec<(Pid, Stat)> = Vec::new();
     let mut members = Vec::new();
-    for pid in pids().filter(|pid| *pid != own) {
+    for pid in pids().filter(|pid| *pid != self_pid) {
         let Some(stat) = stat(pid).filter(|s| !s.is_dead()) else { continue };
         let root = roots.get(&pid).filter(|(started, _)| *started == stat.started);
-        let node = root.map(|(_, node)| node.clone()).or_else(|| mark(pid, run));
+        let node = root.map(|(_, node)| node.clone()).or_else(|| node_from_environment(pid, run));
         let node = node.or_else(|| {
-            let mark = Mark::of(pid).filter(|mark| mark.is_of_run(run))?;
+            let mark = Mark::read(pid).filter(|mark| mark.matches_run(run))?;
             let mut nodes = roots.values().map(|(_, node)| node);
-            let node = nodes.find(|node| mark.is_of(run, node.as_str()));
+            let node = nodes.find(|node| mark.matches(run, node.as_str()));
             Some(node.cloned().unwrap_or_else(|| NodeId::new("")))
         });
         match node {
@@ -172,12 +172,12 @@ fn pids() -> impl Iterator<Item = Pid> {
 }
 
 /// Returns the node in a process's environment, if the environment also names this run.
-fn mark(pid: Pid, run: &str) -> Option<NodeId> {
+fn node_from_environment(pid: Pid, run: &str) -> Option<NodeId> {
     let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).ok()?;
-    marks(&environment, run)
+    parse_environment(&environment, run)
 }
 
-fn marks(environment: &[u8], run: &str) -> Option<NodeId> {
+fn parse_environment(environment: &[u8], run: &str) -> Option<NodeId> {
     let value = |name: &str| {
         environment.split(|b| *b == 0).find_map(|entry| {
             std::str::from_utf8(entry).ok()?.strip_prefix(name)?.strip_prefix('=')
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn marks_of_other_runs_are_ignored() {
-        let node = |env: &str| marks(env.replace(' ', "\0").as_bytes(), "r1");
+        let node = |env: &str| parse_environment(env.replace(' ', "\0").as_bytes(), "r1");
         assert_eq!(node("A=1 FIREDRILL_RUN=r1 FIREDRILL_NODE=n2"), Some(NodeId::new("n2")));
         assert_eq!(node("FIREDRILL_RUN=r12 FIREDRILL_NODE=n2"), None);
         assert_eq!(node("XFIREDRILL_RUN=r1 FIREDRILL_NODE=n2"), None);
@@ -216,8 +216,8 @@ mod tests {
 
     #[test]
     fn caller_has_stat_but_no_mark() {
-        let own = rustix::process::getpid();
-        assert!(!stat(own).unwrap().is_dead());
-        assert!(!marked("no such run").contains(&own));
+        let self_pid = rustix::process::getpid();
+        assert!(!stat(self_pid).unwrap().is_dead());
+        assert!(!marked("no such run").contains(&self_pid));
     }
 }

@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use super::{REDACTED, url};
 
 /// Shorter values are not searched for.
-const SHORTEST: usize = 4;
+const LENGTH_MIN: usize = 4;
 /// A shorter value of only letters or only digits is found only as a whole word.
-const DISTINCT: usize = 12;
+const DISTINCT_LENGTH: usize = 12;
 /// Shorter numbers are not searched for, because they could be any figure.
-const SHORTEST_NUMBER: usize = 8;
+const NUMBER_LENGTH_MIN: usize = 8;
 /// The characters that are encoded in the password of a URL
 /// (https://url.spec.whatwg.org/#userinfo-percent-encode-set).
 const USERINFO: &AsciiSet = &{
@@ -32,7 +32,7 @@ const USERINFO: &AsciiSet = &{
     set
 };
 /// Words in firedrill's own output, which are never treated as secrets.
-const OWN: &[&str] = &[
+const RESERVED_WORDS: &[&str] = &[
     "firedrill",
     "secret",
     "password",
@@ -55,24 +55,28 @@ const OWN: &[&str] = &[
     "scenario",
 ];
 
-struct Known {
+struct Registry {
     secrets: BTreeSet<String>,
     ordinary: BTreeSet<String>,
     /// The texts to search for, longest first, and whether each must be a whole word.
     forms: Vec<(String, bool)>,
 }
 
-static KNOWN: RwLock<Known> =
-    RwLock::new(Known { secrets: BTreeSet::new(), ordinary: BTreeSet::new(), forms: Vec::new() });
+static REGISTRY: RwLock<Registry> = RwLock::new(Registry {
+    secrets: BTreeSet::new(),
+    ordinary: BTreeSet::new(),
+    forms: Vec::new(),
+});
 
 /// Adds a value to the known secrets for the lifetime of the process.
 pub fn remember(value: &str) {
-    update(|known| {
-        known.secrets.insert(value.to_string());
-        known.secrets.extend(url::quotable_parts(value));
+    update(|registry| {
+        registry.secrets.insert(value.to_string());
+        registry.secrets.extend(url::quotable_parts(value));
         // For the header `Authorization: Bearer TOKEN`, also remember the token alone.
-        let token = ["Bearer ", "Basic ", "Token "].iter().find_map(|own| value.strip_prefix(own));
-        known.secrets.extend(token.map(String::from));
+        let token =
+            ["Bearer ", "Basic ", "Token "].iter().find_map(|scheme| value.strip_prefix(scheme));
+        registry.secrets.extend(token.map(String::from));
     });
 }
 
@@ -86,64 +90,65 @@ pub struct Snapshot {
 impl Snapshot {
     /// Copies the secrets that this process knows.
     pub fn take() -> Snapshot {
-        let known = KNOWN.read();
-        Snapshot { secrets: known.secrets.clone(), ordinary: known.ordinary.clone() }
+        let registry = REGISTRY.read();
+        Snapshot { secrets: registry.secrets.clone(), ordinary: registry.ordinary.clone() }
     }
 
     /// Adds the secrets to those of this process.
     pub fn restore(&self) {
-        update(|known| {
-            known.secrets.extend(self.secrets.iter().cloned());
-            known.ordinary.extend(self.ordinary.iter().cloned());
+        update(|registry| {
+            registry.secrets.extend(self.secrets.iter().cloned());
+            registry.ordinary.extend(self.ordinary.iter().cloned());
         });
     }
 }
 
 /// Registers words that a scenario uses openly, such as the name of a client. A secret that equals one of them is not
 /// searched for, because every report would otherwise lose that word.
-pub fn exempt(words: impl IntoIterator<Item = String>) {
-    update(|known| known.ordinary.extend(words));
+pub fn exempt(terms: impl IntoIterator<Item = String>) {
+    update(|registry| registry.ordinary.extend(terms));
 }
 
-fn update(change: impl FnOnce(&mut Known)) {
-    let mut known = KNOWN.write();
-    change(&mut known);
-    let searched = known.secrets.iter().filter(|value| {
-        let least = match value.bytes().all(|b| b.is_ascii_digit()) {
-            true => SHORTEST_NUMBER,
-            false => SHORTEST,
+fn update(change: impl FnOnce(&mut Registry)) {
+    let mut registry = REGISTRY.write();
+    change(&mut registry);
+    let searched = registry.secrets.iter().filter(|value| {
+        let min_length = match value.bytes().all(|b| b.is_ascii_digit()) {
+            true => NUMBER_LENGTH_MIN,
+            false => LENGTH_MIN,
         };
-        let is_word = known.ordinary.contains(*value) || OWN.contains(&value.as_str());
-        value.len() >= least && !is_word && *value != REDACTED
+        let is_word =
+            registry.ordinary.contains(*value) || RESERVED_WORDS.contains(&value.as_str());
+        value.len() >= min_length && !is_word && *value != REDACTED
     });
     let mut forms: Vec<(String, bool)> = searched.flat_map(|value| forms(value)).collect();
     forms.sort_by(|a, b| b.0.len().cmp(&a.0.len()).then_with(|| a.cmp(b)));
     forms.dedup();
-    known.forms = forms;
+    registry.forms = forms;
 }
 
 /// Returns the texts to search for: the value itself and its encoded forms.
 fn forms(value: &str) -> Vec<(String, bool)> {
     let plain =
         value.bytes().all(|b| b.is_ascii_alphabetic()) || value.bytes().all(|b| b.is_ascii_digit());
-    let mut forms = vec![(value.to_string(), plain && value.len() < DISTINCT)];
-    let mut also = |form: String| {
-        if form != value && form.len() > SHORTEST {
+    let mut forms = vec![(value.to_string(), plain && value.len() < DISTINCT_LENGTH)];
+    let mut add = |form: String| {
+        if form != value && form.len() > LENGTH_MIN {
             forms.push((form, false));
         }
     };
     let json = serde_json::Value::from(value).to_string();
-    also(json[1..json.len() - 1].to_string());
+    add(json[1..json.len() - 1].to_string());
     let encoded = |byte: u8, hex: fn(u8) -> String| match byte {
         b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
             char::from(byte).to_string()
         }
         _ => hex(byte),
     };
-    also(value.bytes().map(|byte| encoded(byte, |b| format!("%{b:02X}"))).collect());
-    also(value.bytes().map(|byte| encoded(byte, |b| format!("%{b:02x}"))).collect());
+    add(value.bytes().map(|byte| encoded(byte, |b| format!("%{b:02X}"))).collect());
+    add(value.bytes().map(|byte| encoded(byte, |b| format!("%{b:02x}"))).collect());
     // URLs leave more characters unencoded.
-    also(utf8_percent_encode(value, USERINFO).to_string());
+    add(utf8_percent_encode(value, USERINFO).to_string());
     // The base64 form depends on the number of preceding bytes, for example those of a user name. Leave out the
     // characters that also encode neighbouring bytes.
     for before in 0..3 {
@@ -151,8 +156,8 @@ fn forms(value: &str) -> Vec<(String, bool)> {
         for engine in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
             let text = engine.encode(&bytes);
             let shared = usize::from(bytes.len() % 3 != 0);
-            let own = text.get((before * 8).div_ceil(6)..text.len() - shared);
-            also(own.unwrap_or_default().to_string());
+            let unshared = text.get((before * 8).div_ceil(6)..text.len() - shared);
+            add(unshared.unwrap_or_default().to_string());
         }
     }
     forms
@@ -160,20 +165,20 @@ fn forms(value: &str) -> Vec<(String, bool)> {
 
 /// Whether there is anything to search for.
 pub fn has_known_secrets() -> bool {
-    !KNOWN.read().forms.is_empty()
+    !REGISTRY.read().forms.is_empty()
 }
 
 /// Returns the positions of known secrets in a text, in order and without overlaps.
 pub fn spans(text: &str) -> Vec<Range<usize>> {
-    let known = KNOWN.read();
+    let registry = REGISTRY.read();
     let mut found: Vec<Range<usize>> = vec![];
-    for (form, whole_word) in known.forms.iter().filter(|(form, _)| form.len() <= text.len()) {
+    for (form, whole_word) in registry.forms.iter().filter(|(form, _)| form.len() <= text.len()) {
         for (at, _) in text.match_indices(form.as_str()) {
             let end = at + form.len();
             let (before, after) = (text[..at].chars().next_back(), text[end..].chars().next());
             let joined = |c: Option<char>| c.is_some_and(char::is_alphanumeric);
-            let within = *whole_word && (joined(before) || joined(after));
-            if !within && found.iter().all(|other| other.end <= at || end <= other.start) {
+            let is_inside_word = *whole_word && (joined(before) || joined(after));
+            if !is_inside_word && found.iter().all(|other| other.end <= at || end <= other.start) {
                 found.push(at..end);
             }
         }

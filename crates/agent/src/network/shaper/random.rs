@@ -10,11 +10,11 @@ use firedrill_core::condition::Link;
 
 /// What happens to a packet.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) struct Fate {
+pub(super) struct PacketAction {
     /// It is delivered.
-    pub(super) arrives: bool,
+    pub(super) is_delivered: bool,
     /// It is delivered twice.
-    pub(super) twice: bool,
+    pub(super) is_duplicated: bool,
     /// Position of a flipped bit, as a fraction of the frame.
     pub(super) flipped: Option<f64>,
     /// It skips the delay, and overtakes earlier packets.
@@ -23,20 +23,20 @@ pub(super) struct Fate {
 
 /// Random state of one link.
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Chances {
-    loss: Lot,
-    duplicate: Lot,
-    corrupt: Lot,
-    reorder: Lot,
+pub(super) struct RandomFaults {
+    loss: MarkovChain,
+    duplicate: MarkovChain,
+    corrupt: MarkovChain,
+    reorder: MarkovChain,
 }
 
-impl Chances {
-    pub(super) fn draw(&mut self, link: &Link, random: &mut impl Rng) -> Fate {
+impl RandomFaults {
+    pub(super) fn draw(&mut self, link: &Link, random: &mut impl Rng) -> PacketAction {
         let bursts = link.correlation;
         let flipped = self.corrupt.draw(link.corrupt, bursts, random);
-        Fate {
-            arrives: !self.loss.draw(link.loss, bursts, random),
-            twice: self.duplicate.draw(link.duplicate, bursts, random),
+        PacketAction {
+            is_delivered: !self.loss.draw(link.loss, bursts, random),
+            is_duplicated: self.duplicate.draw(link.duplicate, bursts, random),
             flipped: flipped.then(|| random.random_range(0.0..1.0)),
             overtakes: self.reorder.draw(link.reorder, bursts, random),
         }
@@ -47,21 +47,21 @@ impl Chances {
 /// otherwise it draws a new one. Consecutive packets therefore have exactly this correlation, and the long-run share
 /// stays correct. (Some implementations average a new random number with the old one, which distorts the share.)
 #[derive(Debug, Clone, Copy, Default)]
-struct Lot {
+struct MarkovChain {
     last: Option<bool>,
 }
 
-impl Lot {
+impl MarkovChain {
     fn draw(&mut self, share: Ratio, correlation: Ratio, random: &mut impl Rng) -> bool {
         // Shares of 0 and 1 apply at once, whatever the last outcome under another share was.
         if share == Ratio::NONE || share == Ratio::ALL {
             self.last = None;
             return share == Ratio::ALL;
         }
-        let again = self.last.filter(|_| random.random_bool(correlation.fraction()));
-        let fell = again.unwrap_or_else(|| random.random_bool(share.fraction()));
-        self.last = Some(fell);
-        fell
+        let repeated = self.last.filter(|_| random.random_bool(correlation.fraction()));
+        let occurred = repeated.unwrap_or_else(|| random.random_bool(share.fraction()));
+        self.last = Some(occurred);
+        occurred
     }
 }
 
@@ -70,10 +70,10 @@ impl Lot {
 /// other. With an independent delay for each frame, frames would have to wait for the slowest one before them, and a
 /// busy link would always have the maximum delay.
 #[derive(Debug, Clone, Copy, Default)]
-pub(in crate::network) struct Sway {
+pub(in crate::network) struct Jitter {
     /// Current share of the jitter, from -1 to 1.
-    at: f64,
-    rises: bool,
+    position: f64,
+    is_rising: bool,
     speed: f64,
     last: Option<Instant>,
 }
@@ -81,11 +81,11 @@ pub(in crate::network) struct Sway {
 /// Bounds of the speed at which the delay changes, in seconds per second.
 const SPEEDS: RangeInclusive<f64> = 0.5..=0.9;
 /// After a pause of this many times the jitter, the delay starts at a random point.
-const ANEW: f64 = 8.0;
+const RESTART_AFTER: f64 = 8.0;
 
-impl Sway {
+impl Jitter {
     /// Returns the delay of a frame that arrives now. `now` must never decrease.
-    pub(in crate::network) fn added(
+    pub(in crate::network) fn delay(
         &mut self,
         link: &Link,
         now: Instant,
@@ -95,20 +95,22 @@ impl Sway {
         if jitter.is_zero() {
             return latency;
         }
-        let passed = self.last.map(|last| now.saturating_duration_since(last));
-        let passed = passed.map_or(ANEW, |passed| passed.as_secs_f64() / jitter.as_secs_f64());
+        let elapsed = self.last.map(|last| now.saturating_duration_since(last));
+        let elapsed =
+            elapsed.map_or(RESTART_AFTER, |elapsed| elapsed.as_secs_f64() / jitter.as_secs_f64());
         self.last = Some(now);
-        if passed >= ANEW {
-            self.at = random.random_range(-1.0..=1.0);
-            (self.rises, self.speed) = (random.random(), random.random_range(SPEEDS));
+        if elapsed >= RESTART_AFTER {
+            self.position = random.random_range(-1.0..=1.0);
+            (self.is_rising, self.speed) = (random.random(), random.random_range(SPEEDS));
         } else {
-            self.at += if self.rises { passed * self.speed } else { -passed * self.speed };
+            self.position +=
+                if self.is_rising { elapsed * self.speed } else { -elapsed * self.speed };
         }
-        while self.at.abs() > 1.0 {
-            self.at = 2.0 * self.at.signum() - self.at;
-            (self.rises, self.speed) = (!self.rises, random.random_range(SPEEDS));
+        while self.position.abs() > 1.0 {
+            self.position = 2.0 * self.position.signum() - self.position;
+            (self.is_rising, self.speed) = (!self.is_rising, random.random_range(SPEEDS));
         }
-        (latency + jitter.mul_f64(1.0 + self.at)).saturating_sub(jitter)
+        (latency + jitter.mul_f64(1.0 + self.position)).saturating_sub(jitter)
     }
 }
 
@@ -120,18 +122,18 @@ mod tests {
 
     const PACKETS: u32 = 200_000;
 
-    fn fates(loss: f64, correlation: f64) -> Vec<bool> {
+    fn losses(loss: f64, correlation: f64) -> Vec<bool> {
         let mut random = ChaCha8Rng::seed_from_u64(7);
         let (loss, correlation) = (Ratio::new(loss), Ratio::new(correlation));
         let link = Link { loss, correlation, ..Link::default() };
-        let mut chances = Chances::default();
-        (0..PACKETS).map(|_| !chances.draw(&link, &mut random).arrives).collect()
+        let mut random_faults = RandomFaults::default();
+        (0..PACKETS).map(|_| !random_faults.draw(&link, &mut random).is_delivered).collect()
     }
 
     #[test]
     fn share_holds_for_every_correlation() {
         for correlation in [0.0, 0.25, 0.9] {
-            let lost = fates(0.3, correlation).iter().filter(|lost| **lost).count();
+            let lost = losses(0.3, correlation).iter().filter(|lost| **lost).count();
             let share = lost as f64 / f64::from(PACKETS);
             assert!((0.28..0.32).contains(&share), "{share} at {correlation}");
         }
@@ -141,19 +143,19 @@ mod tests {
     fn certain_outcomes_ignore_earlier_packets() {
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..100 {
-            let mut lot = Lot::default();
+            let mut chain = MarkovChain::default();
             let bursts = Ratio::new(0.5);
-            lot.draw(Ratio::new(0.1), bursts, &mut random);
-            assert!(lot.draw(Ratio::ALL, bursts, &mut random));
-            assert!(!lot.draw(Ratio::NONE, bursts, &mut random));
+            chain.draw(Ratio::new(0.1), bursts, &mut random);
+            assert!(chain.draw(Ratio::ALL, bursts, &mut random));
+            assert!(!chain.draw(Ratio::NONE, bursts, &mut random));
         }
     }
 
     #[test]
     fn correlation_repeats_last_outcome() {
         let after_a_loss = |correlation| {
-            let fates = fates(0.3, correlation);
-            let after: Vec<bool> = fates.windows(2).filter(|w| w[0]).map(|w| w[1]).collect();
+            let losses = losses(0.3, correlation);
+            let after: Vec<bool> = losses.windows(2).filter(|w| w[0]).map(|w| w[1]).collect();
             after.iter().filter(|lost| **lost).count() as f64 / after.len() as f64
         };
         // In the Markov chain this probability is correlation + (1 - correlation) x share.
@@ -163,29 +165,32 @@ mod tests {
 
     #[test]
     fn zero_share_never_occurs_and_full_share_always() {
-        assert!(fates(0.0, 0.5).iter().all(|lost| !lost));
-        assert!(fates(1.0, 0.5).iter().all(|lost| *lost));
+        assert!(losses(0.0, 0.5).iter().all(|lost| !lost));
+        assert!(losses(1.0, 0.5).iter().all(|lost| *lost));
     }
 
     /// Delays in milliseconds of frames that arrive at this interval.
-    fn times(latency: u64, jitter: u64, every: Duration, frames: u32) -> Vec<f64> {
+    fn times(latency: u64, jitter: u64, interval: Duration, frames: u32) -> Vec<f64> {
         let mut random = ChaCha8Rng::seed_from_u64(7);
         let (latency, jitter) = (Span::millis(latency), Span::millis(jitter));
         let link = Link { latency, jitter, ..Link::default() };
-        let (mut sway, start) = (Sway::default(), Instant::now());
-        let mut time = |n| sway.added(&link, start + every * n, &mut random).as_secs_f64() * 1e3;
+        let (mut jitter_state, start) = (Jitter::default(), Instant::now());
+        let mut time =
+            |n| jitter_state.delay(&link, start + interval * n, &mut random).as_secs_f64() * 1e3;
         (0..frames).map(&mut time).collect()
     }
 
     #[test]
     fn jitter_varies_delay_both_ways_and_never_below_zero() {
-        for every in [Duration::from_micros(10), Duration::from_millis(1), Duration::from_secs(1)] {
-            let frames = (10.0 / every.as_secs_f64()).clamp(1000.0, 1e6) as u32;
-            let around = times(50, 20, every, frames);
-            assert!(around.iter().all(|ms| (30.0..=70.0).contains(ms)), "{every:?}");
+        for interval in
+            [Duration::from_micros(10), Duration::from_millis(1), Duration::from_secs(1)]
+        {
+            let frames = (10.0 / interval.as_secs_f64()).clamp(1000.0, 1e6) as u32;
+            let around = times(50, 20, interval, frames);
+            assert!(around.iter().all(|ms| (30.0..=70.0).contains(ms)), "{interval:?}");
             assert!(around.iter().any(|ms| *ms < 35.0) && around.iter().any(|ms| *ms > 65.0));
             let mean = around.iter().sum::<f64>() / around.len() as f64;
-            assert!((48.0..52.0).contains(&mean), "{mean} every {every:?}");
+            assert!((48.0..52.0).contains(&mean), "{mean} every {interval:?}");
         }
         assert!(times(5, 20, Duration::from_millis(3), 1000).iter().all(|ms| *ms <= 25.0));
         assert!(times(50, 0, Duration::from_millis(3), 1000).iter().all(|ms| *ms == 50.0));
@@ -193,9 +198,12 @@ mod tests {
 
     #[test]
     fn frames_keep_order_without_waiting_for_each_other() {
-        for every in [0.01, 1.0, 7.0, 150.0, 170.0] {
-            let times = times(100, 20, Duration::from_secs_f64(every / 1e3), 20_000);
-            assert!(times.windows(2).all(|pair| pair[0] <= pair[1] + every), "every {every} ms");
+        for interval in [0.01, 1.0, 7.0, 150.0, 170.0] {
+            let times = times(100, 20, Duration::from_secs_f64(interval / 1e3), 20_000);
+            assert!(
+                times.windows(2).all(|pair| pair[0] <= pair[1] + interval),
+                "every {interval} ms"
+            );
         }
     }
 }

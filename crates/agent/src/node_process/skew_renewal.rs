@@ -21,14 +21,14 @@ const SLACK: Duration = Duration::from_millis(1);
 
 /// Keeps a clock skew active.
 #[derive(Debug, Default)]
-pub(super) struct Timekeeper {
+pub(super) struct SkewRenewal {
     /// Created when first needed.
     skewer: Option<Arc<ClockSkewer>>,
     skew: ClockSkew,
     /// Time of the last renewal; `None` without an active skew.
-    renewed: Option<Instant>,
+    renewed_at: Option<Instant>,
     lapses: Vec<String>,
-    aside: Aside,
+    jobs: SerialJobs,
 }
 
 /// Runs blocking jobs one at a time.
@@ -36,12 +36,12 @@ pub(super) struct Timekeeper {
 /// A job continues even if its caller is dropped, as happens to an order when its runner is gone. Without this
 /// serialization, such a job could skew clocks again after they were restored.
 #[derive(Debug, Default)]
-struct Aside {
+struct SerialJobs {
     /// The latest job, unless it is known to have ended.
     latest: Option<JoinHandle<()>>,
 }
 
-impl Aside {
+impl SerialJobs {
     async fn run<T: Send + 'static>(
         &mut self,
         job: impl FnOnce() -> T + Send + 'static,
@@ -50,20 +50,20 @@ impl Aside {
             let _ = before.await; // its caller has already received any error
             self.latest = None;
         }
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         // The caller may be gone.
-        self.latest = Some(spawn_blocking(move || drop(tell.send(job()))));
-        told.await.map_err(|_| SkewError::Panicked)
+        self.latest = Some(spawn_blocking(move || drop(sender.send(job()))));
+        receiver.await.map_err(|_| SkewError::Panicked)
     }
 }
 
-impl Timekeeper {
+impl SkewRenewal {
     pub(super) fn is_idle(&self) -> bool {
         self.skew.is_none()
     }
 
     /// Replaces the clock offset of all processes.
-    pub(super) async fn hold(&mut self, skew: ClockSkew) -> Result<(), SkewError> {
+    pub(super) async fn set(&mut self, skew: ClockSkew) -> Result<(), SkewError> {
         if self.skewer.is_none() && skew.is_none() {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl Timekeeper {
             self.skewer = Some(Arc::new(all));
         }
         self.skew = skew;
-        self.renewed = None;
+        self.renewed_at = None;
         let held = self.renew().await?;
         match held.refused.first() {
             None => Ok(()),
@@ -87,9 +87,9 @@ impl Timekeeper {
     }
 
     /// Renews the skew, and records a failure as an interruption.
-    pub(super) async fn keep(&mut self) {
-        if let Err(why) = self.renew().await {
-            self.lapse(why);
+    pub(super) async fn renew_or_record(&mut self) {
+        if let Err(error) = self.renew().await {
+            self.lapse(error);
         }
     }
 
@@ -109,12 +109,12 @@ impl Timekeeper {
     async fn renew(&mut self) -> Result<Held, SkewError> {
         let Some(skewer) = self.skewer.clone() else { return Ok(Held::default()) };
         let skew = self.skew;
-        if self.renewed.is_some_and(|last| last.elapsed() >= LEASE) {
+        if self.renewed_at.is_some_and(|last| last.elapsed() >= LEASE) {
             self.lapse(SkewError::LeaseExpired(LEASE));
         }
         // Restoring clocks may have to wait for threads.
-        let held = self.aside.run(move || skewer.hold(skew, LEASE)).await??;
-        self.renewed = (!skew.is_none()).then(Instant::now);
+        let held = self.jobs.run(move || skewer.hold(skew, LEASE)).await??;
+        self.renewed_at = (!skew.is_none()).then(Instant::now);
         Ok(held)
     }
 
@@ -122,16 +122,16 @@ impl Timekeeper {
     pub(super) async fn measure(&mut self) -> Result<Option<Clocks>, SkewError> {
         let Some(skewer) = self.skewer.clone() else { return Ok(None) };
         let skew = self.skew;
-        let measured = self.aside.run(move || {
-            let own = std::env::current_exe().map_err(SkewError::FindBinary)?;
-            let mut witness = Command::new(own);
+        let measured = self.jobs.run(move || {
+            let executable = std::env::current_exe().map_err(SkewError::FindBinary)?;
+            let mut witness = Command::new(executable);
             witness.arg("clock-witness");
 
             let mut witness = Witness::start(witness).map_err(SkewError::Witness)?;
             // After its first answer, the witness has finished exec and has its final vDSO.
             witness.measure().map_err(SkewError::Witness)?;
             let held = skewer.hold(skew, LEASE)?;
-            let seen = witness.measure().map_err(SkewError::Witness)?;
+            let measured_clock = witness.measure().map_err(SkewError::Witness)?;
             let pid = witness.pid();
             let readings = skewer.measure()?;
             let readings: Vec<_> = readings.into_iter().filter(|r| r.pid != pid).collect();
@@ -140,10 +140,10 @@ impl Timekeeper {
             let refused = held.refused.iter();
             let odd =
                 odd.chain(refused.map(|r| format!("{} (process {}): {}", r.name, r.pid, r.why)));
-            let (wall, width) = (seen.wall, seen.width);
-            let off = wall.abs_diff(skew.nanoseconds());
+            let (wall, width) = (measured_clock.wall, measured_clock.width);
+            let error = wall.abs_diff(skew.nanoseconds());
             let bound = u64::try_from((width + SLACK).as_nanos()).unwrap_or(u64::MAX);
-            let as_asked = off <= bound;
+            let as_asked = error <= bound;
             let (odd, processes) = (odd.collect(), readings.len());
             Ok(Some(Clocks { processes, odd, wall, width, as_asked }))
         });
@@ -161,14 +161,14 @@ mod tests {
 
     #[tokio::test]
     async fn next_job_waits_for_the_abandoned_one() {
-        let (mut aside, ended) = (Aside::default(), Arc::new(AtomicBool::new(false)));
+        let (mut jobs, ended) = (SerialJobs::default(), Arc::new(AtomicBool::new(false)));
         let ends = ended.clone();
         let slow = move || {
             std::thread::sleep(Duration::from_millis(100));
             ends.store(true, Ordering::Relaxed);
         };
-        assert!(timeout(Duration::from_millis(10), aside.run(slow)).await.is_err(), "it was quick");
-        assert_eq!(aside.run(move || ended.load(Ordering::Relaxed)).await.ok(), Some(true));
-        assert_eq!(aside.run(|| 7).await.ok(), Some(7), "one that was waited for");
+        assert!(timeout(Duration::from_millis(10), jobs.run(slow)).await.is_err(), "it was quick");
+        assert_eq!(jobs.run(move || ended.load(Ordering::Relaxed)).await.ok(), Some(true));
+        assert_eq!(jobs.run(|| 7).await.ok(), Some(7), "one that was waited for");
     }
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::attached::{AgentConnection, Protocol};
+use super::connection::{AgentConnection, Protocol};
 use crate::node_process::protocol::{Done, Hello, Order};
 
 /// Timeout for a load to start: its memory must be allocated.
-const LOADING: Duration = Duration::from_secs(70);
+const LOAD_TIMEOUT: Duration = Duration::from_secs(70);
 /// Timeout for a measurement.
-const MEASURING: Duration = Duration::from_secs(5);
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The protocol of an agent inside a node's process namespace.
 #[derive(Debug)]
@@ -27,9 +27,9 @@ impl Protocol for ProcessProtocol {
     }
     fn max_duration(order: &Order) -> Duration {
         match order {
-            Order::Load { .. } => LOADING,
-            Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURING,
-            Order::Grounds(_) => MEASURING,
+            Order::Load { .. } => LOAD_TIMEOUT,
+            Order::Measure { .. } | Order::Clock(_) | Order::Halt(_) => MEASURE_TIMEOUT,
+            Order::Grounds(_) => MEASURE_TIMEOUT,
             Order::Beat | Order::Limits | Order::Foresee { .. } | Order::Disk(_) | Order::Crash => {
                 Duration::ZERO
             }

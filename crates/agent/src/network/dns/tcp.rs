@@ -15,31 +15,31 @@ use tokio::time::{sleep, timeout};
 use tokio_util::bytes::{Bytes, BytesMut};
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::datagrams::MESSAGE_MAX;
-use super::question::{Fate, fate};
-use super::{Post, upstream};
+use super::query::{Action, decide};
+use super::udp::MESSAGE_MAX;
+use super::{ProxyContext, upstream};
 use firedrill_core::condition::Dns;
 
 /// Maximum number of client connections per resolver; each takes two file descriptors.
 const CONNECTIONS_MAX: usize = 64;
 /// Timeout for the peer to accept a connection or a message.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Idle timeout of a connection.
 const IDLE: Duration = Duration::from_secs(60);
 /// After a heal, how long queries sent before it may still arrive.
 const GRACE: Duration = Duration::from_millis(50);
 /// Delay before the next `accept` after an error.
-const PAUSE: Duration = Duration::from_millis(100);
+const ERROR_BACKOFF: Duration = Duration::from_millis(100);
 
 type Messages = Framed<TcpStream, LengthDelimitedCodec>;
 
 /// Accepts connections until the future is dropped. At the connection limit it closes new ones.
-pub(super) async fn serve(listener: TcpListener, post: Post) {
+pub(super) async fn serve(listener: TcpListener, context: ProxyContext) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
         let Ok((stream, _)) = listener.accept().await else {
-            sleep(PAUSE).await;
+            sleep(ERROR_BACKOFF).await;
             continue;
         };
         if connections.len() >= CONNECTIONS_MAX {
@@ -47,12 +47,12 @@ pub(super) async fn serve(listener: TcpListener, post: Post) {
         }
         let connection = Connection {
             client: messages(stream),
-            resolver: post.resolver,
+            resolver: context.resolver,
             forwarded: None,
             unanswered: 0,
-            told: post.told.clone(),
+            faults: context.faults.clone(),
         };
-        connections.spawn(post.under_way.track_future(async move {
+        connections.spawn(context.in_flight.track_future(async move {
             // `serve` returns only `None`.
             let _ = connection.serve().await;
         }));
@@ -75,7 +75,7 @@ struct Connection {
     forwarded: Option<Messages>,
     /// Number of forwarded queries without an answer yet.
     unanswered: usize,
-    told: watch::Receiver<Arc<Dns>>,
+    faults: watch::Receiver<Arc<Dns>>,
 }
 
 impl Connection {
@@ -83,40 +83,40 @@ impl Connection {
     /// makes a client retry if it still waits for an answer that the fault suppressed.
     async fn serve(mut self) -> Option<()> {
         loop {
-            if self.unanswered == 0 && self.told.borrow().is_healthy() {
+            if self.unanswered == 0 && self.faults.borrow().is_healthy() {
                 match timeout(GRACE, self.client.next()).await {
-                    Ok(question) => self.asked(question?.ok()?).await?,
+                    Ok(query) => self.handle_query(query?.ok()?).await?,
                     Err(_) => return None,
                 }
                 continue;
             }
             tokio::select! {
-                question = self.client.next() => self.asked(question?.ok()?).await?,
+                query = self.client.next() => self.handle_query(query?.ok()?).await?,
                 answer = next(&mut self.forwarded) => {
                     self.unanswered = self.unanswered.saturating_sub(1);
-                    say(&mut self.client, answer?.freeze()).await?;
+                    send(&mut self.client, answer?.freeze()).await?;
                 }
-                changed = self.told.changed() => changed.ok()?,
+                changed = self.faults.changed() => changed.ok()?,
                 () = sleep(IDLE) => return None,
             }
         }
     }
 
-    async fn asked(&mut self, question: BytesMut) -> Option<()> {
-        let held = self.told.borrow().clone();
-        match fate(&question, &held) {
-            Fate::Silence => Some(()),
-            Fate::Answer(answer) => say(&mut self.client, answer.into()).await,
-            Fate::Forward => {
+    async fn handle_query(&mut self, query: BytesMut) -> Option<()> {
+        let fault = self.faults.borrow().clone();
+        match decide(&query, &fault) {
+            Action::Silence => Some(()),
+            Action::Answer(answer) => send(&mut self.client, answer.into()).await,
+            Action::Forward => {
                 let to = match &mut self.forwarded {
                     Some(to) => to,
                     none => {
-                        let stream = timeout(PATIENCE, upstream::stream(self.resolver)).await;
+                        let stream = timeout(TIMEOUT, upstream::stream(self.resolver)).await;
                         none.insert(messages(stream.ok()?.ok()?))
                     }
                 };
                 self.unanswered += 1;
-                say(to, question.freeze()).await
+                send(to, query.freeze()).await
             }
         }
     }
@@ -131,6 +131,6 @@ async fn next(from: &mut Option<Messages>) -> Option<BytesMut> {
     }
 }
 
-async fn say(to: &mut Messages, message: Bytes) -> Option<()> {
-    timeout(PATIENCE, to.send(message)).await.ok()?.ok()
+async fn send(to: &mut Messages, message: Bytes) -> Option<()> {
+    timeout(TIMEOUT, to.send(message)).await.ok()?.ok()
 }

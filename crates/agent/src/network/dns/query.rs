@@ -12,12 +12,12 @@ use domain::rdata::{A, Aaaa};
 use firedrill_core::condition::{Dns, Resolution};
 
 /// TTL of a forged address: it must expire soon after the heal.
-const WRONG_FOR: Ttl = Ttl::from_secs(1);
+const FORGED_TTL: Ttl = Ttl::from_secs(1);
 /// Largest UDP payload that avoids fragmentation on common networks, as recommended by DNS flag day 2020.
-const DATAGRAM: u16 = 1232;
+const UDP_PAYLOAD_SIZE: u16 = 1232;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Action {
     /// Forward the message unchanged.
     Forward,
     /// Never answer it.
@@ -27,11 +27,11 @@ pub(super) enum Fate {
 }
 
 /// Returns how to handle a message to a resolver.
-pub(super) fn fate(message: &[u8], dns: &Dns) -> Fate {
-    struck(message, dns).unwrap_or(Fate::Forward)
+pub(super) fn decide(message: &[u8], dns: &Dns) -> Action {
+    faulty_action(message, dns).unwrap_or(Action::Forward)
 }
 
-fn struck(bytes: &[u8], dns: &Dns) -> Option<Fate> {
+fn faulty_action(bytes: &[u8], dns: &Dns) -> Option<Action> {
     if dns.is_healthy() {
         return None;
     }
@@ -43,19 +43,19 @@ fn struck(bytes: &[u8], dns: &Dns) -> Option<Fate> {
     let question = message.sole_question().ok()?;
     let name = question.qname().to_string();
     let answered = match dns.resolution(name.trim_end_matches('.'))? {
-        Resolution::Silence => return Some(Fate::Silence),
+        Resolution::Silence => return Some(Action::Silence),
         Resolution::Error => answer(message, Rcode::SERVFAIL, |_| Ok(())),
         Resolution::Wrong(address) => answer(message, Rcode::NOERROR, |m| match address {
             IpAddr::V4(v4) if question.qtype() == Rtype::A => {
-                m.push((question.qname(), question.qclass(), WRONG_FOR, A::new(v4)))
+                m.push((question.qname(), question.qclass(), FORGED_TTL, A::new(v4)))
             }
             IpAddr::V6(v6) if question.qtype() == Rtype::AAAA => {
-                m.push((question.qname(), question.qclass(), WRONG_FOR, Aaaa::new(v6)))
+                m.push((question.qname(), question.qclass(), FORGED_TTL, Aaaa::new(v6)))
             }
             IpAddr::V4(_) | IpAddr::V6(_) => Ok(()),
         }),
     };
-    answered.ok().map(Fate::Answer)
+    answered.ok().map(Action::Answer)
 }
 
 /// Builds an answer, with an OPT record if the query has one (RFC 6891, section 6.1.1).
@@ -70,7 +70,7 @@ fn answer(
     let mut rest = answer.additional();
     if to.opt().is_some() {
         rest.opt(|opt| {
-            opt.set_udp_payload_size(DATAGRAM);
+            opt.set_udp_payload_size(UDP_PAYLOAD_SIZE);
             Ok(())
         })?;
     }
@@ -78,7 +78,7 @@ fn answer(
 }
 
 /// Builds a query for the addresses of one family.
-pub(super) fn ask(id: u16, name: &impl ToName, kind: Rtype) -> Option<Vec<u8>> {
+pub(super) fn build_query(id: u16, name: &impl ToName, kind: Rtype) -> Option<Vec<u8>> {
     let mut message = MessageBuilder::new_vec();
     message.header_mut().set_id(id);
     message.header_mut().set_rd(true);
@@ -101,13 +101,13 @@ mod tests {
         Dns { names: [("*.example.com".parse().unwrap(), resolution)].into() }
     }
 
-    fn asked(name: &str, kind: Rtype) -> Vec<u8> {
-        ask(7, &Name::vec_from_str(name).unwrap(), kind).unwrap()
+    fn query_for(name: &str, kind: Rtype) -> Vec<u8> {
+        build_query(7, &Name::vec_from_str(name).unwrap(), kind).unwrap()
     }
 
     fn answered(question: &[u8], resolution: Resolution) -> Message<Vec<u8>> {
-        match fate(question, &dns(resolution)) {
-            Fate::Answer(bytes) => Message::from_octets(bytes).unwrap(),
+        match decide(question, &dns(resolution)) {
+            Action::Answer(bytes) => Message::from_octets(bytes).unwrap(),
             other => panic!("{other:?}"),
         }
     }
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn error_answer_repeats_the_question() {
-        let question = asked("Db.EXAMPLE.com", Rtype::A);
+        let question = query_for("Db.EXAMPLE.com", Rtype::A);
         let answer = answered(&question, Resolution::Error);
         let header = answer.header();
         assert!(header.qr() && header.rd() && header.ra() && !header.tc());
@@ -133,7 +133,7 @@ mod tests {
     fn forged_address_is_the_only_record() {
         let v4 = Resolution::Wrong(Ipv4Addr::new(10, 6, 6, 6).into());
         let v6 = Resolution::Wrong(Ipv6Addr::LOCALHOST.into());
-        for (resolution, kind, has) in [
+        for (resolution, kind, expected) in [
             (v4, Rtype::A, vec!["10.6.6.6"]),
             (v4, Rtype::AAAA, vec![]),
             (v4, Rtype::HTTPS, vec![]),
@@ -141,9 +141,9 @@ mod tests {
             (v6, Rtype::AAAA, vec!["::1"]),
             (v6, Rtype::from_int(65_000), vec![]),
         ] {
-            let answer = answered(&asked("db.example.com", kind), resolution);
+            let answer = answered(&query_for("db.example.com", kind), resolution);
             assert_eq!(answer.header().rcode(), Rcode::NOERROR);
-            assert_eq!(addresses(&answer), has, "{resolution:?} {kind}");
+            assert_eq!(addresses(&answer), expected, "{resolution:?} {kind}");
         }
     }
 
@@ -160,43 +160,46 @@ mod tests {
         .unwrap();
         let with = with.finish();
         assert!(answered(&with, Resolution::Error).opt().is_some());
-        let without = asked("db.example.com", Rtype::A);
+        let without = query_for("db.example.com", Rtype::A);
         assert!(answered(&without, Resolution::Error).opt().is_none());
     }
 
     #[test]
     fn silence_sends_no_answer() {
-        let question = asked("a.b.example.com", Rtype::A);
-        assert_eq!(fate(&question, &dns(Resolution::Silence)), Fate::Silence);
+        let question = query_for("a.b.example.com", Rtype::A);
+        assert_eq!(decide(&question, &dns(Resolution::Silence)), Action::Silence);
     }
 
     #[test]
     fn unaffected_names_are_forwarded() {
-        let held = dns(Resolution::Silence);
-        assert_eq!(fate(&asked("example.com", Rtype::A), &held), Fate::Forward);
-        assert_eq!(fate(&asked("db.example.com", Rtype::A), &Dns::default()), Fate::Forward);
-        let mut answer = asked("db.example.com", Rtype::A);
+        let fault = dns(Resolution::Silence);
+        assert_eq!(decide(&query_for("example.com", Rtype::A), &fault), Action::Forward);
+        assert_eq!(
+            decide(&query_for("db.example.com", Rtype::A), &Dns::default()),
+            Action::Forward
+        );
+        let mut answer = query_for("db.example.com", Rtype::A);
         answer[2] |= 0x80;
-        assert_eq!(fate(&answer, &held), Fate::Forward);
-        let mut notify = asked("db.example.com", Rtype::A);
+        assert_eq!(decide(&answer, &fault), Action::Forward);
+        let mut notify = query_for("db.example.com", Rtype::A);
         notify[2] |= 4 << 3;
-        assert_eq!(fate(&notify, &held), Fate::Forward);
-        let mut two = asked("db.example.com", Rtype::A);
+        assert_eq!(decide(&notify, &fault), Action::Forward);
+        let mut two = query_for("db.example.com", Rtype::A);
         two[5] = 2;
-        assert_eq!(fate(&two, &held), Fate::Forward);
+        assert_eq!(decide(&two, &fault), Action::Forward);
     }
 
     #[test]
     fn question_counts_despite_missing_records() {
-        let mut question = asked("db.example.com", Rtype::A);
+        let mut question = query_for("db.example.com", Rtype::A);
         question[11] = 1; // announces an additional record that is missing
-        assert_eq!(fate(&question, &dns(Resolution::Silence)), Fate::Silence);
-        assert!(matches!(fate(&question, &dns(Resolution::Error)), Fate::Answer(_)));
+        assert_eq!(decide(&question, &dns(Resolution::Silence)), Action::Silence);
+        assert!(matches!(decide(&question, &dns(Resolution::Error)), Action::Answer(_)));
     }
 
     proptest! {
         #[test]
-        fn any_packet_has_a_fate(
+        fn any_packet_has_an_action(
             mut bytes in prop::collection::vec(any::<u8>(), 0..80), plain: bool,
         ) {
             // Random headers are rarely those of a query.
@@ -204,9 +207,9 @@ mod tests {
                 header.copy_from_slice(&[1, 0, 0, 1, 0, 0, 0, 0, 0, 1]);
             }
             let all = Dns { names: [("*".parse().unwrap(), Resolution::Error)].into() };
-            let struck = fate(&bytes, &all);
-            prop_assert!(struck != Fate::Silence);
-            if let Fate::Answer(answer) = struck {
+            let action = decide(&bytes, &all);
+            prop_assert!(action != Action::Silence);
+            if let Action::Answer(answer) = action {
                 prop_assert_eq!(&answer[..2], &bytes[..2]);
                 prop_assert!(answer.len() <= bytes.len() + 256 + 11);
             }

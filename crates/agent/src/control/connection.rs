@@ -23,11 +23,11 @@ use firedrill_core::runtime;
 pub const NODE_LABEL: &str = "firedrill.node";
 /// Timeout for an agent's hello. A cluster node that is busy may take more than 10 s to start a container's process and
 /// to connect its streams.
-const HELLO: Duration = Duration::from_secs(30);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for an answer, in addition to the duration of the order.
-const ANSWER: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of heartbeats per lease.
-const BEATS_PER_LEASE: u32 = 4;
+const HEARTBEATS_PER_LEASE: u32 = 4;
 
 /// The protocol of one kind of agent.
 pub trait Protocol: 'static {
@@ -46,7 +46,7 @@ pub trait Protocol: 'static {
     fn max_duration(order: &Self::Order) -> Duration;
 }
 
-type Open<S> = oneshot::Sender<Result<<S as Protocol>::Done, String>>;
+type ResultSender<S> = oneshot::Sender<Result<<S as Protocol>::Done, String>>;
 
 /// The input stream of an agent.
 pub type Input = Pin<Box<dyn AsyncWrite + Send>>;
@@ -59,16 +59,19 @@ pub type Lines = Pin<Box<dyn Stream<Item = Result<String, String>> + Send>>;
 pub struct AgentConnection<S: Protocol> {
     /// The agent's hello.
     pub hello: S::Hello,
-    orders: mpsc::UnboundedSender<(S::Order, Open<S>)>,
+    orders: mpsc::UnboundedSender<(S::Order, ResultSender<S>)>,
     /// Cancelled when the agent is gone, for any reason.
     pub gone: CancellationToken,
     lease: Duration,
-    heard: Heard,
+    contact: Arc<Mutex<Contact>>,
 }
 
 /// The last time at which the agent is known to have received a message, and the time at which its stream ended, if
 /// it has. An answer counts as of the time of its request, because a stalled stream may deliver answers late.
-type Heard = Arc<Mutex<(Instant, Option<Instant>)>>;
+struct Contact {
+    last: Instant,
+    ended_at: Option<Instant>,
+}
 
 impl<S: Protocol> std::fmt::Debug for AgentConnection<S> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -83,8 +86,8 @@ impl<S: Protocol> AgentConnection<S> {
         input: Input,
         lease: Duration,
     ) -> Result<AgentConnection<S>, ControlError> {
-        let first = timeout(HELLO, lines.next()).await;
-        let first = first.map_err(|_| ControlError::NoHello(HELLO))?;
+        let first = timeout(HELLO_TIMEOUT, lines.next()).await;
+        let first = first.map_err(|_| ControlError::NoHello(HELLO_TIMEOUT))?;
         let first = first.ok_or(ControlError::ExitedImmediately)?.map_err(ControlError::Remote)?;
         let hello: S::Hello = serde_json::from_str(&first)
             .map_err(|cause| ControlError::InvalidHello { line: first, cause })?;
@@ -92,33 +95,33 @@ impl<S: Protocol> AgentConnection<S> {
         if found != expected {
             return Err(ControlError::VersionMismatch { found: found.into(), expected });
         }
-        let (orders, told) = mpsc::unbounded_channel();
+        let (orders, requests) = mpsc::unbounded_channel();
         let gone = CancellationToken::new();
-        let heard = Heard::new(Mutex::new((Instant::now(), None)));
-        let beat = lease / BEATS_PER_LEASE;
-        let talk = Talk::<S> { input, lines, told, beat, heard: heard.clone() };
-        runtime::spawn(talk.go(gone.clone()));
-        Ok(AgentConnection { hello, orders, gone, lease, heard })
+        let contact = Arc::new(Mutex::new(Contact { last: Instant::now(), ended_at: None }));
+        let heartbeat = lease / HEARTBEATS_PER_LEASE;
+        let session = Session::<S> { input, lines, requests, heartbeat, contact: contact.clone() };
+        runtime::spawn(session.run(gone.clone()));
+        Ok(AgentConnection { hello, orders, gone, lease, contact })
     }
 
     /// Returns how long the agent received no message, if that exceeded its lease: the agent then reverted its
     /// faults.
     pub fn silence(&self) -> Option<Duration> {
-        let (last, end) = *self.heard.lock();
-        let silence = end.unwrap_or_else(Instant::now).saturating_duration_since(last);
+        let Contact { last, ended_at } = *self.contact.lock();
+        let silence = ended_at.unwrap_or_else(Instant::now).saturating_duration_since(last);
         (silence > self.lease).then_some(silence)
     }
 
     /// Sends an order, and waits for the result.
     pub async fn request(&self, order: S::Order) -> Result<S::Done, ControlError> {
-        let patience = ANSWER + S::max_duration(&order);
-        let (answer, answered) = oneshot::channel();
+        let time_limit = ANSWER_TIMEOUT + S::max_duration(&order);
+        let (answer, receiver) = oneshot::channel();
 
         self.orders.send((order, answer)).map_err(|_| ControlError::Disconnected)?;
-        match timeout(patience, answered).await {
+        match timeout(time_limit, receiver).await {
             Ok(Ok(result)) => result.map_err(ControlError::Remote),
             Ok(Err(_)) => Err(ControlError::Disconnected),
-            Err(_) => Err(ControlError::Timeout(patience)),
+            Err(_) => Err(ControlError::Timeout(time_limit)),
         }
     }
 }
@@ -127,53 +130,53 @@ impl<S: Protocol> AgentConnection<S> {
 pub fn lines<P: AsRef<[u8]> + 'static>(
     parts: impl Stream<Item = Result<P, String>> + Send + 'static,
 ) -> Lines {
-    let whole = |open: &mut Vec<u8>, said: Result<P, String>| {
-        let lines = match said {
+    let complete_lines = |buffer: &mut Vec<u8>, part: Result<P, String>| {
+        let lines = match part {
             Ok(part) => {
-                open.extend_from_slice(part.as_ref());
-                let end = open.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-                let rest = open.split_off(end);
-                let lines = std::mem::replace(open, rest);
+                buffer.extend_from_slice(part.as_ref());
+                let end = buffer.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+                let rest = buffer.split_off(end);
+                let lines = std::mem::replace(buffer, rest);
                 let text = String::from_utf8_lossy(&lines);
                 text.lines().map(|line| Ok(line.to_string())).collect()
             }
-            Err(why) => vec![Err(why)],
+            Err(cause) => vec![Err(cause)],
         };
         std::future::ready(Some(futures::stream::iter(lines)))
     };
-    Box::pin(parts.scan(Vec::new(), whole).flatten())
+    Box::pin(parts.scan(Vec::new(), complete_lines).flatten())
 }
 
 /// The task that exchanges messages with an agent.
-struct Talk<S: Protocol> {
+struct Session<S: Protocol> {
     input: Input,
     lines: Lines,
-    told: mpsc::UnboundedReceiver<(S::Order, Open<S>)>,
-    beat: Duration,
-    heard: Heard,
+    requests: mpsc::UnboundedReceiver<(S::Order, ResultSender<S>)>,
+    heartbeat: Duration,
+    contact: Arc<Mutex<Contact>>,
 }
 
-impl<S: Protocol> Talk<S> {
-    async fn go(mut self, gone: CancellationToken) {
+impl<S: Protocol> Session<S> {
+    async fn run(mut self, gone: CancellationToken) {
         let _gone = gone.drop_guard();
-        self.talk().await;
-        self.heard.lock().1 = Some(Instant::now());
+        self.exchange().await;
+        self.contact.lock().ended_at = Some(Instant::now());
     }
 
     /// Records that the agent was alive when it received this request.
-    fn hear(&self, asked: Instant) {
-        let mut heard = self.heard.lock();
-        heard.0 = heard.0.max(asked);
+    fn record_contact(&self, sent_at: Instant) {
+        let mut contact = self.contact.lock();
+        contact.last = contact.last.max(sent_at);
     }
 
     /// Runs until the agent or all callers are gone. Requests without an answer are then dropped.
-    async fn talk(&mut self) {
-        let mut open: HashMap<u64, (Instant, Option<Open<S>>)> = HashMap::new();
-        let mut beat = tokio::time::interval(self.beat);
-        let mut last = 0;
+    async fn exchange(&mut self) {
+        let mut pending: HashMap<u64, (Instant, Option<ResultSender<S>>)> = HashMap::new();
+        let mut heartbeat = tokio::time::interval(self.heartbeat);
+        let mut last_id = 0;
         loop {
             let (order, answer) = tokio::select! {
-                told = self.told.recv() => match told {
+                request = self.requests.recv() => match request {
                     Some((order, answer)) => (order, Some(answer)),
                     None => return,
                 },
@@ -181,8 +184,8 @@ impl<S: Protocol> Talk<S> {
                     Some(Ok(line)) => {
                         match serde_json::from_str::<Answer<S::Done>>(&line) {
                             Ok(Answer { id, result }) => {
-                                let Some((asked, answer)) = open.remove(&id) else { continue };
-                                self.hear(asked);
+                                let Some((sent_at, answer)) = pending.remove(&id) else { continue };
+                                self.record_contact(sent_at);
                                 // Heartbeats have no caller.
                                 drop(answer.map(|answer| answer.send(result)));
                             }
@@ -191,23 +194,25 @@ impl<S: Protocol> Talk<S> {
                         }
                         continue;
                     }
-                    Some(Err(why)) => {
-                        tracing::warn!("an agent reports an error: {why}");
+                    Some(Err(cause)) => {
+                        tracing::warn!("an agent reports an error: {cause}");
                         continue;
                     }
                     None => return,
                 },
-                _ = beat.tick() => (S::heartbeat(), None),
+                _ = heartbeat.tick() => (S::heartbeat(), None),
             };
-            last += 1;
-            open.insert(last, (Instant::now(), answer));
-            let Ok(mut line) = serde_json::to_vec(&Request { id: last, order }) else { continue };
+            last_id += 1;
+            pending.insert(last_id, (Instant::now(), answer));
+            let Ok(mut line) = serde_json::to_vec(&Request { id: last_id, order }) else {
+                continue;
+            };
             line.push(b'\n');
-            let said = async {
+            let write = async {
                 self.input.write_all(&line).await?;
                 self.input.flush().await
             };
-            if said.await.is_err() {
+            if write.await.is_err() {
                 return;
             }
         }
@@ -226,9 +231,9 @@ mod tests {
         assert_eq!(lines, ["one", "two", "three", "four"]);
     }
 
-    struct Plain;
+    struct TestProtocol;
 
-    impl Protocol for Plain {
+    impl Protocol for TestProtocol {
         type Hello = String;
         type Order = ();
         type Done = ();
@@ -250,12 +255,13 @@ mod tests {
             futures::stream::unfold(lines, async |mut lines| Some((lines.recv().await?, lines)));
         agent.send(Ok(format!("{:?}", env!("CARGO_PKG_VERSION")))).unwrap();
         let input = Box::pin(tokio::io::sink());
-        let attached =
-            AgentConnection::<Plain>::handshake(Box::pin(lines), input, lease).await.unwrap();
+        let connection = AgentConnection::<TestProtocol>::handshake(Box::pin(lines), input, lease)
+            .await
+            .unwrap();
         tokio::time::sleep(lease * 3).await;
         agent.send(Ok(r#"{"id": 1, "result": {"Ok": null}}"#.into())).unwrap();
         drop(agent);
-        attached.gone.cancelled().await;
-        assert!(attached.silence().is_some_and(|silence| silence > lease * 2));
+        connection.gone.cancelled().await;
+        assert!(connection.silence().is_some_and(|silence| silence > lease * 2));
     }
 }

@@ -19,8 +19,8 @@ pub(super) const IDENTITY: usize = 48;
 
 /// Resets every TCP connection with these peers. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
 /// the packet filter then resets each connection at its next packet.
-pub(super) fn connections(peers: &BTreeSet<IpAddr>) -> io::Result<()> {
-    let mut socket = Netlink::open(Family::SocketDiagnosis)?;
+pub(super) fn reset_connections(peers: &BTreeSet<IpAddr>) -> io::Result<()> {
+    let mut socket = Netlink::open(Family::SockDiag)?;
     let mut found = vec![];
     for family in FAMILIES {
         let mut request = socket.messages();
@@ -34,9 +34,9 @@ pub(super) fn connections(peers: &BTreeSet<IpAddr>) -> io::Result<()> {
         }
     }
     for (family, identity) in found {
-        let mut order = socket.messages();
-        order.message(DESTROY, REQUEST | ACK, &body(family, &identity));
-        let destroyed = socket.tell(order);
+        let mut request = socket.messages();
+        request.message(DESTROY, REQUEST | ACK, &body(family, &identity));
+        let destroyed = socket.execute(request);
         match destroyed.as_ref().err().and_then(Errno::from_io_error) {
             Some(Errno::OPNOTSUPP) => return Ok(()),
             // The connection closed after the dump.
@@ -63,10 +63,10 @@ fn identity(reply: &Reply, peers: &BTreeSet<IpAddr>) -> Option<[u8; IDENTITY]> {
 
 /// Returns the address of a socket's peer.
 pub(super) fn peer(reply: &Reply) -> Option<IpAddr> {
-    let far = reply.body.get(24..40)?;
-    let far = match *reply.body.first()? {
-        2 => IpAddr::from(<[u8; 4]>::try_from(far.get(..4)?).ok()?),
-        _ => IpAddr::from(<[u8; 16]>::try_from(far).ok()?),
+    let address = reply.body.get(24..40)?;
+    let address = match *reply.body.first()? {
+        2 => IpAddr::from(<[u8; 4]>::try_from(address.get(..4)?).ok()?),
+        _ => IpAddr::from(<[u8; 16]>::try_from(address).ok()?),
     };
-    Some(far.to_canonical())
+    Some(address.to_canonical())
 }

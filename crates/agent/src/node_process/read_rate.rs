@@ -26,9 +26,9 @@ use firedrill_check::quantity::{Bytes, Throughput};
 /// Duration of the read at the exact limit.
 const SAMPLE: Duration = Duration::from_millis(500);
 /// Maximum duration; the node may be reading from the disk too.
-const PATIENCE: Duration = Duration::from_secs(1);
+const MEASURE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the reader to start and return its first result. On a busy machine this takes most of the time.
-const STARTING: Duration = Duration::from_secs(3);
+const START_TIMEOUT: Duration = Duration::from_secs(3);
 /// The kernel lets a time slice's allowance, of up to 100 ms, pass at once, and a new slice may just have begun.
 const SLICES: Duration = Duration::from_millis(200);
 /// Direct reads must be a multiple of this size on any disk.
@@ -98,20 +98,20 @@ pub(super) async fn measure(group: &Cgroup, limit: Throughput) -> Result<Reads, 
 }
 
 async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, ReadRateError> {
-    let own = std::env::current_exe().map_err(ReadRateError::FindBinary)?;
-    let mut command = Command::new(own);
+    let executable = std::env::current_exe().map_err(ReadRateError::FindBinary)?;
+    let mut command = Command::new(executable);
     command.arg("agent-reads").arg(piece.to_string()).arg(bytes.to_string());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     // On drop the child is killed but not waited for: a throttled read cannot be interrupted.
     let mut child: Child = command.spawn().map_err(ReadRateError::Spawn)?;
-    group.take_in(child.id().ok_or(ReadRateError::ExitedImmediately)?)?;
+    group.add_process(child.id().ok_or(ReadRateError::ExitedImmediately)?)?;
     let (Some(input), Some(output)) = (child.stdin.as_mut(), child.stdout.take()) else {
         return Err(ReadRateError::NoPipes);
     };
     input.write_all(b"go\n").await.map_err(ReadRateError::Lost)?;
     let mut lines = BufReader::new(output).lines();
-    let mut deadline = Instant::now() + STARTING;
-    let (mut began, mut reads) = (None, Reads { bytes: 0, took: PATIENCE });
+    let mut deadline = Instant::now() + START_TIMEOUT;
+    let (mut started_at, mut reads) = (None, Reads { bytes: 0, took: MEASURE_TIMEOUT });
     loop {
         let line = match timeout_at(deadline, lines.next_line()).await {
             Ok(Ok(Some(line))) => line,
@@ -121,13 +121,13 @@ async fn read(group: &Cgroup, piece: u64, bytes: u64) -> Result<Reads, ReadRateE
             Ok(ended) => return Err(ended.err().map_or(ReadRateError::Ended, ReadRateError::Lost)),
         };
         let count: u64 = line.parse().map_err(|_| ReadRateError::UnexpectedOutput(line))?;
-        match began {
+        match started_at {
             None => {
-                began = Some(Instant::now());
-                deadline = Instant::now() + PATIENCE;
+                started_at = Some(Instant::now());
+                deadline = Instant::now() + MEASURE_TIMEOUT;
             }
-            Some(began) => {
-                reads = Reads { bytes: reads.bytes + count, took: Instant::now() - began };
+            Some(started_at) => {
+                reads = Reads { bytes: reads.bytes + count, took: Instant::now() - started_at };
             }
         }
     }
@@ -141,19 +141,19 @@ fn charged(group: &Cgroup) -> Result<u64, ReadRateError> {
         std::fs::read_to_string(group.folder(controller)?.join(file)).ok()
     });
     let text = texts.next().ok_or(ReadRateError::NoStatistics)?;
-    Ok(counted(&text, group.disks()))
+    Ok(parse_read_bytes(&text, group.disks()))
 }
 
 /// Parses the bytes read from these disks, in the format of version 1 (`8:0 Read 4096`) or 2 (`8:0 rbytes=4096
 /// wbytes=0`).
-fn counted(text: &str, disks: &[String]) -> u64 {
-    let of_line = |line: &str| {
+fn parse_read_bytes(text: &str, disks: &[String]) -> u64 {
+    let parse_line = |line: &str| {
         let (disk, rest) = line.split_once(' ')?;
         disks.iter().find(|known| *known == disk)?;
         let first = rest.strip_prefix("Read ").or_else(|| rest.strip_prefix("rbytes="))?;
         first.split(' ').next()?.parse::<u64>().ok()
     };
-    text.lines().filter_map(of_line).sum()
+    text.lines().filter_map(parse_line).sum()
 }
 
 /// Main function of the reader process: reads this executable in pieces, past the page cache, and prints a line for
@@ -179,9 +179,10 @@ fn read_pieces(
     bytes: u64,
     output: &mut impl Write,
 ) -> std::io::Result<()> {
-    let mut room = vec![0u8; piece + BLOCK];
-    let aligned = room.as_ptr().align_offset(BLOCK);
-    let buffer = room.get_mut(aligned..aligned + piece).ok_or(std::io::ErrorKind::OutOfMemory)?;
+    let mut allocation = vec![0u8; piece + BLOCK];
+    let aligned = allocation.as_ptr().align_offset(BLOCK);
+    let buffer =
+        allocation.get_mut(aligned..aligned + piece).ok_or(std::io::ErrorKind::OutOfMemory)?;
     let (mut at, mut read) = (0, 0);
     while read < bytes {
         let count = program.read_at(buffer, at)? as u64;
@@ -211,7 +212,7 @@ mod tests {
             // Up to two time slices may have passed in advance.
             assert!(read(SAMPLE - SLICES).is_within(limit), "{text}");
         }
-        let nothing = Reads { bytes: 0, took: PATIENCE };
+        let nothing = Reads { bytes: 0, took: MEASURE_TIMEOUT };
         assert!(nothing.is_within(limit("1MiB/s")), "others of the node's were before it");
     }
 
@@ -219,14 +220,14 @@ mod tests {
     async fn unmeasurable_limits_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(folder.path().join("blkio/x")).unwrap();
-        let group = Cgroup::of("1:blkio:/x\n", folder.path(), folder.path()).unwrap();
-        for (text, said) in [
+        let group = Cgroup::find("1:blkio:/x\n", folder.path(), folder.path()).unwrap();
+        for (text, expected) in [
             ("10kB/s", "too low"),
             ("1GB/s", "too high"),
             ("1MB/s", "does not report how much the node reads"),
         ] {
-            let why = measure(&group, limit(text)).await.unwrap_err().to_string();
-            assert!(why.contains(said), "{text}: {why}");
+            let cause = measure(&group, limit(text)).await.unwrap_err().to_string();
+            assert!(cause.contains(expected), "{text}: {cause}");
         }
     }
 
@@ -234,17 +235,17 @@ mod tests {
     fn only_limitable_disks_are_counted_in_both_versions() {
         let disks = ["8:0".to_string(), "254:0".to_string()];
         let first = "8:0 Read 4096\n8:0 Write 9\n7:0 Read 5\n254:0 Read 1\nTotal 4111\n";
-        assert_eq!(counted(first, &disks), 4097);
+        assert_eq!(parse_read_bytes(first, &disks), 4097);
         let second = "254:0 rbytes=4096 wbytes=9 rios=1\n7:0 rbytes=5 wbytes=0\n8:0 rbytes=1\n";
-        assert_eq!(counted(second, &disks), 4097);
+        assert_eq!(parse_read_bytes(second, &disks), 4097);
     }
 
     #[test]
     fn short_program_is_read_repeatedly() {
         let mut program = tempfile::tempfile().unwrap();
         program.write_all(&[1; 3 * BLOCK + 5]).unwrap();
-        let mut said = vec![];
-        read_pieces(&program, BLOCK, 5 * BLOCK as u64, &mut said).unwrap();
-        assert_eq!(String::from_utf8(said).unwrap(), "4096\n4096\n4096\n5\n4096\n4096\n");
+        let mut output = vec![];
+        read_pieces(&program, BLOCK, 5 * BLOCK as u64, &mut output).unwrap();
+        assert_eq!(String::from_utf8(output).unwrap(), "4096\n4096\n4096\n5\n4096\n4096\n");
     }
 }

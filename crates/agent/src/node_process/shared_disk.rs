@@ -7,44 +7,45 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{StatVfs, fstatfs, fstatvfs, statvfs};
 
-use super::disk::folder;
+use super::disk::open_folder;
 use crate::error::DiskError;
 
 /// A file that the container engine mounts into each container from its own data.
-const OF_ENGINE: &str = "/etc/hostname";
+const ENGINE_FILE: &str = "/etc/hostname";
 /// The node's mounts, as seen by the node.
 const MOUNTS: &str = "/proc/1/mountinfo";
 /// Type number of overlay file systems (statfs(2)): a container's writable layer.
 const OVERLAY: i64 = 0x794c_7630;
 /// Maximum number of files on an otherwise empty file system: its own inodes, and the parents of the mounted folder.
-const EMPTY: u64 = 24;
+const EMPTY_FILES_MAX: u64 = 24;
 
 /// Returns why other programs need the file system of this folder; `None` if it belongs to the node alone.
-pub(super) fn shared(root: &Path, path: &str) -> Result<Option<String>, DiskError> {
-    let opened = File::from(folder(root, path)?);
+pub(super) fn sharing_reason(root: &Path, path: &str) -> Result<Option<String>, DiskError> {
+    let opened = File::from(open_folder(root, path)?);
 
-    let here = fstatvfs(&opened).map_err(DiskError::System)?;
-    let engine = statvfs(OF_ENGINE).map_err(DiskError::System)?;
+    let stat = fstatvfs(&opened).map_err(DiskError::System)?;
+    let engine = statvfs(ENGINE_FILE).map_err(DiskError::System)?;
     // With a quota, the reported size differs from that of the disk.
-    let as_large = |a: &StatVfs, b: &StatVfs| a.f_blocks * a.f_frsize == b.f_blocks * b.f_frsize;
-    let has_quota = !as_large(&here, &engine);
+    let has_same_size =
+        |a: &StatVfs, b: &StatVfs| a.f_blocks * a.f_frsize == b.f_blocks * b.f_frsize;
+    let has_quota = !has_same_size(&stat, &engine);
     #[allow(clippy::unnecessary_cast)] // the field's type depends on the architecture
     let is_overlay = fstatfs(&opened).map_err(DiskError::System)?.f_type as i64 == OVERLAY;
     let device = |found: std::io::Result<fs::Metadata>| found.map(|m| m.dev()).ok();
-    if is_overlay || device(opened.metadata()) == device(fs::metadata(OF_ENGINE)) {
+    if is_overlay || device(opened.metadata()) == device(fs::metadata(ENGINE_FILE)) {
         return Ok((!has_quota).then(|| "it is on the disk with the engine's data".into()));
     }
     let mounts = fs::read_to_string(MOUNTS)
         .map_err(|cause| DiskError::ReadMounts { path: MOUNTS, cause })?;
-    let mount = Mount::of(&opened, &mounts).ok_or(DiskError::MountNotFound)?;
+    let mount = Mount::containing(&opened, &mounts).ok_or(DiskError::MountNotFound)?;
     if mount.is_whole {
         return Ok(None);
     }
-    let used = here.f_files.saturating_sub(here.f_ffree);
-    let own = count(&root.join(mount.point.trim_start_matches('/')), used);
-    Ok(match used.saturating_sub(own) {
-        _ if here.f_files == 0 => Some("it is part of a larger file system".into()),
-        0..=EMPTY => None,
+    let used = stat.f_files.saturating_sub(stat.f_ffree);
+    let node_files = count(&root.join(mount.point.trim_start_matches('/')), used);
+    Ok(match used.saturating_sub(node_files) {
+        _ if stat.f_files == 0 => Some("it is part of a larger file system".into()),
+        0..=EMPTY_FILES_MAX => None,
         others => {
             Some(format!("its file system has {others} files that do not belong to the node"))
         }
@@ -62,10 +63,10 @@ struct Mount {
 
 impl Mount {
     /// Finds the mount of an open file in the text of proc_pid_mountinfo(5).
-    fn of(file: &File, mounts: &str) -> Option<Mount> {
+    fn containing(file: &File, mounts: &str) -> Option<Mount> {
         use std::os::fd::AsRawFd;
-        let facts = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
-        let id = facts.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim().to_string();
+        let fdinfo = fs::read_to_string(format!("/proc/self/fdinfo/{}", file.as_raw_fd())).ok()?;
+        let id = fdinfo.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim().to_string();
         Mount::find(&id, mounts)
     }
 
@@ -77,19 +78,19 @@ impl Mount {
     }
 }
 
-/// Counts the files below a folder that are on the same file system. Stops at about `most`.
-fn count(top: &Path, most: u64) -> u64 {
+/// Counts the files below a folder that are on the same file system. Stops at about `limit`.
+fn count(top: &Path, limit: u64) -> u64 {
     let device = |path: &PathBuf| fs::symlink_metadata(path).map(|found| found.dev()).ok();
-    let (own, mut found, mut open) = (device(&top.into()), 1, vec![top.to_path_buf()]);
-    while let Some(folder) = open.pop() {
+    let (top_device, mut found, mut pending) = (device(&top.into()), 1, vec![top.to_path_buf()]);
+    while let Some(folder) = pending.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             found += 1;
             let path = entry.path();
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) && device(&path) == own {
-                open.push(path);
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) && device(&path) == top_device {
+                pending.push(path);
             }
         }
-        if found >= most {
+        if found >= limit {
             break;
         }
     }

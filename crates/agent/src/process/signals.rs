@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::census::{Member, Roster, Stat};
+use super::roster::{Member, Roster, Stat};
 use crate::{AgentError, StuckState};
 use firedrill_check::inventory::NodeId;
 
 /// Timeout for signals that a process cannot block. Only a process stuck in the kernel takes longer.
-const PROMPT: Duration = Duration::from_secs(5);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Kills all processes of a node (SIGKILL). Returns when none is left.
 pub async fn kill(roster: &Roster, node: &NodeId, root: Option<Pid>) -> Result<(), AgentError> {
@@ -21,25 +21,25 @@ pub async fn kill(roster: &Roster, node: &NodeId, root: Option<Pid>) -> Result<(
         // Kill the whole process group at once; the check below finds processes that left it.
         let _ = kill_process_group(root, Signal::KILL);
     }
-    let look = |m: &Member| {
+    let settle = |m: &Member| {
         m.signal(Signal::KILL);
         false
     };
-    repeat(roster, node, PROMPT, StuckState::Alive, look).await
+    poll_until_settled(roster, node, SIGNAL_TIMEOUT, StuckState::Alive, settle).await
 }
 
-/// Sends SIGTERM to all processes of a node, and kills the remaining ones after `patience`.
+/// Sends SIGTERM to all processes of a node, and kills the remaining ones after `grace_period`.
 pub async fn stop(
     roster: &Roster,
     node: &NodeId,
     root: Option<Pid>,
-    patience: Duration,
+    grace_period: Duration,
 ) -> Result<(), AgentError> {
     for member in roster.members_of(node) {
         member.signal(Signal::TERM);
         member.signal(Signal::CONT); // a stopped process handles SIGTERM only after SIGCONT
     }
-    match repeat(roster, node, patience, StuckState::Alive, |_| false).await {
+    match poll_until_settled(roster, node, grace_period, StuckState::Alive, |_| false).await {
         Ok(()) => Ok(()),
         Err(_) => kill(roster, node, root).await,
     }
@@ -47,26 +47,26 @@ pub async fn stop(
 
 /// Stops all threads of a node's processes (SIGSTOP). Returns when all are stopped.
 pub async fn pause(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
-    let look = |m: &Member| {
+    let settle = |m: &Member| {
         let (stopped, all) = stopped_threads(m.pid);
         if stopped < all {
             m.signal(Signal::STOP);
         }
         stopped == all
     };
-    repeat(roster, node, PROMPT, StuckState::Running, look).await
+    poll_until_settled(roster, node, SIGNAL_TIMEOUT, StuckState::Running, settle).await
 }
 
 /// Resumes a node's processes (SIGCONT). Returns when none is stopped.
 pub async fn resume(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
-    let look = |m: &Member| {
+    let settle = |m: &Member| {
         let (stopped, _) = stopped_threads(m.pid);
         if stopped > 0 {
             m.signal(Signal::CONT);
         }
         stopped == 0
     };
-    repeat(roster, node, PROMPT, StuckState::Stopped, look).await
+    poll_until_settled(roster, node, SIGNAL_TIMEOUT, StuckState::Stopped, settle).await
 }
 
 /// Returns how many threads of a process are stopped by a signal, and how many there are.
@@ -82,14 +82,14 @@ pub fn stopped_threads(pid: Pid) -> (usize, usize) {
 }
 
 /// Calls `settled` for each process of the node until it returns true for all, or the time limit is reached.
-async fn repeat(
+async fn poll_until_settled(
     roster: &Roster,
     node: &NodeId,
-    within: Duration,
+    timeout: Duration,
     state: StuckState,
     settled: impl Fn(&Member) -> bool,
 ) -> Result<(), AgentError> {
-    let end = Instant::now() + within;
+    let deadline = Instant::now() + timeout;
     let mut wait = Duration::from_micros(500);
     loop {
         let unsettled: Vec<Member> =
@@ -97,9 +97,9 @@ async fn repeat(
         if unsettled.is_empty() {
             return Ok(());
         }
-        if Instant::now() >= end {
+        if Instant::now() >= deadline {
             let pids = unsettled.iter().map(|m| m.pid.as_raw_nonzero().get()).collect();
-            return Err(AgentError::Signal { state, after: within, pids });
+            return Err(AgentError::Signal { state, after: timeout, pids });
         }
         tokio::time::sleep(wait).await;
         wait = (wait * 2).min(Duration::from_millis(10));

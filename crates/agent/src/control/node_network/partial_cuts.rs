@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::future::{FutureExt, join_all};
 
 use super::NodeNetwork;
-use super::prove::{NetworkNode, SILENCE, Topology, not_measured, tried};
+use super::prove::{NetworkNode, SILENCE, Topology, not_measured, with_retries};
 use super::wiring::numbers;
 use crate::control::judge::{Finding, confirmed, ms, refuted};
 use crate::control::network::Agent;
@@ -28,7 +28,7 @@ use firedrill_core::condition::{Delivery, Link, Links, Peer, Revision};
 type Cuts = BTreeMap<Peer, BTreeSet<u16>>;
 
 /// Port for testing an outside host if the cut names none.
-const ANY_PORT: u16 = 443;
+const DEFAULT_PORT: u16 = 443;
 
 /// A host that is not a node.
 #[derive(Debug, Clone, Default)]
@@ -41,8 +41,9 @@ pub(super) struct Host {
 
 impl Host {
     fn answering(&self, port: u16) -> Vec<SocketAddr> {
-        let there = self.answered.iter().filter(|(at, answered)| at.port() == port && **answered);
-        there.map(|(at, _)| *at).collect()
+        let matching =
+            self.answered.iter().filter(|(at, answered)| at.port() == port && **answered);
+        matching.map(|(at, _)| *at).collect()
     }
 }
 
@@ -62,7 +63,7 @@ fn cuts(links: &Links, names: &BTreeMap<String, u16>) -> Cuts {
 
 impl NodeNetwork {
     /// Returns true if the addresses of a requested outside host are not known yet.
-    pub fn has_unresolved_hosts(&self) -> bool {
+    pub(super) fn has_unresolved_hosts(&self) -> bool {
         !self.hosts().is_subset(&self.outside.keys().cloned().collect())
     }
 
@@ -88,37 +89,37 @@ impl NodeNetwork {
 
     /// Resolves the outside hosts of the requested cuts, once for the duration of each cut. Also tests whether they
     /// answer before the cut.
-    pub async fn resolve_outside_hosts(
+    pub(super) async fn resolve_outside_hosts(
         &mut self,
         agent: &Arc<Agent>,
         ports: &BTreeMap<String, u16>,
     ) -> Result<(), ControlError> {
         for name in self.hosts() {
-            if let Entry::Vacant(place) = self.outside.entry(name) {
-                let addresses = match place.key().parse::<IpAddr>() {
+            if let Entry::Vacant(entry) = self.outside.entry(name) {
+                let addresses = match entry.key().parse::<IpAddr>() {
                     Ok(address) => BTreeSet::from([address]),
-                    Err(_) => addresses(agent, place.key()).await?,
+                    Err(_) => resolve_host(agent, entry.key()).await?,
                 };
-                place.insert(Host { addresses, ..Host::default() });
+                entry.insert(Host { addresses, ..Host::default() });
             }
         }
         for (peer, ports) in cuts(&self.links, ports) {
             let Peer::Outside(name) = peer else { continue };
             let Some(host) = self.outside.get(&name) else { continue };
-            let ports = if ports.is_empty() { BTreeSet::from([ANY_PORT]) } else { ports };
+            let ports = if ports.is_empty() { BTreeSet::from([DEFAULT_PORT]) } else { ports };
             let all = host.addresses.iter().flat_map(|a| {
                 ports.iter().map(|port| SocketAddr::new(*a, *port)).collect::<Vec<_>>()
             });
             let untried = all.filter(|at| !host.answered.contains_key(at));
-            let tried = untried.map(|to| async move {
+            let attempts = untried.map(|to| async move {
                 let answer = agent.request(Order::Connect { to, wait: SILENCE }).await;
                 let answered =
                     matches!(answer, Ok(Done::Connected { how, .. }) if how != Connect::Silent);
                 (to, answered)
             });
-            let tried = join_all(tried).await;
+            let results = join_all(attempts).await;
             if let Some(host) = self.outside.get_mut(&name) {
-                host.answered.extend(tried);
+                host.answered.extend(results);
             }
         }
         Ok(())
@@ -128,105 +129,117 @@ impl NodeNetwork {
     /// they cannot be measured now.
     pub(super) async fn prove_cuts(
         &self,
-        field: &dyn Topology,
+        topology: &dyn Topology,
         id: &NodeId,
-        own: &NetworkNode,
+        node: &NetworkNode,
     ) -> (Vec<Finding>, Option<Revision>) {
-        if !own.place.running || own.place.paused {
+        if !node.place.running || node.place.paused {
             return (vec![], None);
         }
-        let asked = cuts(&self.links, field.ports());
-        let mut due = asked.clone();
-        for (peer, ports) in self.replaced_cuts.iter().flat_map(|old| cuts(old, field.ports())) {
+        let requested = cuts(&self.links, topology.ports());
+        let mut due = requested.clone();
+        for (peer, ports) in self.replaced_cuts.iter().flat_map(|old| cuts(old, topology.ports())) {
             due.entry(peer).or_default().extend(ports);
         }
         let links = &self.links;
-        let whole = |peer: &Peer| {
-            let of = |map: &BTreeMap<Peer, Link>| map.get(peer).map(|link| link.delivery);
-            of(&links.from).max(of(&links.to)).unwrap_or_default()
+        let link_delivery = |peer: &Peer| {
+            let delivery = |map: &BTreeMap<Peer, Link>| map.get(peer).map(|link| link.delivery);
+            delivery(&links.from).max(delivery(&links.to)).unwrap_or_default()
         };
         let mut measured = vec![];
         for (peer, ports) in &due {
-            let delivery = whole(peer);
+            let delivery = link_delivery(peer);
             if delivery.is_refusal() {
                 continue; // refused on every port
             }
-            let all = BTreeSet::from([ANY_PORT]);
+            let all = BTreeSet::from([DEFAULT_PORT]);
             let outside = matches!(peer, Peer::Outside(_));
             let ports = if ports.is_empty() && outside { &all } else { ports };
             for port in ports {
-                let of_port = asked.get(peer).is_some_and(|cut| cut.contains(port));
-                let cut = of_port || delivery == Delivery::Drop;
-                measured.push(self.one_cut(field, id, own, peer.clone(), *port, cut));
+                let is_port_cut = requested.get(peer).is_some_and(|cut| cut.contains(port));
+                let cut = is_port_cut || delivery == Delivery::Drop;
+                measured.push(self.prove_cut(topology, id, node, peer.clone(), *port, cut));
             }
         }
-        let found = join_all(measured).await.into_iter().flatten().collect();
-        (found, Some(self.replaced_cuts.revision()))
+        let findings = join_all(measured).await.into_iter().flatten().collect();
+        (findings, Some(self.replaced_cuts.revision()))
     }
 
-    async fn one_cut(
+    async fn prove_cut(
         &self,
-        field: &dyn Topology,
+        topology: &dyn Topology,
         id: &NodeId,
-        own: &NetworkNode,
+        node: &NetworkNode,
         peer: Peer,
         port: u16,
         cut: bool,
     ) -> Vec<Finding> {
         match &peer {
             Peer::Node(other) => {
-                let Some(there) = field.network_node(other).await else { return vec![] };
-                let source = there.agent.filter(|_| there.place.running && !there.place.paused);
-                let address = own.place.address_for(&there.place);
+                let Some(sender) = topology.network_node(other).await else { return vec![] };
+                let source = sender.agent.filter(|_| sender.place.running && !sender.place.paused);
+                let address = node.place.address_for(&sender.place);
                 let (Some(source), Some(address)) = (source, address) else { return vec![] };
-                let what = format!("{other} -> {id}:{port}");
-                vec![tries(&what, Some(source), SocketAddr::new(address, port), cut, true).await]
+                let label = format!("{other} -> {id}:{port}");
+                vec![
+                    measure_connect(
+                        &label,
+                        Some(source),
+                        SocketAddr::new(address, port),
+                        cut,
+                        true,
+                    )
+                    .await,
+                ]
             }
             Peer::Clients => {
-                let Some(address) = own.place.addresses.first() else { return vec![] };
-                let what = format!("clients -> {id}:{port}");
-                let source = field.client_agent();
-                vec![tries(&what, source, SocketAddr::new(*address, port), cut, true).await]
+                let Some(address) = node.place.addresses.first() else { return vec![] };
+                let label = format!("clients -> {id}:{port}");
+                let source = topology.client_agent();
+                vec![
+                    measure_connect(&label, source, SocketAddr::new(*address, port), cut, true)
+                        .await,
+                ]
             }
             Peer::Outside(host) => {
-                let Some(agent) = &own.agent else { return vec![] };
+                let Some(agent) = &node.agent else { return vec![] };
                 let answering = self.outside.get(host).map(|host| host.answering(port));
                 let answering = answering.unwrap_or_default();
                 if answering.is_empty() && cut {
-                    return vec![refuted(mute(id, host, port))];
+                    return vec![refuted(never_answered(id, host, port))];
                 }
-                let tries = answering.into_iter().map(|to| async move {
-                    let what = format!("{id} -> {host} ({to})");
-                    tries(&what, Some(agent.clone()), to, cut, false).await
+                let findings = answering.into_iter().map(|to| async move {
+                    let label = format!("{id} -> {host} ({to})");
+                    measure_connect(&label, Some(agent.clone()), to, cut, false).await
                 });
-                join_all(tries).await
+                join_all(findings).await
             }
         }
     }
 }
 
-fn mute(id: &NodeId, host: &str, port: u16) -> String {
+fn never_answered(id: &NodeId, host: &str, port: u16) -> String {
     format!(
         "{id} -> {host}:{port}: no answer even before the fault, so the cut cannot be proven; \
          name a port that the host serves (`ports`)"
     )
 }
 
-async fn addresses(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, ControlError> {
+async fn resolve_host(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, ControlError> {
     match agent.request(Order::Addresses { host: host.to_string() }).await? {
         Done::Addresses(addresses) => Ok(addresses),
         other => Err(ControlError::unexpected(other)),
     }
 }
 
-/// Tests whether a connect is answered. `must` says whether the absence of a cut requires an answer: an outside host
-/// may have other reasons not to answer.
-async fn tries(
-    what: &str,
+/// Tests whether a connect is answered. `must_answer` says whether the absence of a cut requires an answer: an outside
+/// host may have other reasons not to answer.
+async fn measure_connect(
+    label: &str,
     source: Option<Arc<Agent>>,
     to: SocketAddr,
     cut: bool,
-    must: bool,
+    must_answer: bool,
 ) -> Finding {
     let measure = || {
         let source = source.clone();
@@ -238,26 +251,32 @@ async fn tries(
                     other => return Err(ControlError::unexpected(other)),
                 },
             };
-            Ok(answered(what, cut, must, how, Duration::from_nanos(took)))
+            Ok(check_answer(label, cut, must_answer, how, Duration::from_nanos(took)))
         }
         .boxed()
     };
-    tried(measure).await.unwrap_or_else(|why| not_measured(what, &why))
+    with_retries(measure).await.unwrap_or_else(|cause| not_measured(label, &cause))
 }
 
-fn answered(what: &str, cut: bool, must: bool, how: Connect, took: Duration) -> Finding {
+fn check_answer(
+    label: &str,
+    cut: bool,
+    must_answer: bool,
+    how: Connect,
+    took: Duration,
+) -> Finding {
     if cut && how == Connect::Silent && took < SILENCE {
         // The local kernel reported an error immediately, which does not prove a cut.
-        return refuted(format!("{what}: no route, with or without the fault"));
+        return refuted(format!("{label}: no route, with or without the fault"));
     }
     let text = match how {
-        Connect::Accepted => format!("{what}: accepted after {}", ms(took)),
-        Connect::Refused => format!("{what}: refused after {}", ms(took)),
-        Connect::Silent => format!("{what}: no answer within {}", ms(took)),
+        Connect::Accepted => format!("{label}: accepted after {}", ms(took)),
+        Connect::Refused => format!("{label}: refused after {}", ms(took)),
+        Connect::Silent => format!("{label}: no answer within {}", ms(took)),
     };
     match (cut, how == Connect::Silent) {
         (true, false) => refuted(format!("{text}, expected no answer")),
-        (false, true) if must => refuted(format!("{text}, expected an answer")),
+        (false, true) if must_answer => refuted(format!("{text}, expected an answer")),
         _ => confirmed(text),
     }
 }
@@ -269,7 +288,9 @@ mod tests {
     #[test]
     fn silence_proves_a_cut_and_any_answer_disproves_it() {
         let took = SILENCE;
-        let is_confirmed = |cut, must, how| answered("a -> b", cut, must, how, took).is_confirmed;
+        let is_confirmed = |cut, must_answer, how| {
+            check_answer("a -> b", cut, must_answer, how, took).is_confirmed
+        };
         use Connect::{Accepted, Refused, Silent};
         assert!(is_confirmed(true, true, Silent) && is_confirmed(true, false, Silent));
         for how in [Accepted, Refused] {
@@ -277,8 +298,8 @@ mod tests {
         }
         assert!(!is_confirmed(false, true, Silent), "a node that says nothing is cut off still");
         assert!(is_confirmed(false, false, Silent), "an outside host may say nothing of its own");
-        let at_once = answered("a -> b", true, false, Silent, Duration::from_millis(1));
-        assert!(!at_once.is_confirmed, "where there is no way, no cut is proven");
+        let immediate = check_answer("a -> b", true, false, Silent, Duration::from_millis(1));
+        assert!(!immediate.is_confirmed, "where there is no way, no cut is proven");
     }
 
     #[test]

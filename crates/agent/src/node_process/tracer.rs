@@ -17,48 +17,50 @@ use super::protocol::Standstill;
 use crate::error::TraceError;
 
 /// Timeout for threads to stop. A thread in an uninterruptible system call stops only when the call returns.
-const STOPPING: Duration = Duration::from_secs(2);
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 /// Interval between checks whether they have stopped.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// State of a thread in a tracing stop (proc(5)).
 const TRACED: char = 't';
 
 /// Stopped processes. They resume when this value is dropped.
 #[derive(Debug)]
-pub(super) struct Grip {
+pub(super) struct StoppedProcesses {
     threads: BTreeSet<i32>,
     /// Ends the tracing thread when dropped.
     release: Option<mpsc::Sender<()>>,
     tracer: Option<JoinHandle<()>>,
 }
 
-impl Grip {
-    /// Stops all processes whose ID `chosen` accepts.
-    pub(super) fn of(chosen: impl Fn(i32) -> bool + Send + 'static) -> Result<Grip, TraceError> {
-        let (release, until) = mpsc::channel::<()>();
-        let (tell, told) = mpsc::channel();
+impl StoppedProcesses {
+    /// Stops all processes whose ID `is_selected` accepts.
+    pub(super) fn stop(
+        is_selected: impl Fn(i32) -> bool + Send + 'static,
+    ) -> Result<StoppedProcesses, TraceError> {
+        let (release, released) = mpsc::channel::<()>();
+        let (sender, receiver) = mpsc::channel();
         // Only the thread that attached to the processes can detach from them.
         let tracer = std::thread::Builder::new().name("tracer".into()).spawn(move || {
-            let seized = seize_all(&chosen);
+            let seized = seize_all(&is_selected);
             let stopped = seized.is_ok();
-            if tell.send(seized).is_ok() && stopped {
-                let _ = until.recv(); // blocks until the sender is dropped
+            if sender.send(seized).is_ok() && stopped {
+                let _ = released.recv(); // blocks until the sender is dropped
             }
         });
         let tracer = tracer.map_err(TraceError::StartThread)?;
-        let threads = told.recv().map_err(|_| TraceError::Panicked)??;
-        Ok(Grip { threads, release: Some(release), tracer: Some(tracer) })
+        let threads = receiver.recv().map_err(|_| TraceError::Panicked)??;
+        Ok(StoppedProcesses { threads, release: Some(release), tracer: Some(tracer) })
     }
 
     /// Returns how many threads the kernel reports as stopped.
     pub(super) fn measure(&self) -> Standstill {
         let stopped = self.threads.iter().filter(|thread| state(**thread) == Some(TRACED)).count();
-        let there = self.threads.iter().filter(|thread| state(**thread).is_some()).count();
-        Standstill { threads: there, stopped }
+        let existing = self.threads.iter().filter(|thread| state(**thread).is_some()).count();
+        Standstill { threads: existing, stopped }
     }
 }
 
-impl Drop for Grip {
+impl Drop for StoppedProcesses {
     fn drop(&mut self) {
         drop(self.release.take());
         if let Some(tracer) = self.tracer.take() {
@@ -68,10 +70,11 @@ impl Drop for Grip {
 }
 
 /// Stops all threads of the chosen processes, including those created meanwhile.
-fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceError> {
+fn seize_all(is_selected: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceError> {
     let mut seized = BTreeSet::new();
     loop {
-        let new: Vec<i32> = threads(chosen).into_iter().filter(|t| !seized.contains(t)).collect();
+        let new: Vec<i32> =
+            threads(is_selected).into_iter().filter(|t| !seized.contains(t)).collect();
         if new.is_empty() {
             break;
         }
@@ -88,19 +91,19 @@ fn seize_all(chosen: &dyn Fn(i32) -> bool) -> Result<BTreeSet<i32>, TraceError> 
             seized.insert(thread);
         }
     }
-    let deadline = Instant::now() + STOPPING;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     let runs = |thread: &&i32| state(**thread).is_some_and(|state| state != TRACED);
     while let Some(thread) = seized.iter().find(runs) {
         if Instant::now() >= deadline {
-            return Err(TraceError::StopTimeout { pid: *thread, timeout: STOPPING });
+            return Err(TraceError::StopTimeout { pid: *thread, timeout: STOP_TIMEOUT });
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(seized)
 }
 
-fn threads(chosen: &dyn Fn(i32) -> bool) -> Vec<i32> {
-    let processes = numbers("/proc").into_iter().filter(|pid| chosen(*pid));
+fn threads(is_selected: &dyn Fn(i32) -> bool) -> Vec<i32> {
+    let processes = numbers("/proc").into_iter().filter(|pid| is_selected(*pid));
     processes.flat_map(|pid| numbers(&format!("/proc/{pid}/task"))).collect()
 }
 
@@ -122,16 +125,16 @@ fn state(thread: i32) -> Option<char> {
 }
 
 /// Returns true if a process is neither this one nor a descendant of it.
-pub(super) fn is_of_others(process: i32) -> bool {
-    let own = std::process::id().cast_signed();
-    let mut now = process;
-    while now > 1 {
-        if now == own {
+pub(super) fn is_foreign(process: i32) -> bool {
+    let agent = std::process::id().cast_signed();
+    let mut ancestor = process;
+    while ancestor > 1 {
+        if ancestor == agent {
             return false;
         }
-        now = status(now).map_or(0, |(_, parent)| parent);
+        ancestor = status(ancestor).map_or(0, |(_, parent)| parent);
     }
-    own != 1
+    agent != 1
 }
 
 /// Kills a process, as SIGKILL does, even the first of this namespace. With `PTRACE_O_EXITKILL` the kernel kills a
@@ -166,10 +169,10 @@ mod tests {
     #[test]
     fn seized_processes_stop_and_resume_after_release() {
         let (mut child, pid) = busy();
-        let grip = Grip::of(move |process| process == pid).unwrap();
-        assert_eq!(grip.measure(), Standstill { threads: 1, stopped: 1 });
+        let stopped = StoppedProcesses::stop(move |process| process == pid).unwrap();
+        assert_eq!(stopped.measure(), Standstill { threads: 1, stopped: 1 });
         assert_eq!(state(pid), Some(TRACED));
-        drop(grip);
+        drop(stopped);
         assert!(state(pid).is_some_and(|state| state != TRACED));
         child.kill().unwrap();
         child.wait().unwrap();
@@ -184,11 +187,11 @@ mod tests {
     }
 
     #[test]
-    fn own_processes_are_distinguished_from_others() {
+    fn descendants_are_distinguished_from_foreign_processes() {
         let (mut child, pid) = busy();
-        assert!(!is_of_others(std::process::id().cast_signed()));
-        assert!(!is_of_others(pid), "what it started");
-        assert!(is_of_others(1));
+        assert!(!is_foreign(std::process::id().cast_signed()));
+        assert!(!is_foreign(pid), "what it started");
+        assert!(is_foreign(1));
         child.kill().unwrap();
         child.wait().unwrap();
     }
