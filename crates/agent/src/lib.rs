@@ -6,20 +6,21 @@
 //! | [`process`] | starts, finds and signals the processes of local nodes |
 //! | [`proxy`] | injects faults into the links between local nodes, in user space |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
-//! | [`conversation`] | the line protocol that all agents speak, with its lease |
+//! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
 //! | `control` | the runner's side of both agents: sends orders, and proves their effect |
 //! | `error` | all errors, and their messages |
 //!
-//! `network`, `node_process` and `control` need the feature `agents`. Only the two agents need privileges. They are
-//! separate processes, so that each has only the privileges for its own faults.
+//! `conversation`, `network`, `node_process` and `control` need the feature `agents`. Only the two agents need
+//! privileges. They are separate processes, so that each has only the privileges for its own faults.
 //!
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
 pub mod command;
 #[cfg(feature = "agents")]
 pub mod control;
+#[cfg(feature = "agents")]
 pub mod conversation;
 mod error;
 #[cfg(feature = "agents")]

@@ -121,6 +121,7 @@ pub enum KernelOperation {
     UseNfTables,
 }
 
+#[cfg(feature = "agents")]
 impl KernelOperation {
     /// Returns the error for a failure of this operation.
     pub(crate) fn error(self, cause: io::Error) -> AgentError {
@@ -129,6 +130,7 @@ impl KernelOperation {
 }
 
 /// Why an agent cannot read a line of its input.
+#[cfg(feature = "agents")]
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
     #[error("invalid request: {0}")]

@@ -299,7 +299,7 @@ mod tests {
         assert!(!is_confirmed(false, true, Silent), "a node that says nothing is cut off still");
         assert!(is_confirmed(false, false, Silent), "an outside host may say nothing of its own");
         let immediate = check_answer("a -> b", true, false, Silent, Duration::from_millis(1));
-        assert!(!immediate.is_confirmed, "where there is no way, no cut is proven");
+        assert!(!immediate.is_confirmed, "a missing route proves no cut");
     }
 
     #[test]
