@@ -3,14 +3,15 @@
 //! | module | content |
 //! |---|---|
 //! | [`condition`] | the faults that a node should have now, and how they combine |
+//! | [`event`] | the events that a drill emits |
 //! | [`secret`] | references to secrets, and their redaction |
 //! | [`runtime`] | starts async runtimes and tasks; use it instead of `tokio::spawn` |
 //! | [`image_reference`] | parses the names of container images |
 //! | [`model`], [`notification`], [`ssl_mode`] | enums that scenarios share with clients and receivers |
 
 pub mod condition;
-pub mod event;
 mod error;
+pub mod event;
 pub mod image_reference;
 pub mod model;
 pub mod notification;
