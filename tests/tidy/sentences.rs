@@ -13,7 +13,7 @@ const SUMMARIES: &[(&str, &str)] = &[
 
 fn breaches(source: &Source) -> Vec<Breach> {
     let is_check = source.path.starts_with("crates/check/src/check/");
-    if !is_check || source.only_tests || source.path.ends_with("/words.rs") {
+    if !is_check || source.only_tests || source.path.ends_with("/text.rs") {
         return vec![];
     }
     let code = source.code();
@@ -74,6 +74,6 @@ fn sentence_outside_of_words_is_reported() {
     assert_eq!(lines(check, long), [2]);
     assert_eq!(lines(check, "finding.summary += &format!(\"; {n} more\");"), [1]);
     assert_eq!(lines(check, "Finding::new(code(a), words::all(n)).about(\"k0\")"), [0; 0]);
-    assert_eq!(lines("crates/check/src/check/a/words.rs", long), [0; 0]);
+    assert_eq!(lines("crates/check/src/check/a/text.rs", long), [0; 0]);
     assert_eq!(lines("src/cli/a.rs", long), [0; 0]);
 }

@@ -14,8 +14,8 @@
 //! // The system under test: a register that three clients share.
 //! let register = Mutex::new(None);
 //!
-//! let began = Instant::now();
-//! let now = || Time(began.elapsed().as_nanos() as u64);
+//! let started_at = Instant::now();
+//! let now = || Time(started_at.elapsed().as_nanos() as u64);
 //! let history = Mutex::new(vec![]);
 //! thread::scope(|clients| {
 //!     for client in 0..3 {
@@ -50,6 +50,14 @@
 //! - [`catalogue`], [`inventory`], [`parallel`], [`quantity`]: types that both modules use.
 //!
 //! The `firedrill` package runs drills, and re-exports all of this under the same names.
+//!
+//! This package is separate so that other projects can use it in their tests: it needs neither tokio nor the clients of
+//! Docker and Kubernetes.
+//!
+//! # Compatibility
+//!
+//! The public API is released. Programs build and match its structs and enums, so those without `#[non_exhaustive]` get
+//! no new field or variant. A renamed item keeps a deprecated alias, and `tests/released_api.rs` uses each alias.
 
 pub mod catalogue;
 pub mod check;

@@ -7,35 +7,41 @@ use std::thread;
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
 
 /// Returns the number of parallel workers: the processors available to this process.
-pub fn at_a_time() -> usize {
+pub fn worker_count() -> usize {
     // Cached, because the system reads several files for each query.
     static PROCESSORS: LazyLock<usize> =
         LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
     *PROCESSORS
 }
 
+/// The former name of [`worker_count`].
+#[deprecated(note = "use `worker_count`")]
+pub fn at_a_time() -> usize {
+    worker_count()
+}
+
 /// Applies `work` to each item and returns the results in order.
-pub fn each<T: Send, R: Send>(all: Vec<T>, work: impl Fn(T) -> R + Sync + Send) -> Vec<R> {
-    match all.len() {
-        0 | 1 => all.into_iter().map(work).collect(),
-        _ => all.into_par_iter().map(work).collect(),
+pub fn each<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync + Send) -> Vec<R> {
+    match items.len() {
+        0 | 1 => items.into_iter().map(work).collect(),
+        _ => items.into_par_iter().map(work).collect(),
     }
 }
 
 /// The length below which work is not split.
-const SHORT: usize = 1 << 15;
+const MIN_PARALLEL_LEN: usize = 1 << 15;
 
 /// Applies `work` to consecutive parts of `0..len`: one part if `len` is small, otherwise one for each processor.
 pub fn parts<R: Send>(len: usize, work: impl Fn(Range<usize>) -> R + Sync + Send) -> Vec<R> {
-    let count = if len < SHORT { 1 } else { at_a_time() };
+    let count = if len < MIN_PARALLEL_LEN { 1 } else { worker_count() };
     let at = |part: usize| len * part / count;
     each((0..count).map(|part| at(part)..at(part + 1)).collect(), work)
 }
 
 /// Drops a large value on another thread, so that the caller need not wait. `len` is its size in items.
-pub fn dispose<T: Send + 'static>(len: usize, thing: T) {
-    if len >= SHORT {
-        thread::spawn(move || drop(thing));
+pub fn dispose<T: Send + 'static>(len: usize, value: T) {
+    if len >= MIN_PARALLEL_LEN {
+        thread::spawn(move || drop(value));
     }
 }
 
@@ -45,12 +51,20 @@ mod tests {
 
     #[test]
     fn parts_are_consecutive_and_complete() {
-        for len in [0, 1, 5, SHORT - 1, SHORT, SHORT + 1, 10 * SHORT + 3] {
+        for len in [
+            0,
+            1,
+            5,
+            MIN_PARALLEL_LEN - 1,
+            MIN_PARALLEL_LEN,
+            MIN_PARALLEL_LEN + 1,
+            10 * MIN_PARALLEL_LEN + 3,
+        ] {
             let parts = parts(len, |range| range);
             assert_eq!(parts.first().unwrap().start, 0);
             assert_eq!(parts.last().unwrap().end, len);
             assert!(parts.windows(2).all(|pair| pair[0].end == pair[1].start));
-            assert_eq!(parts.len(), if len < SHORT { 1 } else { at_a_time() });
+            assert_eq!(parts.len(), if len < MIN_PARALLEL_LEN { 1 } else { worker_count() });
         }
     }
 

@@ -19,7 +19,7 @@ pub struct ParseError {
     pub found: String,
 }
 
-fn bad<T>(expected: impl Into<Cow<'static, str>>, found: &str) -> Result<T, ParseError> {
+fn invalid<T>(expected: impl Into<Cow<'static, str>>, found: &str) -> Result<T, ParseError> {
     Err(ParseError { expected: expected.into(), found: found.to_string() })
 }
 
@@ -102,11 +102,11 @@ impl FromStr for Ratio {
         match (number, percent) {
             (Ok(n), Some(_)) if (0.0..=100.0).contains(&n) => Ok(Ratio(n / 100.0)),
             (Ok(n), None) if (0.0..1.0).contains(&n) => Ok(Ratio(n)),
-            (Ok(1.0), None) => bad("a percentage, `1%` or `100%`", s),
+            (Ok(1.0), None) => invalid("a percentage, `1%` or `100%`", s),
             (Ok(n), None) if (1.0..=100.0).contains(&n) => {
-                bad(format!("a percentage such as `{text}%`, or a fraction below 1"), s)
+                invalid(format!("a percentage such as `{text}%`, or a fraction below 1"), s)
             }
-            _ => bad(RATIO, s),
+            _ => invalid(RATIO, s),
         }
     }
 }

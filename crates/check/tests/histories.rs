@@ -51,7 +51,7 @@ fn check_name(path: &Path) -> String {
     stem.split_once("--").unwrap_or_else(|| panic!("{stem}: no `--` in the name")).0.to_string()
 }
 
-fn judged(path: &Path) -> (Finding, BTreeMap<String, String>) {
+fn judge_file(path: &Path) -> (Finding, BTreeMap<String, String>) {
     let record = file::read(path).unwrap_or_else(|e| panic!("{e}"));
     let labels = record.header.labels.clone();
     let name = check_name(path);
@@ -68,26 +68,26 @@ fn judged(path: &Path) -> (Finding, BTreeMap<String, String>) {
 #[test]
 fn valid_histories_pass() {
     for path in recorded("pass") {
-        let (finding, _) = judged(&path);
+        let (finding, _) = judge_file(&path);
         assert_eq!(finding.verdict, Verdict::Pass, "{}: {finding:#?}", path.display());
     }
 }
 
 #[test]
 fn invalid_histories_fail_with_the_expected_finding() {
-    let mut wrong = vec![];
+    let mut mismatches = vec![];
     for path in recorded("fail") {
-        let (finding, labels) = judged(&path);
+        let (finding, labels) = judge_file(&path);
         let label = labels
             .get("finding")
             .unwrap_or_else(|| panic!("{}: no label `finding`", path.display()));
         let expected: Expected = serde_json::from_str(label).unwrap();
         let is_met = expected.is_met(&finding) && !finding.evidence.is_empty();
         if finding.verdict != Verdict::Fail || !is_met {
-            wrong.push(format!("{}: expected {expected:?}: {finding:?}", path.display()));
+            mismatches.push(format!("{}: expected {expected:?}: {finding:?}", path.display()));
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]

@@ -8,15 +8,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
 /// The delay after a connection could not be accepted, for example because no file descriptor was free.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Calls `converse` for each connection until `stop` is cancelled, which also ends open connections. `who` names the
+/// Calls `handle` for each connection until `stop` is cancelled, which also ends open connections. `caller` names the
 /// clients in log messages.
 pub(super) async fn serve<C, E>(
     listener: TcpListener,
-    who: &'static str,
+    caller: &'static str,
     stop: CancellationToken,
-    mut converse: impl FnMut(TcpStream) -> C,
+    mut handle: impl FnMut(TcpStream) -> C,
 ) where
     C: Future<Output = Result<(), E>> + Send + 'static,
     E: Display + Send,
@@ -28,12 +28,12 @@ pub(super) async fn serve<C, E>(
         };
         match accepted {
             Ok((stream, _)) => {
-                let (conversation, stop) = (converse(stream), stop.clone());
+                let (connection, stop) = (handle(stream), stop.clone());
                 tokio::spawn(async move {
                     tokio::select! {
-                        ended = conversation => {
-                            if let Err(error) = ended {
-                                tracing::debug!(%error, "the connection of a {who} ended");
+                        result = connection => {
+                            if let Err(error) = result {
+                                tracing::debug!(%error, "the connection of a {caller} ended");
                             }
                         }
                         () = stop.cancelled() => {}
@@ -41,8 +41,8 @@ pub(super) async fn serve<C, E>(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "the connection of a {who} was not accepted");
-                tokio::time::sleep(AGAIN).await;
+                tracing::warn!(%error, "the connection of a {caller} was not accepted");
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }

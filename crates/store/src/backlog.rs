@@ -6,22 +6,26 @@
 //! "Fail at Scale", ACM Queue 13).
 //!
 //! Invariant: a refused request had no effect.
+//!
+//! A drill has `rate` × `timeout` workers by default, so that an outage does not look like a lack of clients. These
+//! refusals, and clients that share connections, keep that default from overloading a small machine.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 /// The maximum number of waiting requests. If there is one more, the oldest is refused.
 const CAPACITY: usize = 1024;
 /// The maximum time to collect a batch.
-const GATHER: Duration = Duration::from_millis(10);
+const MAX_BATCH_WAIT: Duration = Duration::from_millis(10);
 
 /// The reason why a request has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unanswered {
+pub(crate) enum BacklogError {
     /// The request was not started and never will be.
     Refused,
     /// The node stopped after the request was started.
@@ -49,21 +53,21 @@ struct Shared<T, A> {
 #[derive(Debug)]
 struct Queue<T, A> {
     /// Sorted by ID, so the newest request is the last.
-    waiting: VecDeque<(u64, Taken<T, A>)>,
+    waiting: VecDeque<(u64, Pending<T, A>)>,
     next: u64,
 }
 
 /// A request that was taken from the queue.
 #[derive(Debug)]
-pub(crate) struct Taken<T, A> {
+pub(crate) struct Pending<T, A> {
     pub(crate) request: T,
-    reply: oneshot::Sender<Result<A, Unanswered>>,
+    reply: oneshot::Sender<Result<A, BacklogError>>,
 }
 
 /// The channel for the answer to a request.
-pub(crate) type Reply<A> = oneshot::Sender<Result<A, Unanswered>>;
+pub(crate) type Reply<A> = oneshot::Sender<Result<A, BacklogError>>;
 
-impl<T, A> Taken<T, A> {
+impl<T, A> Pending<T, A> {
     pub(crate) fn split(self) -> (T, Reply<A>) {
         (self.request, self.reply)
     }
@@ -75,26 +79,22 @@ impl<T, A> Backlog<T, A> {
         Backlog(Arc::new(Shared { queue, arrived: Notify::new(), delay }))
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue<T, A>> {
-        self.0.queue.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
-    }
-
-    /// Queues a request and waits for its answer. `patience` is the client's timeout; a request that has not started
+    /// Queues a request and waits for its answer. `timeout` is the client's timeout; a request that has not started
     /// after half of it is refused.
-    pub(crate) async fn submit(&self, request: T, patience: Duration) -> Result<A, Unanswered> {
-        let latest = Instant::now() + patience / 2;
+    pub(crate) async fn submit(&self, request: T, timeout: Duration) -> Result<A, BacklogError> {
+        let deadline = Instant::now() + timeout / 2;
         let (reply, mut answer) = oneshot::channel();
-        let id = self.push(Taken { request, reply });
-        let answer = match timeout_at(latest, &mut answer).await {
+        let id = self.push(Pending { request, reply });
+        let answer = match timeout_at(deadline, &mut answer).await {
             Ok(answer) => answer,
-            Err(_) if self.withdraw(id) => return Err(Unanswered::Refused),
+            Err(_) if self.withdraw(id) => return Err(BacklogError::Refused),
             Err(_) => answer.await,
         };
-        answer.unwrap_or(Err(Unanswered::Stopped))
+        answer.unwrap_or(Err(BacklogError::Stopped))
     }
 
-    fn push(&self, request: Taken<T, A>) -> u64 {
-        let mut queue = self.queue();
+    fn push(&self, request: Pending<T, A>) -> u64 {
+        let mut queue = self.0.queue.lock();
         let id = queue.next;
         queue.next += 1;
         queue.waiting.push_back((id, request));
@@ -102,21 +102,21 @@ impl<T, A> Backlog<T, A> {
         drop(queue);
         self.0.arrived.notify_one();
         if let Some((_, oldest)) = oldest {
-            let _ = oldest.reply.send(Err(Unanswered::Refused)); // the client may be gone
+            let _ = oldest.reply.send(Err(BacklogError::Refused)); // the client may be gone
         }
         id
     }
 
     /// Removes a request that has not started. Returns whether it was still in the queue.
     fn withdraw(&self, id: u64) -> bool {
-        let mut queue = self.queue();
-        let place = queue.waiting.binary_search_by_key(&id, |(id, _)| *id);
-        place.is_ok_and(|place| queue.waiting.remove(place).is_some())
+        let mut queue = self.0.queue.lock();
+        let index = queue.waiting.binary_search_by_key(&id, |(id, _)| *id);
+        index.is_ok_and(|index| queue.waiting.remove(index).is_some())
     }
 
     /// Takes the newest request whose client is still waiting.
-    fn newest(&self) -> Option<Taken<T, A>> {
-        let mut queue = self.queue();
+    fn pop_newest(&self) -> Option<Pending<T, A>> {
+        let mut queue = self.0.queue.lock();
         loop {
             let (_, request) = queue.waiting.pop_back()?;
             if !request.reply.is_closed() {
@@ -125,16 +125,16 @@ impl<T, A> Backlog<T, A> {
         }
     }
 
-    /// Waits for a request, then takes up to `most` of those available.
-    pub(crate) async fn take(&self, most: usize) -> Vec<Taken<T, A>> {
+    /// Waits for a request, then takes up to `max_len` of those available.
+    pub(crate) async fn take(&self, max_len: usize) -> Vec<Pending<T, A>> {
         let mut batch = vec![];
-        let mut began = Instant::now();
-        while batch.len() < most && (batch.is_empty() || began.elapsed() < GATHER) {
-            match self.newest() {
+        let mut started_at = Instant::now();
+        while batch.len() < max_len && (batch.is_empty() || started_at.elapsed() < MAX_BATCH_WAIT) {
+            match self.pop_newest() {
                 Some(request) => batch.push(request),
                 None if batch.is_empty() => {
                     self.0.arrived.notified().await;
-                    began = Instant::now();
+                    started_at = Instant::now();
                     continue;
                 }
                 None => break,
@@ -154,14 +154,14 @@ mod tests {
     use super::*;
 
     const DELAY: Duration = Duration::from_millis(10);
-    const PATIENCE: Duration = Duration::from_millis(300);
+    const TIMEOUT: Duration = Duration::from_millis(300);
 
     fn serve() -> Backlog<u32, u32> {
         let backlog = Backlog::new(DELAY);
         let queue = backlog.clone();
         tokio::spawn(async move {
             loop {
-                for (request, reply) in queue.take(1).await.into_iter().map(Taken::split) {
+                for (request, reply) in queue.take(1).await.into_iter().map(Pending::split) {
                     let _ = reply.send(Ok(request));
                 }
             }
@@ -179,7 +179,7 @@ mod tests {
             ticks.tick().await;
             let (backlog, counts) = (backlog.clone(), Arc::clone(&counts));
             clients.spawn(async move {
-                match tokio::time::timeout(PATIENCE, backlog.submit(request, PATIENCE)).await {
+                match tokio::time::timeout(TIMEOUT, backlog.submit(request, TIMEOUT)).await {
                     Ok(Ok(answer)) => {
                         assert_eq!(answer, request);
                         counts[0].fetch_add(1, Ordering::Relaxed);
@@ -212,15 +212,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn request_of_a_disconnected_client_is_not_started() {
         let backlog = Backlog::<u32, u32>::new(Duration::ZERO);
-        let gone = tokio::time::timeout(DELAY, backlog.submit(1, PATIENCE)).await;
+        let gone = tokio::time::timeout(DELAY, backlog.submit(1, TIMEOUT)).await;
         assert!(gone.is_err());
         let waiting = backlog.clone();
-        let waits = tokio::spawn(async move { waiting.submit(2, PATIENCE).await });
+        let task = tokio::spawn(async move { waiting.submit(2, TIMEOUT).await });
         let taken: Vec<_> = backlog.take(9).await.into_iter().map(|t| t.request).collect();
         assert_eq!(taken, [2]);
         assert_eq!(
-            waits.await.unwrap(),
-            Err(Unanswered::Stopped),
+            task.await.unwrap(),
+            Err(BacklogError::Stopped),
             "it was begun, and has no answer"
         );
     }

@@ -1,7 +1,6 @@
 //! Bugs that a drill can switch on. Each one reproduces how real replicated systems lose or corrupt data.
 //!
 //! Invariant: a bug changes the logic of the store. It does not fake answers or depend on chance.
-//! chance.
 
 use std::fmt;
 

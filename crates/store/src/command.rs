@@ -4,6 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use firedrill_check::history::{Call, Key, Reply};
 
+use crate::error::Refusal;
+
 /// Identifies the request of a command. A retry has the same origin and receives the first answer again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Origin {
@@ -68,4 +70,10 @@ pub(crate) enum Answer {
     Refused(String),
     /// A later request of the same client was applied first, so the client no longer waits for this answer.
     Superseded,
+}
+
+impl From<Refusal> for Answer {
+    fn from(refusal: Refusal) -> Answer {
+        Answer::Refused(refusal.to_string())
+    }
 }

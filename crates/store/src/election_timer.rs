@@ -14,11 +14,11 @@
 //!
 //! Invariant: the consensus protects the data. Wrong decisions in this module only cost time.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use openraft::ServerState;
+use parking_lot::Mutex;
 use rand::RngExt;
 use tokio::time::Instant;
 
@@ -28,59 +28,59 @@ use super::raft::{self, Raft};
 /// What a node knows about its leader.
 pub(crate) struct ElectionTimer {
     election: Duration,
-    heard: Mutex<Instant>,
+    last_contact: Mutex<Instant>,
 }
 
 impl ElectionTimer {
     /// Starts as if the node had just heard from a leader, so that it waits before its first election.
     pub(crate) fn new(election: Duration) -> ElectionTimer {
-        ElectionTimer { election, heard: Mutex::new(Instant::now()) }
+        ElectionTimer { election, last_contact: Mutex::new(Instant::now()) }
     }
 
     /// Records that a leader was heard, or that this node voted for another one.
-    pub(crate) fn heard(&self) {
-        *self.heard.lock().unwrap_or_else(|poisoned| poisoned.into_inner()) = Instant::now();
+    pub(crate) fn record_contact(&self) {
+        *self.last_contact.lock() = Instant::now();
     }
 
     /// Returns the interval at which a node reports that it still works on a call.
-    pub(crate) fn sign_of_life(&self) -> Duration {
+    pub(crate) fn keepalive_interval(&self) -> Duration {
         self.election / 6
     }
 
     fn silence(&self) -> Duration {
-        self.heard.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).elapsed()
+        self.last_contact.lock().elapsed()
     }
 
     /// Whether this node would vote for the sender: it does not hear a leader, and the sender's log is at least as
     /// long as its own.
-    pub(crate) fn welcomes(&self, raft: &Raft, question: &Poll) -> bool {
+    pub(crate) fn grants_pre_vote(&self, raft: &Raft, request: &Poll) -> bool {
         let last_log = raft.data_metrics().borrow().last_log;
         // The lease of a voter is slightly longer than the timeout.
         let lease = self.election + Duration::from_millis(10);
-        self.silence() >= lease && question.last_log >= last_log
+        self.silence() >= lease && request.last_log >= last_log
     }
 
     /// Sends heartbeats while this node is the leader, and starts elections when there is none. Never returns.
-    pub(crate) async fn beat(&self, raft: &Raft, links: &Links, me: u64) {
+    pub(crate) async fn run(&self, raft: &Raft, links: &Links, me: u64) {
         let mut ticks = tokio::time::interval(self.election / 4);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut stood, mut patience) = (Instant::now(), self.patience());
+        let (mut campaigned_at, mut timeout) = (Instant::now(), self.random_timeout());
         let mut leads_since = None;
         let mut delay = Duration::ZERO;
         loop {
             // A busy machine runs tasks late, probably the leader's, too. Wait longer before an election.
-            let asleep = Instant::now();
-            let late = ticks.tick().await.max(asleep).elapsed();
-            delay = (delay.mul_f64(0.9)).max(late).min(self.election / 2);
-            let (state, unheard) = {
+            let slept_at = Instant::now();
+            let lateness = ticks.tick().await.max(slept_at).elapsed();
+            delay = (delay.mul_f64(0.9)).max(lateness).min(self.election / 2);
+            let (state, since_quorum_ack) = {
                 let metrics = raft.metrics();
                 let metrics = metrics.borrow();
                 (metrics.state, metrics.millis_since_quorum_ack.map(Duration::from_millis))
             };
             if state == ServerState::Leader {
                 let since = leads_since.get_or_insert_with(Instant::now).elapsed();
-                let unheard = unheard.unwrap_or(since).min(since);
-                if self.holds_majority(raft, links, me, unheard).await {
+                let since_quorum_ack = since_quorum_ack.unwrap_or(since).min(since);
+                if self.holds_majority(raft, links, me, since_quorum_ack).await {
                     // This only fails if the consensus has stopped, and then the whole node stops.
                     let _ = raft.trigger().heartbeat().await;
                 }
@@ -89,33 +89,39 @@ impl ElectionTimer {
             leads_since = None;
             links.mute(false);
             let voter = matches!(state, ServerState::Follower | ServerState::Candidate);
-            if voter && self.silence().min(stood.elapsed()) >= patience + delay * 4 {
-                if poll(raft, links, me, self.limit(), |welcome| welcome).await {
+            if voter && self.silence().min(campaigned_at.elapsed()) >= timeout + delay * 4 {
+                if poll(raft, links, me, self.poll_timeout(), |granted| granted).await {
                     let _ = raft.trigger().elect().await;
                 }
-                (stood, patience) = (Instant::now(), self.patience());
+                (campaigned_at, timeout) = (Instant::now(), self.random_timeout());
             }
         }
     }
 
     /// Whether this leader may continue to send heartbeats.
-    async fn holds_majority(&self, raft: &Raft, links: &Links, me: u64, unheard: Duration) -> bool {
-        if unheard < self.election {
-            self.heard();
+    async fn holds_majority(
+        &self,
+        raft: &Raft,
+        links: &Links,
+        me: u64,
+        since_quorum_ack: Duration,
+    ) -> bool {
+        if since_quorum_ack < self.election {
+            self.record_contact();
         }
-        let lost =
-            unheard > self.election * 2 && !poll(raft, links, me, self.limit(), |_| true).await;
+        let lost = since_quorum_ack > self.election * 2
+            && !poll(raft, links, me, self.poll_timeout(), |_| true).await;
         links.mute(lost);
         !lost
     }
 
     /// The time limit of a poll. It is the same as for replication, so that a successful poll means that replication
     /// works.
-    fn limit(&self) -> Duration {
+    fn poll_timeout(&self) -> Duration {
         raft::call_limit(self.election)
     }
 
-    fn patience(&self) -> Duration {
+    fn random_timeout(&self) -> Duration {
         self.election.mul_f64(rand::rng().random_range(1.0..2.0))
     }
 }
@@ -126,15 +132,15 @@ async fn poll(
     links: &Links,
     me: u64,
     limit: Duration,
-    counts: impl Fn(bool) -> bool,
+    is_vote: impl Fn(bool) -> bool,
 ) -> bool {
-    let question = Poll { last_log: raft.data_metrics().borrow().last_log };
-    let polls = links.others(me).map(|link| peer::poll(link, question.clone(), limit));
+    let request = Poll { last_log: raft.data_metrics().borrow().last_log };
+    let polls = links.others(me).map(|link| peer::poll(link, request.clone(), limit));
     let mut answers: FuturesUnordered<_> = polls.collect();
     let (mut votes, members) = (1, answers.len() + 1);
     while votes <= members / 2 {
         match answers.next().await {
-            Some(Some(answer)) if counts(answer) => votes += 1,
+            Some(Some(answer)) if is_vote(answer) => votes += 1,
             Some(_) => {}
             None => return false,
         }

@@ -8,7 +8,7 @@ use tokio_util::codec::{Framed, LinesCodec, LinesCodecError};
 use super::service::Service;
 
 /// The maximum number of headers of a request.
-const HEADERS: usize = 100;
+const MAX_HEADERS: usize = 100;
 
 /// Returns the path if a line is the first one of an HTTP request with the method GET.
 pub(super) fn path(line: &str) -> Option<&str> {
@@ -23,7 +23,7 @@ pub(super) async fn respond(
     service: &Service,
 ) -> Result<(), LinesCodecError> {
     // The client would get a reset instead of the answer if data were unread.
-    for _ in 0..HEADERS {
+    for _ in 0..MAX_HEADERS {
         match lines.next().await.transpose()? {
             Some(line) if !line.is_empty() => {}
             _ => break,

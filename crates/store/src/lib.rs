@@ -5,10 +5,14 @@
 //! data.
 //!
 //! A request passes through these modules: [`protocol`] (the messages of clients), `service` (which node may answer),
-//! `propose` or `readindex` (the consensus, each with a `backlog`), and `machine` (the state machine). `peer`
-//! connects the nodes, `disk` stores the consensus state, and `pulse` triggers heartbeats and elections. There are no
+//! `propose` or `read_index` (the consensus, each with a `backlog`), and `machine` (the state machine). `peer` connects
+//! the nodes, `disk` stores the consensus state, and `election_timer` triggers heartbeats and elections. There are no
 //! snapshots, log compaction or membership changes: a drill takes minutes, and a restarted node applies the whole log
 //! again.
+//!
+//! Raft is openraft 0.9, the released version, with its own timers off; `raft` and `election_timer` explain why. The
+//! store is a package of its own so that the development profile can optimise it: most processes of a drill are its
+//! nodes.
 
 mod accept;
 mod backlog;
@@ -28,7 +32,7 @@ mod peer;
 mod propose;
 pub mod protocol;
 mod raft;
-mod readindex;
+mod read_index;
 mod replica;
 mod service;
 mod speculative;
@@ -38,6 +42,6 @@ mod speculative;
 pub const LOG_FILTER: &str = "warn,firedrill=info,firedrill_store=info,openraft=off";
 
 pub use bug::Bug;
-pub use error::StoreError;
+pub use error::{Corruption, DiskError, OptionsError, StoreError};
 pub use node::serve;
 pub use options::{Address, Options};

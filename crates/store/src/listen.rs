@@ -8,6 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::{Framed, LinesCodec, LinesCodecError};
 use tokio_util::sync::CancellationToken;
 
+use super::error::Refusal;
 use super::protocol::{LINE, Request, Response};
 use super::service::Service;
 use super::{accept, http};
@@ -16,12 +17,12 @@ use super::{accept, http};
 pub(crate) async fn serve(listener: TcpListener, service: Arc<Service>, stop: CancellationToken) {
     accept::serve(listener, "client", stop, |stream| {
         let service = service.clone();
-        async move { converse(stream, &service).await }
+        async move { handle_connection(stream, &service).await }
     })
     .await;
 }
 
-async fn converse(stream: TcpStream, service: &Service) -> Result<(), LinesCodecError> {
+async fn handle_connection(stream: TcpStream, service: &Service) -> Result<(), LinesCodecError> {
     stream.set_nodelay(true)?;
     let mut lines = Framed::new(stream, LinesCodec::new_with_max_length(LINE));
     let mut next = lines.next().await;
@@ -29,8 +30,7 @@ async fn converse(stream: TcpStream, service: &Service) -> Result<(), LinesCodec
         let line = match line {
             Ok(line) => line,
             Err(LinesCodecError::MaxLineLengthExceeded) => {
-                let why = format!("the line is longer than {LINE} bytes");
-                lines.send(json(&Response::Fail(why))).await?;
+                lines.send(json(&Response::from(Refusal::LineTooLong { max: LINE }))).await?;
                 return Ok(());
             }
             Err(error) => return Err(error),
@@ -41,13 +41,13 @@ async fn converse(stream: TcpStream, service: &Service) -> Result<(), LinesCodec
         let request = serde_json::from_str(&line);
         let may_abandon = matches!(&request, Ok(request) if service.may_abandon(request));
         let mut answer = pin!(answer(request, service));
-        let mut early = None;
+        let mut pipelined = None;
         let answer = tokio::select! {
             biased;
             // Either the next request arrives, or the client disconnects, and its request is dropped.
             line = lines.next(), if may_abandon => match line {
                 Some(line) => {
-                    early = Some(line);
+                    pipelined = Some(line);
                     answer.await
                 }
                 None => return Ok(()),
@@ -55,9 +55,9 @@ async fn converse(stream: TcpStream, service: &Service) -> Result<(), LinesCodec
             answer = &mut answer => answer,
         };
         lines.send(answer).await?;
-        next = match early {
+        next = match pipelined {
             None => lines.next().await,
-            early => early,
+            pipelined => pipelined,
         };
     }
     Ok(())
@@ -67,11 +67,7 @@ async fn answer(request: serde_json::Result<Request>, service: &Service) -> Stri
     match request {
         Ok(Request::Status { .. }) => json(&service.status()),
         Ok(request) => json(&service.respond(request).await),
-        Err(_) => {
-            let why = "not a request: expected {\"client\", \"seq\", \"call\"}, \
-                       {\"client\", \"seq\", \"open\"} or {\"status\": true}";
-            json(&Response::Fail(why.into()))
-        }
+        Err(_) => json(&Response::from(Refusal::NotARequest)),
     }
 }
 

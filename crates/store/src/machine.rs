@@ -28,11 +28,11 @@ struct Session {
 impl Machine {
     /// Applies a command once. A retry changes nothing and receives the first answer again.
     pub(crate) fn apply(&mut self, command: &Command) -> Answer {
-        let known = command.from.and_then(|from| self.recall(from));
+        let known = command.from.and_then(|from| self.cached_answer(from));
         known.unwrap_or_else(|| {
             let answer = self.drills.entry(command.drill).or_default().perform(&command.op);
             if let Some(from) = command.from {
-                self.remember(from, answer.clone());
+                self.cache_answer(from, answer.clone());
             }
             answer
         })
@@ -46,7 +46,7 @@ impl Machine {
         }
     }
 
-    fn recall(&self, from: Origin) -> Option<Answer> {
+    fn cached_answer(&self, from: Origin) -> Option<Answer> {
         let session = self.sessions.get(&from.client)?;
         if session.seq > from.seq {
             return Some(Answer::Superseded);
@@ -55,7 +55,7 @@ impl Machine {
         known.filter(|_| session.seq == from.seq).map(|(_, answer)| answer.clone())
     }
 
-    fn remember(&mut self, from: Origin, answer: Answer) {
+    fn cache_answer(&mut self, from: Origin, answer: Answer) {
         let session = self
             .sessions
             .entry(from.client)

@@ -14,7 +14,7 @@ const RESULTS: [&str; 6] = ["ok", "fail", "unknown", "overloaded", "not-leader",
 const ABANDONED: usize = 5;
 
 /// The upper bounds of the buckets, in milliseconds.
-const BOUNDS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
+const BUCKET_BOUNDS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
 
 /// The requests since the start of the process.
 #[derive(Debug, Default)]
@@ -24,28 +24,28 @@ pub(crate) struct RequestMetrics([KindMetrics; KINDS.len()]);
 struct KindMetrics {
     results: [AtomicU64; RESULTS.len()],
     /// The number of requests in each bucket, without those in lower buckets. The last bucket has no bound.
-    buckets: [AtomicU64; BOUNDS.len() + 1],
+    buckets: [AtomicU64; BUCKET_BOUNDS_MS.len() + 1],
     micros: AtomicU64,
 }
 
 /// A request in progress. Counts it when dropped.
 #[derive(Debug)]
-pub(crate) struct Started<'a> {
+pub(crate) struct RequestTimer<'a> {
     kind: &'a KindMetrics,
-    began: Instant,
+    started_at: Instant,
     result: usize,
 }
 
 impl RequestMetrics {
     /// Measures a request until the returned value is dropped.
-    pub(crate) fn start(&self, request: &Request) -> Started<'_> {
-        let is_read = matches!(request, Request::Ask { call, .. } if call.is_read());
+    pub(crate) fn start(&self, request: &Request) -> RequestTimer<'_> {
+        let is_read = matches!(request, Request::Operation { call, .. } if call.is_read());
         let kind = &self.0[usize::from(!is_read)];
-        Started { kind, began: Instant::now(), result: ABANDONED }
+        RequestTimer { kind, started_at: Instant::now(), result: ABANDONED }
     }
 }
 
-impl Started<'_> {
+impl RequestTimer<'_> {
     /// Records the response.
     pub(crate) fn end(mut self, response: &Response) {
         self.result = match response {
@@ -58,14 +58,15 @@ impl Started<'_> {
     }
 }
 
-impl Drop for Started<'_> {
+impl Drop for RequestTimer<'_> {
     fn drop(&mut self) {
-        let took = self.began.elapsed();
-        let bucket = BOUNDS.iter().position(|bound| took <= Duration::from_millis(*bound));
+        let elapsed = self.started_at.elapsed();
+        let bucket =
+            BUCKET_BOUNDS_MS.iter().position(|bound| elapsed <= Duration::from_millis(*bound));
         let add = |counter: &AtomicU64, value| counter.fetch_add(value, Ordering::Relaxed);
         add(&self.kind.results[self.result], 1);
-        add(&self.kind.buckets[bucket.unwrap_or(BOUNDS.len())], 1);
-        add(&self.kind.micros, u64::try_from(took.as_micros()).unwrap_or(0));
+        add(&self.kind.buckets[bucket.unwrap_or(BUCKET_BOUNDS_MS.len())], 1);
+        add(&self.kind.micros, u64::try_from(elapsed.as_micros()).unwrap_or(0));
     }
 }
 
@@ -77,7 +78,7 @@ pub(crate) struct ConsensusMetrics {
     /// The index of the last committed log entry.
     pub(crate) committed: u64,
     /// The number of members that this node hears as their leader, with itself.
-    pub(crate) heard: usize,
+    pub(crate) reachable: usize,
 }
 
 /// Renders all metrics.
@@ -91,8 +92,8 @@ pub(crate) fn render(requests: &RequestMetrics, consensus: ConsensusMetrics) -> 
 
     let name = "firedrill_store_requests_total";
     head(&mut text, name, "counter", "Requests of clients by kind and result.");
-    for (kind, own) in KINDS.iter().zip(&requests.0) {
-        for (result, count) in RESULTS.iter().zip(&own.results) {
+    for (kind, entry) in KINDS.iter().zip(&requests.0) {
+        for (result, count) in RESULTS.iter().zip(&entry.results) {
             let labels = format!("request=\"{kind}\",result=\"{result}\"");
             let _ = writeln!(text, "{name}{{{labels}}} {}", value(count));
         }
@@ -100,15 +101,15 @@ pub(crate) fn render(requests: &RequestMetrics, consensus: ConsensusMetrics) -> 
 
     let name = "firedrill_store_request_duration_seconds";
     head(&mut text, name, "histogram", "Time from a request of a client to its response.");
-    for (kind, own) in KINDS.iter().zip(&requests.0) {
-        let bounds = BOUNDS.iter().map(|millis| (*millis as f64 / 1e3).to_string());
+    for (kind, entry) in KINDS.iter().zip(&requests.0) {
+        let bounds = BUCKET_BOUNDS_MS.iter().map(|millis| (*millis as f64 / 1e3).to_string());
         let mut count = 0;
-        for (bound, bucket) in bounds.chain(["+Inf".into()]).zip(&own.buckets) {
+        for (bound, bucket) in bounds.chain(["+Inf".into()]).zip(&entry.buckets) {
             count += value(bucket);
             let labels = format!("request=\"{kind}\",le=\"{bound}\"");
             let _ = writeln!(text, "{name}_bucket{{{labels}}} {count}");
         }
-        let seconds = value(&own.micros) as f64 / 1e6;
+        let seconds = value(&entry.micros) as f64 / 1e6;
         let _ = writeln!(text, "{name}_sum{{request=\"{kind}\"}} {seconds}");
         let _ = writeln!(text, "{name}_count{{request=\"{kind}\"}} {count}");
     }
@@ -120,7 +121,7 @@ pub(crate) fn render(requests: &RequestMetrics, consensus: ConsensusMetrics) -> 
         (
             "heard_members",
             "Members that this leader hears, with itself. 0 on other members.",
-            consensus.heard as u64,
+            consensus.reachable as u64,
         ),
     ];
     for (name, help, value) in gauges {
@@ -142,7 +143,7 @@ mod tests {
         requests.start(&read).end(&Response::Fail("no".into()));
         drop(requests.start(&read));
         let text = render(&requests, ConsensusMetrics::default());
-        let has = |line: &str| assert!(text.lines().any(|own| own == line), "{line}: {text}");
+        let has = |line: &str| assert!(text.lines().any(|entry| entry == line), "{line}: {text}");
         has("firedrill_store_requests_total{request=\"write\",result=\"fail\"} 1");
         has("firedrill_store_requests_total{request=\"write\",result=\"abandoned\"} 1");
         has("firedrill_store_request_duration_seconds_bucket{request=\"write\",le=\"+Inf\"} 2");

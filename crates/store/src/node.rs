@@ -15,11 +15,11 @@ use super::options::{Cluster, Options};
 use super::peer::{self, Links};
 use super::propose::Proposer;
 use super::raft::{self, Raft};
-use super::readindex::ReadIndex;
+use super::read_index::ReadIndex;
 use super::replica::Replica;
 use super::service::Service;
 use super::speculative::SpeculativeState;
-use super::{Bug, StoreError, listen};
+use super::{Bug, OptionsError, StoreError, listen};
 
 /// Runs a node until `shutdown` is cancelled, then stops it cleanly. Returns an error if the node cannot start or its
 /// disk fails.
@@ -35,18 +35,16 @@ async fn run(options: Options, shutdown: CancellationToken) -> Result<(), StoreE
     let me = options.cluster()?.me;
     let mut listeners = bind_both(&options).await?;
     let log = DiskLog::open(&options.data, me, options.has(Bug::LostFsync))?;
-    let ended = loop {
-        let ended = run_consensus(&options, listeners, &log, &shutdown).await;
+    let result = loop {
+        let result = run_consensus(&options, listeners, &log, &shutdown).await;
         if !log.take_diverged() {
-            break ended;
+            break result;
         }
         tracing::warn!("the other nodes lost committed writes; this node discards them, too");
         listeners = bind_both(&options).await?;
     };
-    tokio::task::spawn_blocking(move || log.close())
-        .await
-        .map_err(|e| StoreError::Stopped(e.to_string()))?;
-    ended
+    tokio::task::spawn_blocking(move || log.close()).await.map_err(StoreError::stopped)?;
+    result
 }
 
 /// Builds a replica from the log, and serves clients and peers until the shutdown or until the consensus stops.
@@ -62,18 +60,17 @@ async fn run_consensus(
         raft::call_limit(options.election()),
     );
     let (me, replica) = (cluster.me, Replica::default());
-    let settings =
-        raft::valid_settings(options.election()).map_err(|e| StoreError::Options(e.to_string()))?;
+    let settings = raft::valid_settings(options.election()).map_err(OptionsError::Consensus)?;
     let consensus = Raft::new(me, Arc::new(settings), links.clone(), log.clone(), replica.clone());
-    let raft = consensus.await.map_err(|e| StoreError::Stopped(e.to_string()))?;
-    initialise(&raft, &cluster).await?;
+    let raft = consensus.await.map_err(StoreError::stopped)?;
+    initialize(&raft, &cluster).await?;
 
-    let pulse = Arc::new(ElectionTimer::new(options.election()));
+    let timer = Arc::new(ElectionTimer::new(options.election()));
     let reads = ReadIndex::start(raft.clone(), options.election() * 2, options.delay);
     let service = Arc::new(Service {
         cluster,
         proposer: Proposer::start(raft.clone(), options.delay),
-        ahead: SpeculativeState::new(
+        speculative: SpeculativeState::new(
             raft.clone(),
             replica.clone(),
             reads.clone(),
@@ -91,49 +88,49 @@ async fn run_consensus(
 
     let stop = shutdown.child_token();
     let tasks = [
-        tokio::spawn(peer::serve(peers, raft.clone(), pulse.clone(), stop.clone())),
+        tokio::spawn(peer::serve(peers, raft.clone(), timer.clone(), stop.clone())),
         tokio::spawn(listen::serve(clients, service, stop.clone())),
     ];
-    let ended = tokio::select! {
+    let result = tokio::select! {
         () = shutdown.cancelled() => Ok(()),
-        () = pulse.beat(&raft, &links, me) => Ok(()),
-        why = failure(&raft) => Err(StoreError::Stopped(why)),
+        () = timer.run(&raft, &links, me) => Ok(()),
+        error = wait_for_failure(&raft) => Err(error),
     };
     stop.cancel();
     for task in tasks {
         let _ = task.await; // these tasks only stop listening, and return nothing
     }
     let stopped = raft.shutdown().await;
-    ended.and(stopped.map_err(|e| StoreError::Stopped(e.to_string())))
+    result.and(stopped.map_err(StoreError::stopped))
 }
 
 async fn bind_both(options: &Options) -> Result<[TcpListener; 2], StoreError> {
     Ok([bind(&options.listen_client, "clients").await?, bind(&options.listen_peer, "peers").await?])
 }
 
-async fn bind(address: &str, whom: &'static str) -> Result<TcpListener, StoreError> {
+async fn bind(address: &str, callers: &'static str) -> Result<TcpListener, StoreError> {
     TcpListener::bind(address).await.map_err(|source| StoreError::Listen {
         address: address.into(),
-        whom,
+        callers,
         source,
     })
 }
 
 /// Initializes a new cluster with the same members on every node. Members are identified by name, because each node
 /// may use other addresses. A node with existing data keeps its members.
-async fn initialise(raft: &Raft, cluster: &Cluster) -> Result<(), StoreError> {
+async fn initialize(raft: &Raft, cluster: &Cluster) -> Result<(), StoreError> {
     let members: BTreeMap<u64, BasicNode> =
         (0..).zip(&cluster.members).map(|(id, (name, _))| (id, BasicNode::new(name))).collect();
     match raft.initialize(members).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-        Err(error) => Err(StoreError::Stopped(error.to_string())),
+        Err(error) => Err(StoreError::stopped(error)),
     }
 }
 
 /// Returns the reason when the consensus stops by itself.
-async fn failure(raft: &Raft) -> String {
+async fn wait_for_failure(raft: &Raft) -> StoreError {
     let mut metrics = raft.metrics();
     let stopped = metrics.wait_for(|metrics| metrics.running_state.is_err()).await;
-    let why = stopped.ok().and_then(|m| m.running_state.as_ref().err().map(ToString::to_string));
-    why.unwrap_or_else(|| "the consensus ended".into())
+    let fatal = stopped.ok().and_then(|metrics| metrics.running_state.clone().err());
+    fatal.map_or(StoreError::ConsensusEnded, StoreError::stopped)
 }

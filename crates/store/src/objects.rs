@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use firedrill_check::history::{Call, Key, Message, Reply, Step};
 
 use super::command::{Answer, Op};
+use super::error::Refusal;
 
 /// All objects of a drill.
 #[derive(Debug, Clone, Default)]
@@ -35,11 +36,11 @@ impl Objects {
             }
             Op::Withdraw { account, amount } => match self.withdraw(*account, *amount) {
                 Ok(()) => Answer::Ok(Reply::Done),
-                Err(why) => Answer::Refused(why),
+                Err(refusal) => refusal.into(),
             },
             Op::Deposit { account, amount } => match self.deposit(*account, *amount) {
                 Ok(()) => Answer::Ok(Reply::Done),
-                Err(why) => Answer::Refused(why),
+                Err(refusal) => refusal.into(),
             },
         }
     }
@@ -88,7 +89,7 @@ impl Objects {
                 *total = sum;
                 Answer::Ok(Reply::Done)
             }
-            None => Answer::Refused(format!("counter {key} is {total}: adding {delta} overflows")),
+            None => Refusal::CounterOverflow { key, total: *total, delta }.into(),
         }
     }
 
@@ -104,35 +105,29 @@ impl Objects {
 
     fn transfer(&mut self, from: Key, to: Key, amount: i64) -> Answer {
         if !self.accounts.contains_key(&to) {
-            return Answer::Refused(format!("there is no account {to}"));
+            return Refusal::NoSuchAccount(to).into();
         }
         let moved = self.withdraw(from, amount).and_then(|()| self.deposit(to, amount));
         match moved {
             Ok(()) => Answer::Ok(Reply::Done),
-            Err(why) => Answer::Refused(why),
+            Err(refusal) => refusal.into(),
         }
     }
 
-    fn withdraw(&mut self, account: Key, amount: i64) -> Result<(), String> {
+    fn withdraw(&mut self, account: Key, amount: i64) -> Result<(), Refusal> {
         if amount <= 0 {
-            return Err(format!("an amount is positive, not {amount}"));
+            return Err(Refusal::AmountNotPositive(amount));
         }
-        let balance = self
-            .accounts
-            .get_mut(&account)
-            .ok_or_else(|| format!("there is no account {account}"))?;
+        let balance = self.accounts.get_mut(&account).ok_or(Refusal::NoSuchAccount(account))?;
         if *balance < amount {
-            return Err(format!("account {account} has {balance}, less than {amount}"));
+            return Err(Refusal::InsufficientFunds { account, balance: *balance, amount });
         }
         *balance -= amount;
         Ok(())
     }
 
-    fn deposit(&mut self, account: Key, amount: i64) -> Result<(), String> {
-        let balance = self
-            .accounts
-            .get_mut(&account)
-            .ok_or_else(|| format!("there is no account {account}"))?;
+    fn deposit(&mut self, account: Key, amount: i64) -> Result<(), Refusal> {
+        let balance = self.accounts.get_mut(&account).ok_or(Refusal::NoSuchAccount(account))?;
         *balance = balance.saturating_add(amount);
         Ok(())
     }
@@ -159,7 +154,7 @@ impl Objects {
                 };
                 Reply::Txn(steps.iter().map(read).collect())
             }
-            _ => return Answer::Refused("not a read".into()),
+            _ => return Refusal::NotARead.into(),
         };
         Answer::Ok(reply)
     }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{Bug, StoreError};
+use super::{Bug, OptionsError};
 
 /// The options of a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -57,16 +57,16 @@ pub struct Address {
 }
 
 impl FromStr for Address {
-    type Err = String;
+    type Err = OptionsError;
 
-    fn from_str(text: &str) -> Result<Address, String> {
+    fn from_str(text: &str) -> Result<Address, OptionsError> {
         let parts = text.split_once('=').filter(|(name, address)| {
             let port = address.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
             !name.is_empty() && matches!(port, Some(Ok(_)))
         });
         match parts {
             Some((name, address)) => Ok(Address { name: name.into(), address: address.into() }),
-            None => Err(format!("`{text}` is not NAME=HOST:PORT")),
+            None => Err(OptionsError::InvalidAddress(text.into())),
         }
     }
 }
@@ -83,30 +83,28 @@ pub(super) struct Cluster {
 }
 
 impl Options {
-    pub(super) fn cluster(&self) -> Result<Cluster, StoreError> {
-        let wrong = |why: String| Err(StoreError::Options(why));
+    pub(super) fn cluster(&self) -> Result<Cluster, OptionsError> {
         let named: BTreeMap<_, _> =
             self.members.iter().map(|m| (m.name.clone(), m.address.clone())).collect();
-        let names = || named.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        let names = || named.keys().cloned().collect();
         if named.len() != self.members.len() {
-            return wrong(format!("a member is named twice among {}", names()));
+            return Err(OptionsError::DuplicateName { members: names() });
         }
         let addresses: BTreeSet<_> = named.values().collect();
         if addresses.len() != named.len() {
-            return wrong(format!("two members share an address among {}", names()));
+            return Err(OptionsError::DuplicateAddress { members: names() });
         }
         for other in &self.client_members {
             if !named.contains_key(&other.name) {
-                let (name, names) = (&other.name, names());
-                return wrong(format!("--client-member names `{name}`; the members are {names}"));
+                let (name, members) = (other.name.clone(), names());
+                return Err(OptionsError::UnknownClientMember { name, members });
             }
         }
         if self.election() < Duration::from_millis(50) {
-            let given = humantime::format_duration(self.election());
-            return wrong(format!("--election-timeout is {given}, at least 50ms"));
+            return Err(OptionsError::ElectionTimeoutTooShort(self.election()));
         }
         let Some(me) = named.keys().position(|name| *name == self.name) else {
-            return wrong(format!("--name `{}` is not a member; they are {}", self.name, names()));
+            return Err(OptionsError::NotAMember { name: self.name.clone(), members: names() });
         };
         Ok(Cluster {
             me: me as u64,

@@ -1,7 +1,7 @@
 //! Proposes writes to the consensus. Waiting writes share a log entry, and therefore one disk synchronization.
 //!
 //! Invariant: `NotLeader` and `Overloaded` mean that nothing was proposed. If a command may already be in some node's
-//! log, any error is `Lost`, because the command may still be committed.
+//! log, any error is `Unknown`, because the command may still be committed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,31 +10,32 @@ use openraft::ServerState;
 use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::backlog::{Backlog, Reply, Unanswered};
+use super::backlog::{Backlog, BacklogError, Reply};
 use super::command::{Answer, Batch, Command};
+use super::error::UnknownOutcome;
 use super::raft::Raft;
 
 /// How long a node waits for a commit before it answers that the outcome is unknown.
-pub(crate) const COMMIT: Duration = Duration::from_secs(5);
+pub(crate) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of commands in a log entry.
-const BATCH: usize = 64;
+const MAX_BATCH: usize = 64;
 /// The maximum number of entries that wait for their commit. Meanwhile, new commands are collected for the next
 /// entry.
-const IN_FLIGHT: usize = 2;
+const MAX_IN_FLIGHT: usize = 2;
 
 /// The reason why a command has no answer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum NotDone {
+pub(crate) enum ProposeError {
     /// The command was not proposed, because this node is not the leader.
     NotLeader,
     /// The command was not proposed, because it waited too long in the queue.
     Overloaded,
-    /// The command may have been proposed. Contains the details.
-    Lost(String),
+    /// The command may have been proposed.
+    Unknown(UnknownOutcome),
 }
 
-type Queue = Backlog<Command, Result<Answer, NotDone>>;
+type Queue = Backlog<Command, Result<Answer, ProposeError>>;
 
 /// Proposes commands until it is dropped.
 #[derive(Debug)]
@@ -44,7 +45,7 @@ pub(crate) struct Proposer {
 }
 
 /// Whether this node considers itself the leader.
-pub(crate) fn leads(raft: &Raft) -> bool {
+pub(crate) fn is_leading(raft: &Raft) -> bool {
     raft.metrics().borrow().state == ServerState::Leader
 }
 
@@ -57,27 +58,27 @@ impl Proposer {
     }
 
     /// Proposes a command and waits until it is applied. A command that has waited in the queue for half of
-    /// `patience` is not proposed.
+    /// `timeout` is not proposed.
     pub(crate) async fn propose(
         &self,
         command: Command,
-        patience: Duration,
-    ) -> Result<Answer, NotDone> {
-        match self.queue.submit(command, patience).await {
+        timeout: Duration,
+    ) -> Result<Answer, ProposeError> {
+        match self.queue.submit(command, timeout).await {
             Ok(answer) => answer,
-            Err(Unanswered::Refused) => Err(NotDone::Overloaded),
-            Err(Unanswered::Stopped) => Err(NotDone::Lost("the node is stopping".into())),
+            Err(BacklogError::Refused) => Err(ProposeError::Overloaded),
+            Err(BacklogError::Stopped) => Err(ProposeError::Unknown(UnknownOutcome::Stopping)),
         }
     }
 }
 
 async fn run(raft: Raft, queue: Queue) {
-    let slots = Arc::new(Semaphore::new(IN_FLIGHT));
+    let slots = Arc::new(Semaphore::new(MAX_IN_FLIGHT));
     while let Ok(slot) = slots.clone().acquire_owned().await {
         let (commands, replies): (Vec<_>, Vec<_>) =
-            queue.take(BATCH).await.into_iter().map(|taken| taken.split()).unzip();
-        if !leads(&raft) {
-            reply_all(replies, &NotDone::NotLeader);
+            queue.take(MAX_BATCH).await.into_iter().map(|pending| pending.split()).unzip();
+        if !is_leading(&raft) {
+            reply_all(replies, &ProposeError::NotLeader);
             continue;
         }
         let raft = raft.clone();
@@ -88,20 +89,20 @@ async fn run(raft: Raft, queue: Queue) {
                         let _ = reply.send(Ok(Ok(answer))); // the client may be gone
                     })
                 }
-                Err(error) => reply_all(replies, &lost(&error)),
+                Err(error) => reply_all(replies, &leadership_lost(&error)),
             }
             drop(slot);
         });
     }
 }
 
-fn reply_all(replies: Vec<Reply<Result<Answer, NotDone>>>, why: &NotDone) {
+fn reply_all(replies: Vec<Reply<Result<Answer, ProposeError>>>, error: &ProposeError) {
     for reply in replies {
-        let _ = reply.send(Ok(Err(why.clone())));
+        let _ = reply.send(Ok(Err(error.clone())));
     }
 }
 
 /// The consensus library returns the same errors before and after an entry is in the log, so the outcome is unknown.
-pub(crate) fn lost(error: &impl std::fmt::Display) -> NotDone {
-    NotDone::Lost(format!("the leader lost its leadership before the commit: {error}"))
+pub(crate) fn leadership_lost(error: &impl std::fmt::Display) -> ProposeError {
+    ProposeError::Unknown(UnknownOutcome::LeadershipLost(error.to_string()))
 }

@@ -35,6 +35,8 @@ use serde::{Deserialize, Serialize};
 
 use firedrill_check::history::{Call, Reply};
 
+use crate::error::{Refusal, UnknownOutcome};
+
 /// The maximum length of a line, in bytes.
 pub const LINE: usize = 1 << 20;
 
@@ -43,7 +45,7 @@ pub const LINE: usize = 1 << 20;
 #[serde(untagged)]
 pub enum Request {
     /// An operation.
-    Ask {
+    Operation {
         /// The client's ID, which is never reused.
         client: u64,
         /// The sequence number of the request.
@@ -89,7 +91,7 @@ impl Request {
     /// Returns how long the client still waits, if the request contains it.
     pub fn timeout(&self) -> Option<Duration> {
         match self {
-            Request::Ask { timeout_ms, .. } | Request::Open { timeout_ms, .. } => {
+            Request::Operation { timeout_ms, .. } | Request::Open { timeout_ms, .. } => {
                 timeout_ms.map(Duration::from_millis)
             }
             Request::Remove { .. } | Request::Status { .. } => None,
@@ -98,7 +100,7 @@ impl Request {
 
     /// Sets how long the client still waits.
     pub fn set_timeout(&mut self, left: Duration) {
-        if let Request::Ask { timeout_ms, .. } | Request::Open { timeout_ms, .. } = self {
+        if let Request::Operation { timeout_ms, .. } | Request::Open { timeout_ms, .. } = self {
             *timeout_ms = Some(u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
         }
     }
@@ -132,6 +134,21 @@ pub enum Response {
     Overloaded(String),
     /// Nothing was done, because this node is not the leader.
     NotLeader(Redirect),
+}
+
+impl From<Refusal> for Response {
+    fn from(refusal: Refusal) -> Response {
+        match refusal {
+            Refusal::Overloaded => Response::Overloaded(refusal.to_string()),
+            _ => Response::Fail(refusal.to_string()),
+        }
+    }
+}
+
+impl From<UnknownOutcome> for Response {
+    fn from(cause: UnknownOutcome) -> Response {
+        Response::Unknown(cause.to_string())
+    }
 }
 
 /// The current leader.

@@ -1,6 +1,6 @@
 //! The types of the consensus library for this store, and its settings.
 //!
-//! Heartbeats and elections do not use the library's timers, see [`super::pulse`]. The library also uses its
+//! Heartbeats and elections do not use the library's timers, see [`super::election_timer`]. The library also uses its
 //! heartbeat interval as the time limit of replication calls, which must be longer than the round trip of a slow
 //! link.
 
@@ -36,13 +36,13 @@ pub(crate) fn call_limit(election: Duration) -> Duration {
 
 /// How many times longer a call may take if the peer reports that it still works on it. A busy disk is not a lost
 /// link, and a call that is given up has to start again.
-const WORKING: u32 = 10;
+const KEEPALIVE_FACTOR: u32 = 10;
 
 /// Returns the settings of the library, or an error if it rejects the election timeout.
 pub(crate) fn valid_settings(election: Duration) -> Result<Config, Box<openraft::ConfigError>> {
     let mut settings = settings(election).validate().map_err(Box::new)?;
     // The library uses this interval as the time limit of calls, but only accepts a value below the election timeout.
-    settings.heartbeat_interval *= u64::from(WORKING);
+    settings.heartbeat_interval *= u64::from(KEEPALIVE_FACTOR);
     Ok(settings)
 }
 

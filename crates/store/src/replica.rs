@@ -3,7 +3,7 @@
 //! It exists only in memory: a restarted node applies the whole log again. There are no snapshots.
 
 use std::io::Cursor;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -12,8 +12,10 @@ use openraft::{
 };
 
 use firedrill_check::history::Call;
+use parking_lot::RwLock;
 
 use super::command::{Answer, Answers};
+use super::error::BackendError;
 use super::machine::Machine;
 use super::raft::{LogEntry, LogId, StorageError, TypeConfig};
 
@@ -24,24 +26,24 @@ pub(crate) struct Replica(Arc<RwLock<Applied>>);
 #[derive(Debug, Default)]
 struct Applied {
     machine: Machine,
-    upto: Option<LogId>,
+    last_log_id: Option<LogId>,
     membership: StoredMembership<u64, BasicNode>,
 }
 
 impl Replica {
     /// Reads the state that this node has applied. Other nodes may be ahead.
     pub(crate) fn read(&self, drill: u32, call: &Call) -> Answer {
-        self.0.read().unwrap_or_else(|poisoned| poisoned.into_inner()).machine.read(drill, call)
+        self.0.read().machine.read(drill, call)
     }
     /// Returns a copy of the current state.
     pub(crate) fn copy(&self) -> Machine {
-        self.0.read().unwrap_or_else(|poisoned| poisoned.into_inner()).machine.clone()
+        self.0.read().machine.clone()
     }
 }
 
 fn no_snapshots(verb: ErrorVerb) -> StorageError {
-    let why = AnyError::error("this store takes no snapshots");
-    StorageIOError::new(ErrorSubject::Snapshot(None), verb, why).into()
+    let error = AnyError::error(BackendError::SnapshotsUnsupported);
+    StorageIOError::new(ErrorSubject::Snapshot(None), verb, error).into()
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Replica {
@@ -56,8 +58,8 @@ impl RaftStateMachine<TypeConfig> for Replica {
     async fn applied_state(
         &mut self,
     ) -> Result<(Option<LogId>, StoredMembership<u64, BasicNode>), StorageError> {
-        let applied = self.0.read().unwrap_or_else(|poisoned| poisoned.into_inner());
-        Ok((applied.upto, applied.membership.clone()))
+        let applied = self.0.read();
+        Ok((applied.last_log_id, applied.membership.clone()))
     }
 
     async fn apply<I>(&mut self, entries: I) -> Result<Vec<Answers>, StorageError>
@@ -65,11 +67,11 @@ impl RaftStateMachine<TypeConfig> for Replica {
         I: IntoIterator<Item = LogEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut applied = self.0.write().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut applied = self.0.write();
         let applied = &mut *applied;
         let mut answers = vec![];
         for entry in entries {
-            applied.upto = Some(entry.log_id);
+            applied.last_log_id = Some(entry.log_id);
             answers.push(Answers(match entry.payload {
                 EntryPayload::Blank => vec![],
                 EntryPayload::Normal(batch) => {

@@ -9,13 +9,14 @@ use firedrill_check::history::{Call, Reply};
 
 use super::Bug;
 use super::command::{Answer, Command, Op, Origin};
+use super::error::{Refusal, UnknownOutcome};
 use super::metrics::{self, ConsensusMetrics, RequestMetrics};
 use super::options::Cluster;
 use super::peer::Links;
-use super::propose::{COMMIT, NotDone, Proposer, leads, lost};
+use super::propose::{COMMIT_TIMEOUT, ProposeError, Proposer, is_leading, leadership_lost};
 use super::protocol::{Redirect, Request, Response, Status, drill};
 use super::raft::Raft;
-use super::readindex::{NotNow, ReadIndex};
+use super::read_index::{ReadError, ReadIndex};
 use super::replica::Replica;
 use super::speculative::{Committed, SpeculativeState};
 
@@ -26,7 +27,7 @@ pub(crate) struct Service {
     pub(crate) replica: Replica,
     pub(crate) proposer: Proposer,
     pub(crate) reads: ReadIndex,
-    pub(crate) ahead: SpeculativeState,
+    pub(crate) speculative: SpeculativeState,
     pub(crate) bugs: BTreeSet<Bug>,
     pub(crate) election: Duration,
     pub(crate) links: Links,
@@ -41,41 +42,41 @@ impl Service {
 
     /// Answers a request, except for status requests.
     pub(crate) async fn respond(&self, request: Request) -> Response {
-        let started = self.requests.start(&request);
-        let timeout = request.timeout();
-        let patience = timeout.unwrap_or(COMMIT).min(COMMIT);
-        let response = self.perform(request, patience).await;
-        started.end(&response);
+        let timer = self.requests.start(&request);
+        let client_timeout = request.timeout();
+        let timeout = client_timeout.unwrap_or(COMMIT_TIMEOUT).min(COMMIT_TIMEOUT);
+        let response = self.perform(request, timeout).await;
+        timer.end(&response);
         match response {
             // Clients that send no timeout do not know the response `overloaded`.
-            Response::Overloaded(_) if timeout.is_none() => {
+            Response::Overloaded(_) if client_timeout.is_none() => {
                 Response::NotLeader(Redirect::default())
             }
             response => response,
         }
     }
 
-    async fn perform(&self, request: Request, patience: Duration) -> Response {
+    async fn perform(&self, request: Request, timeout: Duration) -> Response {
         match request {
-            Request::Ask { client, call, local: true, .. } => {
+            Request::Operation { client, call, local: true, .. } => {
                 response(self.replica.read(drill(client), &call))
             }
-            Request::Ask { client, seq, call, .. } if call.is_read() => {
-                self.read(client, seq, call, patience).await
+            Request::Operation { client, seq, call, .. } if call.is_read() => {
+                self.read(client, seq, call, timeout).await
             }
-            Request::Ask { client, seq, call, .. } => {
+            Request::Operation { client, seq, call, .. } => {
                 let ops = split(call, self.has(Bug::DirtyTransactions));
-                self.write(client, seq, ops, patience).await
+                self.write(client, seq, ops, timeout).await
             }
             Request::Open { client, seq, open, .. } => {
                 let op = Op::Open { accounts: open.accounts, balance: open.balance };
-                self.write(client, seq, vec![op], patience).await
+                self.write(client, seq, vec![op], timeout).await
             }
             Request::Remove { client, seq, remove: true } => {
-                self.write(client, seq, vec![Op::Remove], patience).await
+                self.write(client, seq, vec![Op::Remove], timeout).await
             }
-            Request::Remove { .. } => Response::Fail("expected `\"remove\": true`".into()),
-            Request::Status { .. } => Response::Fail("a status is not an operation".into()),
+            Request::Remove { .. } => Refusal::RemoveIsFalse.into(),
+            Request::Status { .. } => Refusal::NotAnOperation.into(),
         }
     }
 
@@ -83,80 +84,80 @@ impl Service {
         self.bugs.contains(&bug)
     }
 
-    async fn read(&self, client: u64, seq: u64, call: Call, patience: Duration) -> Response {
+    async fn read(&self, client: u64, seq: u64, call: Call, timeout: Duration) -> Response {
         if self.has(Bug::DirtyTransactions) && matches!(call, Call::Txn { .. }) {
-            return self.write(client, seq, split(call, true), patience).await;
+            return self.write(client, seq, split(call, true), timeout).await;
         }
         let drill = drill(client);
         if self.has(Bug::StaleReads) {
             return response(self.replica.read(drill, &call));
         }
         if self.has(Bug::SplitBrain) && self.lost_majority() {
-            return self.read_ahead(drill, &call).await;
+            return self.read_speculative(drill, &call).await;
         }
-        match self.reads.wait(patience).await {
-            Ok(()) if self.has(Bug::EarlyAck) => self.read_ahead(drill, &call).await,
+        match self.reads.wait(timeout).await {
+            Ok(()) if self.has(Bug::EarlyAck) => self.read_speculative(drill, &call).await,
             Ok(()) => response(self.replica.read(drill, &call)),
-            Err(NotNow::Unconfirmed) if self.has(Bug::SplitBrain) => {
-                self.read_ahead(drill, &call).await
+            Err(ReadError::Unconfirmed) if self.has(Bug::SplitBrain) => {
+                self.read_speculative(drill, &call).await
             }
-            Err(NotNow::Overloaded) => self.refuse(),
-            Err(NotNow::Unconfirmed | NotNow::NotLeader) => self.redirect(),
+            Err(ReadError::Overloaded) => self.refuse(),
+            Err(ReadError::Unconfirmed | ReadError::NotLeader) => self.redirect(),
         }
     }
 
-    async fn read_ahead(&self, drill: u32, call: &Call) -> Response {
-        self.ahead.read(drill, call).await.map_or_else(|_| self.redirect(), response)
+    async fn read_speculative(&self, drill: u32, call: &Call) -> Response {
+        self.speculative.read(drill, call).await.map_or_else(|_| self.redirect(), response)
     }
 
-    async fn write(&self, client: u64, seq: u64, ops: Vec<Op>, patience: Duration) -> Response {
-        let known = !self.has(Bug::DuplicateAppend);
+    async fn write(&self, client: u64, seq: u64, ops: Vec<Op>, timeout: Duration) -> Response {
+        let deduplicates = !self.has(Bug::DuplicateAppend);
         let mut replies = vec![];
         for (part, op) in (0..).zip(ops) {
-            let from = known.then_some(Origin { client, seq, part });
-            match self.commit(Command { drill: drill(client), from, op }, patience).await {
+            let from = deduplicates.then_some(Origin { client, seq, part });
+            match self.commit(Command { drill: drill(client), from, op }, timeout).await {
                 Ok(Answer::Ok(reply)) => replies.push(reply),
                 Ok(answer) => return response(answer),
                 // Earlier parts may have been committed.
-                Err(NotDone::NotLeader) if part > 0 => {
-                    return Response::Unknown("the leader changed in the middle".into());
+                Err(ProposeError::NotLeader) if part > 0 => {
+                    return UnknownOutcome::LeaderChangedBetweenParts.into();
                 }
-                Err(NotDone::NotLeader) => return self.redirect(),
-                Err(NotDone::Overloaded) if part > 0 => {
-                    return Response::Unknown("the node was overloaded in the middle".into());
+                Err(ProposeError::NotLeader) => return self.redirect(),
+                Err(ProposeError::Overloaded) if part > 0 => {
+                    return UnknownOutcome::OverloadedBetweenParts.into();
                 }
-                Err(NotDone::Overloaded) => return self.refuse(),
-                Err(NotDone::Lost(why)) => return Response::Unknown(why),
+                Err(ProposeError::Overloaded) => return self.refuse(),
+                Err(ProposeError::Unknown(cause)) => return cause.into(),
             }
         }
         Response::Ok(join(replies))
     }
 
-    async fn commit(&self, command: Command, patience: Duration) -> Result<Answer, NotDone> {
-        if !leads(&self.raft) {
-            return Err(NotDone::NotLeader);
+    async fn commit(&self, command: Command, timeout: Duration) -> Result<Answer, ProposeError> {
+        if !is_leading(&self.raft) {
+            return Err(ProposeError::NotLeader);
         }
         let work = async {
             if self.has(Bug::EarlyAck) {
-                Ok(self.ahead.propose(command).await?.0)
+                Ok(self.speculative.propose(command).await?.0)
             } else if self.has(Bug::SplitBrain) {
-                let (answer, committed) = self.ahead.propose(command).await?;
-                self.committed_or_alone(answer, committed).await
+                let (answer, committed) = self.speculative.propose(command).await?;
+                self.wait_for_commit_or_isolation(answer, committed).await
             } else {
-                self.proposer.propose(command, patience).await
+                self.proposer.propose(command, timeout).await
             }
         };
-        let late = || NotDone::Lost(format!("not committed within {} s", COMMIT.as_secs()));
-        tokio::time::timeout(COMMIT, work).await.unwrap_or_else(|_| Err(late()))
+        let timed_out = || ProposeError::Unknown(UnknownOutcome::CommitTimeout(COMMIT_TIMEOUT));
+        tokio::time::timeout(COMMIT_TIMEOUT, work).await.unwrap_or_else(|_| Err(timed_out()))
     }
 
     /// The bug `split-brain`: a leader without a majority answers as if the command were committed.
-    async fn committed_or_alone(
+    async fn wait_for_commit_or_isolation(
         &self,
         answer: Answer,
         committed: Committed,
-    ) -> Result<Answer, NotDone> {
-        let alone = async {
+    ) -> Result<Answer, ProposeError> {
+        let isolated = async {
             while !self.lost_majority() {
                 tokio::time::sleep(self.election / 10).await;
             }
@@ -165,40 +166,38 @@ impl Service {
             biased;
             written = committed => match written {
                 Ok(Ok(written)) => Ok(written.data.0.into_iter().next().unwrap_or(answer)),
-                Ok(Err(error)) => Err(lost(&error)),
-                Err(error) => Err(lost(&error)),
+                Ok(Err(error)) => Err(leadership_lost(&error)),
+                Err(error) => Err(leadership_lost(&error)),
             },
-            () = alone => Ok(answer),
+            () = isolated => Ok(answer),
         }
     }
 
     /// Refuses a request that has not started. If a majority does not respond, the queue says nothing about the load,
     /// so the client should look for another leader.
     fn refuse(&self) -> Response {
-        if self.unheard_for(self.election / 2) {
+        if self.lacks_quorum_for(self.election / 2) {
             return Response::NotLeader(Redirect::default());
         }
-        Response::Overloaded(
-            "the node is overloaded: the request waited too long for its turn".into(),
-        )
+        Refusal::Overloaded.into()
     }
 
     /// Whether this node is the leader but has not heard from a majority for an election timeout.
     fn lost_majority(&self) -> bool {
-        self.unheard_for(self.election)
+        self.lacks_quorum_for(self.election)
     }
 
     /// Whether this node is the leader but has not heard from a majority for longer than `limit`.
-    fn unheard_for(&self, limit: Duration) -> bool {
+    fn lacks_quorum_for(&self, limit: Duration) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
-        let unheard = metrics.millis_since_quorum_ack.map(Duration::from_millis);
-        metrics.state == ServerState::Leader && unheard.is_some_and(|t| t > limit)
+        let since_quorum_ack = metrics.millis_since_quorum_ack.map(Duration::from_millis);
+        metrics.state == ServerState::Leader && since_quorum_ack.is_some_and(|t| t > limit)
     }
 
     fn name_of(&self, id: Option<u64>) -> Option<String> {
-        let place = usize::try_from(id?).ok()?;
-        self.cluster.members.get(place).map(|(name, _)| name.clone())
+        let index = usize::try_from(id?).ok()?;
+        self.cluster.members.get(index).map(|(name, _)| name.clone())
     }
 
     fn redirect(&self) -> Response {
@@ -214,12 +213,12 @@ impl Service {
         let committed = self.raft.with_raft_state(|state| state.committed).await;
         let metrics = self.raft.metrics().borrow().clone();
         let is_leader = metrics.state == ServerState::Leader;
-        let heard = self.links.heard(self.cluster.me, self.election * 2) + 1;
+        let reachable = self.links.count_reachable(self.cluster.me, self.election * 2) + 1;
         let consensus = ConsensusMetrics {
             is_leader,
             term: metrics.current_term,
             committed: committed.ok().flatten().map_or(0, |id| id.index),
-            heard: if is_leader { heard } else { 0 },
+            reachable: if is_leader { reachable } else { 0 },
         };
         metrics::render(&self.requests, consensus)
     }
@@ -251,10 +250,8 @@ fn role(state: ServerState) -> &'static str {
 fn response(answer: Answer) -> Response {
     match answer {
         Answer::Ok(reply) => Response::Ok(reply),
-        Answer::Refused(why) => Response::Fail(why),
-        Answer::Superseded => {
-            Response::Unknown("a later request of this client was applied before".into())
-        }
+        Answer::Refused(reason) => Response::Fail(reason),
+        Answer::Superseded => UnknownOutcome::Superseded.into(),
     }
 }
 

@@ -3,7 +3,6 @@
 //!
 //! Invariant: while this node leads, the state is exact. It starts from a state that includes the whole log, and
 //! applies proposals in log order. If one of the two bugs is on, all proposals pass through this module.
-//! the two bugs is on.
 
 use openraft::ServerState;
 use openraft::raft::ClientWriteResult;
@@ -12,10 +11,11 @@ use tokio::sync::{Mutex, oneshot};
 use firedrill_check::history::Call;
 
 use super::command::{Answer, Batch, Command};
+use super::error::UnknownOutcome;
 use super::machine::Machine;
-use super::propose::{COMMIT, NotDone};
+use super::propose::{COMMIT_TIMEOUT, ProposeError};
 use super::raft::{Raft, TypeConfig};
-use super::readindex::{NotNow, ReadIndex};
+use super::read_index::{ReadError, ReadIndex};
 use super::replica::Replica;
 
 /// Resolves when the proposal is committed, or has failed.
@@ -27,11 +27,11 @@ pub(crate) struct SpeculativeState {
     replica: Replica,
     reads: ReadIndex,
     /// Whether it may start without confirmation by a majority (the bug `split-brain`).
-    alone: bool,
-    state: Mutex<Option<Leading>>,
+    skips_confirmation: bool,
+    state: Mutex<Option<LeaderState>>,
 }
 
-struct Leading {
+struct LeaderState {
     term: u64,
     machine: Machine,
 }
@@ -41,9 +41,9 @@ impl SpeculativeState {
         raft: Raft,
         replica: Replica,
         reads: ReadIndex,
-        alone: bool,
+        skips_confirmation: bool,
     ) -> SpeculativeState {
-        SpeculativeState { raft, replica, reads, alone, state: Mutex::new(None) }
+        SpeculativeState { raft, replica, reads, skips_confirmation, state: Mutex::new(None) }
     }
 
     /// Returns the current term if this node is the leader.
@@ -54,33 +54,43 @@ impl SpeculativeState {
     }
 
     /// Proposes a command and answers it before it is committed.
-    pub(crate) async fn propose(&self, command: Command) -> Result<(Answer, Committed), NotDone> {
+    pub(crate) async fn propose(
+        &self,
+        command: Command,
+    ) -> Result<(Answer, Committed), ProposeError> {
         let mut state = self.state.lock().await;
-        let machine = self.current(&mut state).await.map_err(|_| NotDone::NotLeader)?;
+        let machine = self.current(&mut state).await.map_err(|_| ProposeError::NotLeader)?;
         let answer = machine.apply(&command);
         match self.raft.client_write_ff(Batch(vec![command])).await {
             Ok(committed) => Ok((answer, committed)),
-            Err(stopped) => Err(NotDone::Lost(stopped.to_string())),
+            Err(stopped) => {
+                Err(ProposeError::Unknown(UnknownOutcome::ConsensusStopped(stopped.to_string())))
+            }
         }
     }
 
     /// Reads a state that includes uncommitted proposals.
-    pub(crate) async fn read(&self, drill: u32, call: &Call) -> Result<Answer, NotNow> {
+    pub(crate) async fn read(&self, drill: u32, call: &Call) -> Result<Answer, ReadError> {
         let mut state = self.state.lock().await;
         Ok(self.current(&mut state).await?.read(drill, call))
     }
 
     /// Returns the state for the term in which this node leads. Drops the state of an earlier term.
-    async fn current<'a>(&self, state: &'a mut Option<Leading>) -> Result<&'a mut Machine, NotNow> {
-        let term = self.term().ok_or(NotNow::NotLeader)?;
+    async fn current<'a>(
+        &self,
+        state: &'a mut Option<LeaderState>,
+    ) -> Result<&'a mut Machine, ReadError> {
+        let term = self.term().ok_or(ReadError::NotLeader)?;
         if state.as_ref().is_none_or(|known| known.term != term) {
             *state = None;
-            match self.reads.wait(COMMIT).await {
+            match self.reads.wait(COMMIT_TIMEOUT).await {
                 // This node was isolated from the start, so its own state is all it has.
-                Err(NotNow::Unconfirmed) if self.alone => {}
+                Err(ReadError::Unconfirmed) if self.skips_confirmation => {}
                 confirmed => confirmed?,
             }
         }
-        Ok(&mut state.get_or_insert_with(|| Leading { term, machine: self.replica.copy() }).machine)
+        Ok(&mut state
+            .get_or_insert_with(|| LeaderState { term, machine: self.replica.copy() })
+            .machine)
     }
 }

@@ -194,7 +194,7 @@ impl Cluster {
     /// Sends a call to one node, without redirects or retries. `None` if it does not answer.
     pub fn ask(&self, node: usize, client: u64, seq: u64, call: Call) -> Option<Response> {
         let client = u64::from(self.run()) << 32 | client;
-        let request = Request::Ask { client, seq, call, local: false, timeout_ms: None };
+        let request = Request::Operation { client, seq, call, local: false, timeout_ms: None };
         let line = self.raw(node, &serde_json::to_string(&request).unwrap())?;
         Some(serde_json::from_str(&line).expect("an answer"))
     }

@@ -4,7 +4,7 @@
 //! at intervals, so a change lies between two samples. Notifications come when the state changes, and are exact.
 
 mod step;
-mod words;
+mod text;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use step::{Outcome, States, Step, Window};
 pub struct Alert(pub spec::Alert);
 
 /// The result of one step after a fault.
-struct Measured<'a> {
+struct StepResult<'a> {
     fault: &'a FaultSpan,
     step: Step,
     limit: Duration,
@@ -51,7 +51,7 @@ impl Check for Alert {
 
     fn check(&self, record: &Record) -> Finding {
         if record.faults.is_empty() {
-            return Finding::new(Code::NoFault, words::NO_FAULT);
+            return Finding::new(Code::NoFault, text::NO_FAULT);
         }
         let mut names = self.0.samples();
         for (name, by_source) in names.iter_mut().zip(self.0.samples_by_source()) {
@@ -60,8 +60,8 @@ impl Check for Alert {
             }
         }
         let [state, others, notifications] = names;
-        let polled = States::of(record, &state, true);
-        let notified = States::of(record, &notifications, false);
+        let polled = States::from_record(record, &state, true);
+        let notified = States::from_record(record, &notifications, false);
         let steps = [
             (Step::Fires, self.0.fires, &polled),
             (Step::Delivered, self.0.delivered, &notified),
@@ -71,22 +71,24 @@ impl Check for Alert {
                 self.0.prometheus.as_ref().map_or(&notified, |_| &polled),
             ),
         ];
-        let mut all = vec![];
+        let mut results = vec![];
         for fault in &record.faults {
             for (step, limit, states) in steps {
                 let Some(limit) = limit.map(|limit| limit.0) else { continue };
-                let (code, outcome) = match Window::of(record, fault, step, limit) {
-                    None => (Code::FaultNotProven, Outcome::NoOrigin),
-                    Some(window) if step == Step::Resolves => window.resolved(states, &polled),
-                    Some(window) => window.fired(states, &polled),
+                let (code, outcome) = match Window::for_step(record, fault, step, limit) {
+                    None => (Code::FaultNotProven, Outcome::NoProvenChange),
+                    Some(window) if step == Step::Resolves => {
+                        window.measure_resolution(states, &polled)
+                    }
+                    Some(window) => window.measure_firing(states, &polled),
                 };
-                all.push(Measured { fault, step, limit, code, outcome });
+                results.push(StepResult { fault, step, limit, code, outcome });
             }
         }
-        let finding = self.sum_up(&all, record, &Detail::Diagnosis.of(&state));
+        let finding = self.summarize(&results, record, &Detail::Diagnosis.of(&state));
         let others: Vec<_> = record.samples.iter().filter(|s| s.probe == others).collect();
-        match self.others(record, &others) {
-            Some(worse) if worse.verdict > finding.verdict => worse,
+        match self.check_other_alerts(record, &others) {
+            Some(other_finding) if other_finding.verdict > finding.verdict => other_finding,
             _ => finding,
         }
     }
@@ -94,34 +96,35 @@ impl Check for Alert {
 
 impl Alert {
     /// `diagnoses`: the name of the samples that explain why the alert does not fire or arrive.
-    fn sum_up(&self, all: &[Measured], record: &Record, diagnoses: &str) -> Finding {
-        let verdict = all.iter().map(|one| one.code.verdict()).max().unwrap_or(Verdict::Pass);
-        let blamed = all.iter().find(|one| one.code.verdict() == verdict);
-        let blamed = blamed.filter(|_| verdict != Verdict::Pass);
-        let code = blamed.map_or(Code::Ok, |one| one.code);
-        let cause = blamed.and_then(|one| diagnosis(record, diagnoses, one));
-        let mut finding = Finding::new(code, words::summary(&self.0, all, blamed, cause))
+    fn summarize(&self, results: &[StepResult], record: &Record, diagnoses: &str) -> Finding {
+        let verdict =
+            results.iter().map(|result| result.code.verdict()).max().unwrap_or(Verdict::Pass);
+        let deciding = results.iter().find(|result| result.code.verdict() == verdict);
+        let deciding = deciding.filter(|_| verdict != Verdict::Pass);
+        let code = deciding.map_or(Code::Ok, |result| result.code);
+        let cause = deciding.and_then(|result| diagnosis(record, diagnoses, result));
+        let mut finding = Finding::new(code, text::summary(&self.0, results, deciding, cause))
             .about(self.0.selector())
-            .during(blamed.map(|one| one.fault))
-            .with_evidence(all.iter().map(|one| words::one(&self.0, one)));
+            .during(deciding.map(|result| result.fault))
+            .with_evidence(results.iter().map(|result| text::describe_step(&self.0, result)));
         for (step, name) in [
             (Step::Fires, "alert_fires_ms"),
             (Step::Delivered, "alert_delivered_ms"),
             (Step::Resolves, "alert_resolves_ms"),
         ] {
-            let took = all.iter().filter_map(|one| match one.outcome {
-                Outcome::After(took, _) if one.step == step => Some(took),
+            let elapsed = results.iter().filter_map(|result| match result.outcome {
+                Outcome::After(elapsed, _) if result.step == step => Some(elapsed),
                 _ => None,
             });
-            if let Some(took) = took.max() {
-                finding = finding.with_figure(name, took.as_secs_f64() * 1e3);
+            if let Some(elapsed) = elapsed.max() {
+                finding = finding.with_figure(name, elapsed.as_secs_f64() * 1e3);
             }
         }
         finding
     }
 
     /// Returns a finding if another alert started to fire after the first injection, or may have.
-    fn others(&self, record: &Record, samples: &[&Sample]) -> Option<Finding> {
+    fn check_other_alerts(&self, record: &Record, samples: &[&Sample]) -> Option<Finding> {
         if !self.0.no_other_alerts {
             return None;
         }
@@ -137,25 +140,25 @@ impl Alert {
         let new = after.iter().find_map(|s| Some((s, names(s).difference(&known).next()?.clone())));
         match new {
             Some((sample, name)) if before.iter().any(has_result) => {
-                let summary = words::other(&self.0, &name, record, sample.at);
+                let summary = text::other(&self.0, &name, record, sample.at);
                 Some(Finding::new(Code::OtherAlert, summary).about(name))
             }
             None if !after.is_empty() && after.iter().all(has_result) => None,
             _ => {
                 let unknown = samples.iter().rfind(|sample| !has_result(sample));
-                Some(Finding::new(Code::AlertUnknown, words::others_unknown(unknown.copied())))
+                Some(Finding::new(Code::AlertUnknown, text::others_unknown(unknown.copied())))
             }
         }
     }
 }
 
 /// Returns the last diagnosis during the fault, if the alert did not fire or arrive.
-fn diagnosis<'a>(record: &'a Record, name: &str, one: &Measured) -> Option<&'a str> {
-    match (one.step, &one.outcome) {
-        (Step::Fires | Step::Delivered, Outcome::Not(_)) | (_, Outcome::NeverFired) => {}
+fn diagnosis<'a>(record: &'a Record, name: &str, result: &StepResult) -> Option<&'a str> {
+    match (result.step, &result.outcome) {
+        (Step::Fires | Step::Delivered, Outcome::TimedOut(_)) | (_, Outcome::NeverFired) => {}
         _ => return None,
     }
-    let healed = one.fault.healed.as_ref()?.issued;
+    let healed = result.fault.healed.as_ref()?.issued;
     match &record.samples.iter().rfind(|s| s.probe == name && s.at < healed)?.value {
         SampleValue::Fails(cause) => Some(cause),
         _ => None,

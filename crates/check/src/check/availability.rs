@@ -4,7 +4,7 @@
 //! The counts are exact, but an operation in flight at a phase boundary may belong to either phase. The figure
 //! `availability_resolution_percent` is the largest error that this can cause.
 
-mod words;
+mod text;
 
 use super::load::Load;
 use super::spec::{self, When};
@@ -24,26 +24,26 @@ impl Check for Availability {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let Some(load) = Load::of(record) else {
-            return Finding::new(Code::NoOperations, words::NO_OPERATION);
+        let Some(load) = Load::from_record(record) else {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
         };
         let counts = count(&load);
-        let (all, ok) = of(&counts, self.0.when);
-        if all == 0 {
-            return Finding::new(Code::NoOperations, words::none_invoked(self.0.when));
+        let (total, ok) = phase_counts(&counts, self.0.when);
+        if total == 0 {
+            return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
         }
-        let ratio = ok as f64 / all as f64;
+        let ratio = ok as f64 / total as f64;
         let code = match ratio >= self.0.at_least.fraction() {
             true => Code::Ok,
             false => Code::AvailabilityTooLow,
         };
-        let finding = Finding::new(code, words::summary(&self.0, all, ok));
-        let finding = finding.with_evidence(words::evidence(&counts, dropped(&load)));
+        let finding = Finding::new(code, text::summary(&self.0, total, ok));
+        let finding = finding.with_evidence(text::evidence(&counts, dropped(&load)));
         figures(finding, &load, &counts)
             .with_figure("availability_percent", ratio * 100.0)
             .with_figure(
                 "availability_resolution_percent",
-                at_edges(&load) as f64 / all as f64 * 1e2,
+                count_at_boundaries(&load) as f64 / total as f64 * 1e2,
             )
     }
 }
@@ -51,43 +51,46 @@ impl Check for Availability {
 type Counts = [(When, usize, usize); 4];
 
 fn count(load: &Load) -> Counts {
-    let timeline = Timeline::of(load);
+    let timeline = Timeline::from_load(load);
     let mut counts = PHASES.map(|when| (when, 0, 0));
-    for p in &load.points {
-        let phase = timeline.phase(p.at());
-        for (_, all, ok) in counts.iter_mut().filter(|c| c.0 == phase || c.0 == When::All) {
-            *all += 1;
-            *ok += usize::from(p.ok());
+    for point in &load.points {
+        let phase = timeline.phase(point.at());
+        for (_, total, ok) in counts.iter_mut().filter(|c| c.0 == phase || c.0 == When::All) {
+            *total += 1;
+            *ok += usize::from(point.is_ok());
         }
     }
     counts
 }
 
-fn of(counts: &Counts, when: When) -> (usize, usize) {
+fn phase_counts(counts: &Counts, when: When) -> (usize, usize) {
     counts.iter().find(|c| c.0 == when).map_or((0, 0), |c| (c.1, c.2))
 }
 
 fn figures(mut finding: Finding, load: &Load, counts: &Counts) -> Finding {
-    for &(when, all, ok) in counts.iter().filter(|c| c.0 != When::All && c.1 > 0) {
-        let name = format!("availability_{}_percent", timeline::words(when));
-        finding = finding.with_figure(name, ok as f64 / all as f64 * 100.0);
+    for &(when, total, ok) in counts.iter().filter(|c| c.0 != When::All && c.1 > 0) {
+        let name = format!("availability_{}_percent", timeline::phase_name(when));
+        finding = finding.with_figure(name, ok as f64 / total as f64 * 100.0);
     }
-    let (all, ok) = of(counts, When::All);
+    let (total, ok) = phase_counts(counts, When::All);
     finding
-        .with_figure("operations", all as f64)
+        .with_figure("operations", total as f64)
         .with_figure("successful", ok as f64)
         .with_figure("dropped", dropped(load) as f64)
 }
 
 fn dropped(load: &Load) -> usize {
-    load.points.iter().filter(|p| p.dropped()).count()
+    load.points.iter().filter(|point| point.is_dropped()).count()
 }
 
 /// Counts the operations in flight at the start or end of a fault, plus one on each side of each such boundary.
-fn at_edges(load: &Load) -> usize {
+fn count_at_boundaries(load: &Load) -> usize {
     let changes = load.record.faults.iter().flat_map(|f| [f.injected.as_ref(), f.healed.as_ref()]);
     let edges: Vec<(Time, Time)> = changes.flatten().map(|c| (c.issued, c.effective)).collect();
     let across = |from: Time, to: Time| edges.iter().any(|e| from <= e.1 && to >= e.0);
-    let crossing = load.points.iter().filter(|p| !p.dropped() && across(p.at(), p.returned()));
+    let crossing = load
+        .points
+        .iter()
+        .filter(|point| !point.is_dropped() && across(point.at(), point.returned()));
     (crossing.count() + 2 * edges.len()).min(load.points.len())
 }

@@ -5,11 +5,11 @@
 //! unknown, the first reading is the reference. Snapshot isolation is enough to pass; `list-append` detects stale
 //! readings.
 
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 
-use super::view::{counted, possible, reply, settled};
+use super::operations::{client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, describe};
 use crate::history::{Call, Key, OPENING_BALANCE, Operation, Record, Reply};
 
@@ -35,7 +35,7 @@ pub enum Total {
 }
 
 /// The error in a reading.
-enum Wrong {
+enum Violation {
     /// It has this many accounts; the first and the last expected one.
     Accounts(usize, [Key; 2]),
     /// The total, and the expected one.
@@ -54,13 +54,14 @@ impl Check for Bank {
             Some(Reply::Balances(balances)) => Some((o, &**balances)),
             _ => None,
         };
-        let mut reads: Vec<_> = counted(record).filter_map(read).collect();
+        let mut reads: Vec<_> = client_operations(record).filter_map(read).collect();
         reads.sort_by_key(|(o, _)| (o.returned, o.id));
         if reads.is_empty() {
-            return Finding::new(Code::NoReads, words::NO_READ);
+            return Finding::new(Code::NoReads, text::NO_READ);
         }
         let first = reads.first().map(|(_, balances)| *balances);
-        let own = |of: &BTreeMap<Key, i64>| of.values().map(|v| i128::from(*v)).sum::<i128>();
+        let sum_of =
+            |value: &BTreeMap<Key, i64>| value.values().map(|v| i128::from(*v)).sum::<i128>();
         let keys = record.header.workload.keys;
         // `None`: one account for each key of the workload.
         let opened: Option<Vec<Key>> = match self.total {
@@ -73,74 +74,82 @@ impl Check for Bank {
         };
         let total = match self.total {
             Total::OfWorkload => i128::from(keys) * i128::from(OPENING_BALANCE),
-            Total::OfFirst => first.map_or(0, own),
+            Total::OfFirst => first.map_or(0, sum_of),
             Total::Known(total) => i128::from(total),
         };
-        let mut bad: Vec<(Wrong, &Operation)> = vec![];
+        let mut violations: Vec<(Violation, &Operation)> = vec![];
         for (o, balances) in &reads {
-            let sum = own(balances);
+            let sum = sum_of(balances);
             if !has_all(balances) {
                 let (from, to) = match &opened {
                     None => (0, keys.saturating_sub(1)),
                     Some(all) => all.first().copied().zip(all.last().copied()).unwrap_or_default(),
                 };
-                bad.push((Wrong::Accounts(balances.len(), [from, to]), *o));
+                violations.push((Violation::Accounts(balances.len(), [from, to]), *o));
             } else if sum != total {
-                bad.push((Wrong::Total(sum, total), *o));
+                violations.push((Violation::Total(sum, total), *o));
             } else if let Some((account, balance)) = balances.iter().find(|(_, v)| **v < 0)
                 && !self.overdrafts
             {
-                bad.push((Wrong::Overdrawn(*account, *balance), *o));
+                violations.push((Violation::Overdrawn(*account, *balance), *o));
             }
         }
-        let finding = match bad.first() {
-            None => Finding::pass(words::all_total(reads.len(), total)),
-            Some((wrong, o)) => {
-                let summary = words::summary(record, wrong, o, [bad.len(), reads.len()]);
-                let mut finding = Finding::new(wrong.code(), summary)
+        let finding = match violations.first() {
+            None => Finding::pass(text::all_total(reads.len(), total)),
+            Some((violation, o)) => {
+                let summary = text::summary(record, violation, o, [violations.len(), reads.len()]);
+                let mut finding = Finding::new(violation.code(), summary)
                     .during(describe::during(record, o))
-                    .with_evidence([words::FIRST.to_string()])
+                    .with_evidence([text::FIRST_VIOLATION.to_string()])
                     .with_operations(record, [*o]);
-                match wrong {
-                    Wrong::Accounts(..) => {}
-                    Wrong::Total(sum, total) => {
+                match violation {
+                    Violation::Accounts(..) => {}
+                    Violation::Total(sum, total) => {
                         let figures = [("total", *sum as f64), ("expected_total", *total as f64)];
-                        finding.figures.extend(figures.map(|(name, of)| (name.to_string(), of)));
+                        finding
+                            .figures
+                            .extend(figures.map(|(name, value)| (name.to_string(), value)));
                     }
-                    Wrong::Overdrawn(account, _) => finding.object = Some(format!("a{account}")),
+                    Violation::Overdrawn(account, _) => {
+                        finding.object = Some(format!("a{account}"))
+                    }
                 }
-                let meanwhile = describe::operations(record, meanwhile(record, o));
-                let head = (!meanwhile.is_empty()).then(|| words::MEANWHILE.to_string());
-                finding.with_evidence(head).with_evidence(meanwhile)
+                let transfers = describe::operations(record, concurrent_transfers(record, o));
+                let heading =
+                    (!transfers.is_empty()).then(|| text::CONCURRENT_TRANSFERS.to_string());
+                finding.with_evidence(heading).with_evidence(transfers)
             }
         };
-        finding.with_figure("wrong_readings", bad.len() as f64)
+        finding.with_figure("wrong_readings", violations.len() as f64)
     }
 }
 
-impl Wrong {
+impl Violation {
     fn code(&self) -> Code {
         match self {
-            Wrong::Accounts(..) => Code::AccountMissing,
-            Wrong::Total(..) => Code::WrongTotal,
-            Wrong::Overdrawn(..) => Code::Overdrawn,
+            Violation::Accounts(..) => Code::AccountMissing,
+            Violation::Total(..) => Code::WrongTotal,
+            Violation::Overdrawn(..) => Code::Overdrawn,
         }
     }
 }
 
 /// Returns the transfers that may have taken effect during `read`.
-fn meanwhile<'a>(record: &'a Record, read: &Operation) -> impl Iterator<Item = &'a Operation> {
-    let (begun, end) = (read.invoked, settled(read));
-    counted(record)
-        .filter(|o| matches!(o.call, Call::Transfer { .. }) && possible(o))
-        .filter(move |o| o.invoked <= end && settled(o) >= begun)
+fn concurrent_transfers<'a>(
+    record: &'a Record,
+    read: &Operation,
+) -> impl Iterator<Item = &'a Operation> {
+    let (start, end) = (read.invoked, latest_effect(read));
+    client_operations(record)
+        .filter(|o| matches!(o.call, Call::Transfer { .. }) && may_take_effect(o))
+        .filter(move |o| o.invoked <= end && latest_effect(o) >= start)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::check::Verdict;
-    use crate::check::invented::{add, kill, ms, record};
+    use crate::check::fixtures::{add, kill, ms, record};
     use crate::history::{Outcome, Time};
 
     fn bank(readings: &[&[i64]]) -> Record {

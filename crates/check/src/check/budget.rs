@@ -2,8 +2,12 @@
 //!
 //! A step limit gives the same verdict on every machine; a time limit is for interactive use. The memory limit
 //! applies to searches only, not to the history itself.
+//!
+//! So a drill limits only steps, and users can set time and memory. Searches run in slices, so that they can look at
+//! the clock in between. All other work, including reading, has no budget of its own: the command `firedrill check`
+//! watches it from outside, so that no check can be forgotten.
 
-mod words;
+mod text;
 
 use std::time::{Duration, Instant};
 
@@ -23,10 +27,10 @@ pub struct Budget {
 }
 
 /// Steps between two checks of the clock, if there is a time limit.
-const BETWEEN_LOOKS: u64 = 20_000;
+const STEPS_PER_CLOCK_CHECK: u64 = 20_000;
 
 /// The minimum time for shrinking a proof, even after the deadline.
-const GRACE: Duration = Duration::from_millis(200);
+const MIN_PROOF_TIME: Duration = Duration::from_millis(200);
 
 /// The limit that ended a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,19 +65,19 @@ impl Budget {
     }
 
     /// Limits the memory of searches, in bytes.
-    pub fn remembering(self, bytes: usize) -> Budget {
+    pub fn with_memory_limit(self, bytes: usize) -> Budget {
         Budget { memory: Some(bytes), ..self }
     }
 
     /// Requires proofs. A history counts as linearizable only if a linearization was found and replayed, and as not
     /// linearizable only if every order of the evidence was tried. For registers this takes up to three times as
     /// long; for other objects it can add a search that is otherwise not needed.
-    pub fn proving(self) -> Budget {
+    pub fn with_proofs(self) -> Budget {
         Budget { proves: true, ..self }
     }
 
     /// Turns proofs off, for a search whose result is only a step towards one.
-    pub(super) fn trusting(self) -> Budget {
+    pub(super) fn without_proofs(self) -> Budget {
         Budget { proves: false, ..self }
     }
 
@@ -83,7 +87,7 @@ impl Budget {
 
     /// Turns off the [`Explanation`](super::explanation::Explanation) of operations, whose search can take longer
     /// than the verdict.
-    pub fn in_words(self) -> Budget {
+    pub fn without_explanations(self) -> Budget {
         Budget { draws: false, ..self }
     }
 
@@ -96,8 +100,26 @@ impl Budget {
         Budget { memory: self.memory.map(|bytes| bytes / parts.max(1)), ..self }
     }
 
+    /// The former name of [`Budget::with_memory_limit`].
+    #[deprecated(note = "use `with_memory_limit`")]
+    pub fn remembering(self, bytes: usize) -> Budget {
+        self.with_memory_limit(bytes)
+    }
+
+    /// The former name of [`Budget::with_proofs`].
+    #[deprecated(note = "use `with_proofs`")]
+    pub fn proving(self) -> Budget {
+        self.with_proofs()
+    }
+
+    /// The former name of [`Budget::without_explanations`].
+    #[deprecated(note = "use `without_explanations`")]
+    pub fn in_words(self) -> Budget {
+        self.without_explanations()
+    }
+
     /// Limits the steps to `steps`, unless there is a time limit.
-    pub(super) fn usually(self, steps: u64) -> Budget {
+    pub(super) fn with_default_steps(self, steps: u64) -> Budget {
         if self.time.is_some() { self } else { self.up_to(steps) }
     }
 
@@ -106,48 +128,48 @@ impl Budget {
         Budget { steps: self.steps.min(steps), ..self }
     }
 
-    /// Returns the memory limit in bytes, `usual` if none is set.
-    pub(super) fn bytes(&self, usual: usize) -> usize {
-        self.memory.unwrap_or(usual)
+    /// Returns the memory limit in bytes, `default` if none is set.
+    pub(super) fn bytes(&self, default: usize) -> usize {
+        self.memory.unwrap_or(default)
     }
 
     /// Whether no steps are left or the deadline has passed.
     pub(super) fn is_spent(&mut self) -> bool {
-        if self.is_late() {
+        if self.is_past_deadline() {
             self.steps = 0;
         }
         self.steps == 0
     }
 
-    /// Runs `go` with at most `steps` of the remaining steps. With a time limit, `go` gets no more than
-    /// [`BETWEEN_LOOKS`].
-    pub(super) fn slice<T>(&mut self, steps: u64, go: impl FnOnce(&mut u64) -> T) -> T {
-        let most = if self.time.is_some() { BETWEEN_LOOKS } else { u64::MAX };
-        let mut own = steps.min(self.steps).min(most);
-        self.steps -= own;
-        let result = go(&mut own);
-        self.steps += own;
+    /// Runs `search` with at most `steps` of the remaining steps. With a time limit, `search` gets no more than
+    /// [`STEPS_PER_CLOCK_CHECK`].
+    pub(super) fn slice<T>(&mut self, steps: u64, search: impl FnOnce(&mut u64) -> T) -> T {
+        let max_steps = if self.time.is_some() { STEPS_PER_CLOCK_CHECK } else { u64::MAX };
+        let mut granted = steps.min(self.steps).min(max_steps);
+        self.steps -= granted;
+        let result = search(&mut granted);
+        self.steps += granted;
         result
     }
 
     /// Returns the deadline for shrinking a proof: `longest` from now at the latest.
-    pub(super) fn proof_by(&self, longest: Duration) -> Instant {
+    pub(super) fn proof_deadline(&self, longest: Duration) -> Instant {
         let now = Instant::now();
         let left = self.time.map_or(longest, |(until, _)| until.saturating_duration_since(now));
-        now + left.clamp(GRACE.min(longest), longest)
+        now + left.clamp(MIN_PROOF_TIME.min(longest), longest)
     }
 
     /// Returns the limit that ended a search, which started with `self` and left `left`.
-    pub(super) fn reached(&self, left: &Budget) -> Limit {
+    pub(super) fn exceeded_limit(&self, left: &Budget) -> Limit {
         match (self.time, self.memory) {
-            (Some((_, time)), _) if left.is_late() => Limit::Time(time),
+            (Some((_, time)), _) if left.is_past_deadline() => Limit::Time(time),
             _ if left.steps == 0 => Limit::Steps(self.steps),
             (_, Some(bytes)) => Limit::Memory(bytes),
             (_, None) => Limit::DefaultMemory(self.steps - left.steps),
         }
     }
 
-    fn is_late(&self) -> bool {
+    fn is_past_deadline(&self) -> bool {
         self.time.is_some_and(|(until, _)| Instant::now() >= until)
     }
 }
@@ -159,9 +181,9 @@ mod tests {
     #[test]
     fn unused_steps_are_returned() {
         let mut budget = Budget::of_steps(10);
-        let taken = budget.slice(6, |own| {
-            let all = *own;
-            *own = 2;
+        let taken = budget.slice(6, |granted| {
+            let all = *granted;
+            *granted = 2;
             all
         });
         assert_eq!((taken, budget.steps), (6, 6));
@@ -171,24 +193,24 @@ mod tests {
 
     #[test]
     fn passed_deadline_leaves_no_steps() {
-        let given = Budget::of_steps(10).within(Duration::ZERO);
-        let mut left = given;
+        let initial = Budget::of_steps(10).within(Duration::ZERO);
+        let mut left = initial;
         assert!(left.steps > 10 && left.is_spent());
-        assert_eq!(given.reached(&left), Limit::Time(Duration::ZERO));
-        let given = Budget::of_steps(10).within(Duration::from_secs(3600));
-        let mut left = given;
+        assert_eq!(initial.exceeded_limit(&left), Limit::Time(Duration::ZERO));
+        let initial = Budget::of_steps(10).within(Duration::from_secs(3600));
+        let mut left = initial;
         assert!(!left.is_spent());
-        let most = left.slice(u64::MAX, |own| *own);
-        assert!(most < u64::MAX, "the time is looked at in between");
+        let max_steps = left.slice(u64::MAX, |granted| *granted);
+        assert!(max_steps < u64::MAX, "the time is looked at in between");
     }
 
     #[test]
     fn exhausted_limit_is_returned() {
-        let given = Budget::of_steps(10);
-        assert_eq!(given.reached(&Budget::of_steps(0)), Limit::Steps(10));
-        assert_eq!(given.reached(&Budget::of_steps(3)), Limit::DefaultMemory(7));
-        let given = given.remembering(64_000_000).shared_by(2);
-        assert_eq!(given.reached(&given), Limit::Memory(32_000_000));
-        assert_eq!((given.bytes(5), Budget::of_steps(1).bytes(5)), (32_000_000, 5));
+        let initial = Budget::of_steps(10);
+        assert_eq!(initial.exceeded_limit(&Budget::of_steps(0)), Limit::Steps(10));
+        assert_eq!(initial.exceeded_limit(&Budget::of_steps(3)), Limit::DefaultMemory(7));
+        let initial = initial.with_memory_limit(64_000_000).shared_by(2);
+        assert_eq!(initial.exceeded_limit(&initial), Limit::Memory(32_000_000));
+        assert_eq!((initial.bytes(5), Budget::of_steps(1).bytes(5)), (32_000_000, 5));
     }
 }

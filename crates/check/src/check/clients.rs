@@ -19,10 +19,10 @@ impl Spec {
 
     /// Explains why the check cannot judge a drill without a workload.
     pub fn without_clients(&self) -> String {
-        let judged = match self {
+        let subject = match self {
             Spec::Redundancy(_) => "the state of members, which a client reports",
             _ => "the operations of clients",
         };
-        format!("check `{}` judges {judged}, but the drill has no `workload`", self.name())
+        format!("check `{}` judges {subject}, but the drill has no `workload`", self.name())
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! [`Stage::Replica`]: crate::history::Stage::Replica
 
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::inventory::NodeId;
 pub struct Convergence;
 
 /// The last read for each call and node. The key `None` is the final read through the system.
-type Said<'a> = BTreeMap<String, BTreeMap<Option<&'a str>, &'a Operation>>;
+type LastReads<'a> = BTreeMap<String, BTreeMap<Option<&'a str>, &'a Operation>>;
 
 impl Check for Convergence {
     fn name(&self) -> &'static str {
@@ -27,7 +27,7 @@ impl Check for Convergence {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let mut said: Said = BTreeMap::new();
+        let mut last_reads: LastReads = BTreeMap::new();
         for o in &record.operations {
             let node = match o.stage {
                 Stage::Load => continue,
@@ -37,49 +37,53 @@ impl Check for Convergence {
             if !o.call.is_read() {
                 continue;
             }
-            let nodes = said.entry(object(&o.call)).or_default();
+            let nodes = last_reads.entry(object_key(&o.call)).or_default();
             let last = nodes.entry(node).or_insert(o);
             if o.outcome.is_ok() || !last.outcome.is_ok() {
                 *last = o;
             }
         }
-        let objects: Vec<_> = said.values().filter(|n| n.keys().any(Option::is_some)).collect();
+        let objects: Vec<_> =
+            last_reads.values().filter(|n| n.keys().any(Option::is_some)).collect();
         if objects.is_empty() {
-            return Finding::new(Code::ReplicaNotRead, words::NO_REPLICA);
+            return Finding::new(Code::ReplicaNotRead, text::NO_REPLICA);
         }
-        let differing: Vec<_> = objects.iter().filter_map(|nodes| differ(nodes)).collect();
+        let differing: Vec<_> =
+            objects.iter().filter_map(|nodes| first_difference(nodes)).collect();
         let n = objects.len();
         let is_replica = |node: &&NodeId| Membership::of(record, node) == Membership::Replica;
         let (replicas, others): (Vec<_>, Vec<_>) =
             record.header.inventory.ids().partition(is_replica);
-        let finding = match (differing.first(), unread(&replicas, &objects)) {
+        let finding = match (differing.first(), first_unread(&replicas, &objects)) {
             (Some(pair), _) => {
-                let shown = differing.iter().take(5).flatten().copied();
-                let summary = words::differ(pair, differing.len(), n);
+                let examples = differing.iter().take(5).flatten().copied();
+                let summary = text::first_difference(pair, differing.len(), n);
                 let mut finding =
-                    Finding::new(Code::ReplicasDiffer, summary).with_operations(record, shown);
+                    Finding::new(Code::ReplicasDiffer, summary).with_operations(record, examples);
                 finding.object = legend::key(&pair[0].call).map(|key| format!("k{key}"));
                 finding
             }
-            (None, Some(node)) => Finding::new(Code::ReplicaNotRead, words::unread(node)),
-            (None, None) => Finding::pass(words::same(n, replicas.len(), &others)),
+            (None, Some(node)) => Finding::new(Code::ReplicaNotRead, text::first_unread(node)),
+            (None, None) => Finding::pass(text::replicas_agree(n, replicas.len(), &others)),
         };
         finding.with_figure("diverged_objects", differing.len() as f64)
     }
 }
 
-fn object(call: &Call) -> String {
+fn object_key(call: &Call) -> String {
     serde_json::to_string(call).unwrap_or_default()
 }
 
-fn differ<'a>(nodes: &BTreeMap<Option<&str>, &'a Operation>) -> Option<[&'a Operation; 2]> {
-    let mut known = nodes.values().filter(|o| o.outcome.is_ok());
-    let first = known.next()?;
-    known.find(|o| !first.outcome.says_the_same(&o.outcome)).map(|other| [*first, *other])
+fn first_difference<'a>(
+    nodes: &BTreeMap<Option<&str>, &'a Operation>,
+) -> Option<[&'a Operation; 2]> {
+    let mut successful = nodes.values().filter(|o| o.outcome.is_ok());
+    let first = successful.next()?;
+    successful.find(|o| !first.outcome.has_same_data(&o.outcome)).map(|other| [*first, *other])
 }
 
 /// Returns a node whose replica was not read.
-fn unread<'a>(
+fn first_unread<'a>(
     replicas: &[&'a NodeId],
     objects: &[&BTreeMap<Option<&str>, &Operation>],
 ) -> Option<&'a NodeId> {
@@ -96,7 +100,7 @@ fn unread<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::super::invented::{ms, put, record, value};
+    use super::super::fixtures::{ms, put, record, value};
     use super::*;
     use crate::history::NodeEvent;
 

@@ -4,11 +4,11 @@
 //! read returned, and is not known to have failed, may count. Negative deltas swap the lower and the upper bound. The
 //! check is necessary, not sufficient: a total within the bounds may still be stale.
 
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 
-use super::view::{counted, possible, reply, settled};
+use super::operations::{client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, describe};
 use crate::history::{Call, Key, Operation, Record, Reply, Time};
 
@@ -18,10 +18,10 @@ pub struct Counter;
 
 /// Prefix sums of deltas, ordered by time.
 #[derive(Default)]
-struct Sums(Vec<(Time, i64)>);
+struct PrefixSums(Vec<(Time, i64)>);
 
-impl Sums {
-    fn settle(&mut self) {
+impl PrefixSums {
+    fn accumulate(&mut self) {
         self.0.sort_unstable();
         let mut sum = 0i64;
         for (_, value) in &mut self.0 {
@@ -36,13 +36,13 @@ impl Sums {
 }
 
 #[derive(Default)]
-struct OneCounter<'a> {
+struct CounterHistory<'a> {
     adds: Vec<&'a Operation>,
     reads: Vec<(&'a Operation, i64)>,
 }
 
 /// A read whose total is out of bounds.
-pub struct Impossible<'a> {
+pub struct OutOfBounds<'a> {
     read: &'a Operation,
     found: i64,
     low: i64,
@@ -55,37 +55,40 @@ impl Check for Counter {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let counters = gather(record);
+        let counters = group_by_key(record);
         let reads: usize = counters.values().map(|c| c.reads.len()).sum();
         if reads == 0 {
-            return Finding::new(Code::NoReads, words::NO_READ);
+            return Finding::new(Code::NoReads, text::NO_READ);
         }
-        let bad: Vec<_> =
-            counters.iter().flat_map(|(k, c)| judge(c).into_iter().map(move |b| (*k, b))).collect();
-        let Some((key, first)) = bad.first() else {
-            return Finding::pass(words::within(reads)).with_figure("reads", reads as f64);
+        let violations: Vec<_> = counters
+            .iter()
+            .flat_map(|(k, c)| find_violations(c).into_iter().map(move |b| (*k, b)))
+            .collect();
+        let Some((key, first)) = violations.first() else {
+            return Finding::pass(text::within_bounds(reads)).with_figure("reads", reads as f64);
         };
         let (counter, read) = (&counters[key], first.read);
-        let blamed = if first.found < first.low { acknowledged(counter, read) } else { vec![] };
-        let heading = words::heading(blamed.len());
-        Finding::new(Code::TotalOutOfBounds, words::summary(*key, first, bad.len(), reads))
+        let additions =
+            if first.found < first.low { last_acknowledged(counter, read) } else { vec![] };
+        let heading = text::heading(additions.len());
+        Finding::new(Code::TotalOutOfBounds, text::summary(*key, first, violations.len(), reads))
             .about(format!("k{key}"))
             .during(describe::during(record, read))
             .with_evidence([heading.to_string()])
-            .with_operations(record, blamed.into_iter().chain([read]))
+            .with_operations(record, additions.into_iter().chain([read]))
             .with_figure("total", first.found as f64)
             .with_figure("total_at_least", first.low as f64)
             .with_figure("total_at_most", first.high as f64)
             .with_figure("reads", reads as f64)
-            .with_figure("reads_out_of_bounds", bad.len() as f64)
+            .with_figure("reads_out_of_bounds", violations.len() as f64)
     }
 }
 
-fn gather(record: &Record) -> BTreeMap<Key, OneCounter<'_>> {
-    let mut counters: BTreeMap<Key, OneCounter> = BTreeMap::new();
-    for o in counted(record) {
+fn group_by_key(record: &Record) -> BTreeMap<Key, CounterHistory<'_>> {
+    let mut counters: BTreeMap<Key, CounterHistory> = BTreeMap::new();
+    for o in client_operations(record) {
         match (&o.call, reply(o)) {
-            (Call::Add { key, .. }, _) if possible(o) => {
+            (Call::Add { key, .. }, _) if may_take_effect(o) => {
                 counters.entry(*key).or_default().adds.push(o);
             }
             (Call::Total { key }, Some(Reply::Value(total))) => {
@@ -102,38 +105,47 @@ fn delta(o: &Operation) -> i64 {
     if let Call::Add { delta, .. } = o.call { delta } else { 0 }
 }
 
-fn judge<'a>(counter: &OneCounter<'a>) -> Vec<Impossible<'a>> {
-    let (mut up_done, mut up_begun) = (Sums::default(), Sums::default());
-    let (mut down_done, mut down_begun) = (Sums::default(), Sums::default());
+fn find_violations<'a>(counter: &CounterHistory<'a>) -> Vec<OutOfBounds<'a>> {
+    let (mut increments_done, mut increments_invoked) =
+        (PrefixSums::default(), PrefixSums::default());
+    let (mut decrements_done, mut decrements_invoked) =
+        (PrefixSums::default(), PrefixSums::default());
     for add in &counter.adds {
-        let (done, begun) = match delta(add) >= 0 {
-            true => (&mut up_done, &mut up_begun),
-            false => (&mut down_done, &mut down_begun),
+        let (done, invoked) = match delta(add) >= 0 {
+            true => (&mut increments_done, &mut increments_invoked),
+            false => (&mut decrements_done, &mut decrements_invoked),
         };
-        begun.0.push((add.invoked, delta(add)));
+        invoked.0.push((add.invoked, delta(add)));
         if add.outcome.is_ok() {
-            done.0.push((settled(add), delta(add)));
+            done.0.push((latest_effect(add), delta(add)));
         }
     }
-    for sums in [&mut up_done, &mut up_begun, &mut down_done, &mut down_begun] {
-        sums.settle();
+    for sums in [
+        &mut increments_done,
+        &mut increments_invoked,
+        &mut decrements_done,
+        &mut decrements_invoked,
+    ] {
+        sums.accumulate();
     }
-    let mut bad = vec![];
+    let mut violations = vec![];
     for &(read, found) in &counter.reads {
-        let end = settled(read);
-        let low = up_done.before(read.invoked, false) + down_begun.before(end, true);
-        let high = up_begun.before(end, true) + down_done.before(read.invoked, false);
+        let end = latest_effect(read);
+        let low =
+            increments_done.before(read.invoked, false) + decrements_invoked.before(end, true);
+        let high =
+            increments_invoked.before(end, true) + decrements_done.before(read.invoked, false);
         if found < low || found > high {
-            bad.push(Impossible { read, found, low, high });
+            violations.push(OutOfBounds { read, found, low, high });
         }
     }
-    bad
+    violations
 }
 
-fn acknowledged<'a>(counter: &OneCounter<'a>, read: &Operation) -> Vec<&'a Operation> {
+fn last_acknowledged<'a>(counter: &CounterHistory<'a>, read: &Operation) -> Vec<&'a Operation> {
     let mut before: Vec<_> = counter.adds.to_vec();
-    before.retain(|a| a.outcome.is_ok() && settled(a) < read.invoked);
-    before.sort_by_key(|a| std::cmp::Reverse(settled(a)));
+    before.retain(|a| a.outcome.is_ok() && latest_effect(a) < read.invoked);
+    before.sort_by_key(|a| std::cmp::Reverse(latest_effect(a)));
     before.truncate(5);
     before
 }

@@ -3,33 +3,36 @@
 use std::time::Duration;
 
 use super::explanation::{self, Explanation, timeline};
-use super::names::{Names, Scene};
+use super::names::{NamedRecord, Names};
 use super::objects::Object;
 use crate::history::{Call, FaultSpan, Operation, Outcome, Record, Reply, Stage, Step, Time};
 
 /// The maximum number of operations listed. The others are only counted.
-const SHOWN: usize = 24;
+const MAX_LISTED: usize = 24;
 
 /// Describes operations in order of invocation, one per line. A fault is described in full where it first occurs.
 pub fn operations<'a>(
-    record: impl Into<Scene<'a>>,
+    record: impl Into<NamedRecord<'a>>,
     operations: impl IntoIterator<Item = &'a Operation>,
 ) -> Vec<String> {
     sorted_lines(record.into(), operations.into_iter().collect())
 }
 
-fn sorted_lines(Scene { record, names }: Scene<'_>, mut all: Vec<&Operation>) -> Vec<String> {
+fn sorted_lines(
+    NamedRecord { record, names }: NamedRecord<'_>,
+    mut all: Vec<&Operation>,
+) -> Vec<String> {
     all.sort_by_key(|o| (o.invoked, o.id));
     all.dedup_by_key(|o| o.id);
-    let hidden = all.len().saturating_sub(SHOWN);
-    let fine = is_brief(&all[..all.len() - hidden]);
-    let mut met = None;
+    let hidden = all.len().saturating_sub(MAX_LISTED);
+    let use_fine_unit = is_within_millisecond(&all[..all.len() - hidden]);
+    let mut last_fault = None;
     let mut lines = vec![];
-    for o in all.iter().take(SHOWN) {
+    for o in all.iter().take(MAX_LISTED) {
         let fault = during(record, o);
-        let known = fault.is_some() && fault.map(|f| f.id) == met;
-        lines.push(line(o, fault, known, fine, names));
-        met = fault.map(|f| f.id).or(met);
+        let is_fault_known = fault.is_some() && fault.map(|f| f.id) == last_fault;
+        lines.push(line(o, fault, is_fault_known, use_fine_unit, names));
+        last_fault = fault.map(|f| f.id).or(last_fault);
     }
     if hidden > 0 {
         lines.push(format!("... and {hidden} more"));
@@ -38,14 +41,14 @@ fn sorted_lines(Scene { record, names }: Scene<'_>, mut all: Vec<&Operation>) ->
 }
 
 /// Describes one operation: `12.345 s .. 12.350 s  process 3 via n2  write k5 = 42: ok  (during fault 1: kill n1)`.
-pub fn operation<'a>(record: impl Into<Scene<'a>>, o: &Operation) -> String {
-    let Scene { record, names } = record.into();
-    line(o, during(record, o), false, is_brief(&[o]), names)
+pub fn operation<'a>(record: impl Into<NamedRecord<'a>>, o: &Operation) -> String {
+    let NamedRecord { record, names } = record.into();
+    line(o, during(record, o), false, is_within_millisecond(&[o]), names)
 }
 
 /// Whether all times lie within a millisecond, as for in-memory systems or logical timestamps. They then need a finer
 /// unit.
-fn is_brief(operations: &[&Operation]) -> bool {
+fn is_within_millisecond(operations: &[&Operation]) -> bool {
     let ends = operations.iter().flat_map(|o| [Some(o.invoked), o.returned]).flatten();
     let (first, last) = (ends.clone().min(), ends.max());
     first.zip(last).is_some_and(|(first, last)| last.since(first) < Duration::from_millis(1))
@@ -54,11 +57,12 @@ fn is_brief(operations: &[&Operation]) -> bool {
 fn line(
     o: &Operation,
     fault: Option<&FaultSpan>,
-    known: bool,
-    fine: bool,
+    is_fault_known: bool,
+    use_fine_unit: bool,
     names: &Names,
 ) -> String {
-    let at = |time: Time| if fine { explanation::instant(time.0) } else { time.to_string() };
+    let at =
+        |time: Time| if use_fine_unit { explanation::instant(time.0) } else { time.to_string() };
     let returned = o.returned.map_or("never".into(), at);
     let mut text = format!("{} .. {returned}  process {}", at(o.invoked), o.process);
     match (o.stage, &o.node) {
@@ -69,7 +73,7 @@ fn line(
     text += if o.stage == Stage::Final { " (final read)" } else { "" };
     text += &format!("  {}: {}", call(&o.call, names), outcome(&o.outcome, names));
     match fault {
-        Some(fault) if known => text += &format!("  (fault {})", fault.number()),
+        Some(fault) if is_fault_known => text += &format!("  (fault {})", fault.number()),
         Some(fault) => text += &format!("  (during {})", self::fault(fault)),
         None => {}
     }
@@ -89,9 +93,9 @@ pub fn during<'a>(record: &'a Record, o: &Operation) -> Option<&'a FaultSpan> {
 /// Returns the first fault that was active between two times, both included.
 pub fn overlapping(record: &Record, from: Time, to: Time) -> Option<&FaultSpan> {
     record.faults.iter().find(|f| {
-        let began = f.injected.as_ref().map(|c| c.issued);
-        let ended = f.healed.as_ref().map_or(Time(u64::MAX), |c| c.effective);
-        began.is_some_and(|began| began <= to && ended >= from)
+        let start = f.injected.as_ref().map(|c| c.issued);
+        let end = f.healed.as_ref().map_or(Time(u64::MAX), |c| c.effective);
+        start.is_some_and(|start| start <= to && end >= from)
     })
 }
 
@@ -100,9 +104,9 @@ pub fn place(record: &Record, at: Time) -> String {
     if let Some(f) = overlapping(record, at, at) {
         return format!("during {}", fault(f));
     }
-    let begun = |f: &&FaultSpan| f.injected.as_ref().is_some_and(|c| c.issued > at);
+    let is_later = |f: &&FaultSpan| f.injected.as_ref().is_some_and(|c| c.issued > at);
     let next =
-        record.faults.iter().filter(begun).min_by_key(|f| f.injected.as_ref().map(|c| c.issued));
+        record.faults.iter().filter(is_later).min_by_key(|f| f.injected.as_ref().map(|c| c.issued));
     match next.and_then(|f| f.injected.as_ref().map(|c| (f, c.issued.since(at)))) {
         Some((f, before)) => format!("{} before {}", millis(before.as_secs_f64() * 1e3), fault(f)),
         None if record.faults.is_empty() => "no fault".into(),
@@ -112,21 +116,21 @@ pub fn place(record: &Record, at: Time) -> String {
 
 /// Explains operations that have no valid order. `calls[i]` is the call of `operations[i]`. Returns `None` if there
 /// are too many to draw.
-pub fn drawn<'a, O: Object>(
-    record: impl Into<Scene<'a>>,
+pub fn explain<'a, O: Object>(
+    record: impl Into<NamedRecord<'a>>,
     object: &O,
     calls: &[O::Call],
     operations: &[&Operation],
 ) -> Option<Explanation> {
-    let Scene { record, names } = record.into();
-    let shown = |o: &&Operation| timeline::Operation {
+    let NamedRecord { record, names } = record.into();
+    let to_timeline = |o: &&Operation| timeline::Operation {
         process: o.process.into(),
         label: label(o, names),
         invoked: o.invoked.0,
         returned: o.returned.filter(|_| o.outcome.is_ok()).map(|t| t.0),
         line: None,
     };
-    let all = operations.iter().map(shown).collect();
+    let all = operations.iter().map(to_timeline).collect();
     explanation::drawn(object, calls, all, faults(record))
 }
 
@@ -184,13 +188,13 @@ pub fn count(n: usize, noun: &str) -> String {
 }
 
 /// The maximum number of violations in a summary.
-const SAID: usize = 3;
+const MAX_JOINED: usize = 3;
 
 /// Joins the first few sentences with semicolons, and counts the others.
 pub fn joined(sentences: impl ExactSizeIterator<Item = String>) -> String {
-    let hidden = sentences.len().saturating_sub(SAID);
+    let hidden = sentences.len().saturating_sub(MAX_JOINED);
     let more = (hidden > 0).then(|| format!("and {hidden} more"));
-    sentences.take(SAID).chain(more).collect::<Vec<_>>().join("; ")
+    sentences.take(MAX_JOINED).chain(more).collect::<Vec<_>>().join("; ")
 }
 
 /// Describes a call: `write k5 = 42`.
@@ -231,20 +235,20 @@ pub fn call(call: &Call, names: &Names) -> String {
 fn outcome(outcome: &Outcome, names: &Names) -> String {
     match outcome {
         Outcome::Ok(reply) => self::reply(reply, names),
-        Outcome::Fail(why) => format!("failed ({why})"),
-        Outcome::Unknown(why) => format!("outcome unknown ({why})"),
+        Outcome::Fail(reason) => format!("failed ({reason})"),
+        Outcome::Unknown(reason) => format!("outcome unknown ({reason})"),
     }
 }
 
 /// Says that the write of a value that was read had been reported as failed. Returns `None` if it had not.
 pub fn reported_as_failed(write: &Operation, names: &Names) -> Option<String> {
-    let Outcome::Fail(why) = &write.outcome else { return None };
+    let Outcome::Fail(reason) = &write.outcome else { return None };
     let (call, process) = (call(&write.call, names), write.process);
-    Some(format!("although `{call}` of process {process} was reported as failed ({why})"))
+    Some(format!("although `{call}` of process {process} was reported as failed ({reason})"))
 }
 
 /// Describes a write that was reported as failed.
-pub fn failed_write<'a>(record: impl Into<Scene<'a>>, write: &Operation) -> String {
+pub fn failed_write<'a>(record: impl Into<NamedRecord<'a>>, write: &Operation) -> String {
     format!("reported as failed: {}", operation(record, write))
 }
 
@@ -273,19 +277,19 @@ pub fn reply(reply: &Reply, names: &Names) -> String {
     }
 }
 
-fn tail<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+fn tail<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
     let skipped = items.len().saturating_sub(12);
-    let shown: Vec<_> = items[skipped..].iter().map(show).collect();
+    let last_items: Vec<_> = items[skipped..].iter().map(format_item).collect();
     match skipped {
-        0 => format!("[{}]", shown.join(" ")),
-        n => format!("[{n} more ... {}]", shown.join(" ")),
+        0 => format!("[{}]", last_items.join(" ")),
+        n => format!("[{n} more ... {}]", last_items.join(" ")),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::invented::{add, done, kill, ms, record};
+    use crate::check::fixtures::{add, done, kill, ms, record};
 
     #[test]
     fn times_within_a_millisecond_use_a_finer_unit() {

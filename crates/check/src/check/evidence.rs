@@ -3,38 +3,38 @@
 
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 
-use super::view::{counted, settled};
+use super::operations::{client_operations, latest_effect};
 use super::{Check, Code, Finding, Names, Spec, Verdict};
 use crate::history::{Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Step, Time};
 
 /// The reads that must have succeeded, in addition to a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reads {
+enum RequiredReads {
     /// The check has its own rule.
-    OwnRule,
+    CheckSpecific,
     /// One after the first acknowledged write and the last injection.
     AfterFaults,
     /// One of each object after its last acknowledged write.
-    OfEachObject,
+    EachObject,
 }
 
 /// A check that is inconclusive instead of passing a drill without evidence.
 struct WithEvidence {
     check: Box<dyn Check>,
-    reads: Reads,
+    reads: RequiredReads,
 }
 
 /// Adds the requirement of evidence, if this check judges data.
 pub fn require(spec: &Spec, check: Box<dyn Check>) -> Box<dyn Check> {
     let reads = match spec {
-        Spec::Counter | Spec::Set | Spec::Log => Reads::OfEachObject,
-        Spec::Linearizable | Spec::Sessions(_) | Spec::QueueOf(_) => Reads::AfterFaults,
-        Spec::Bank | Spec::ListAppend | Spec::LostWrites(_) => Reads::AfterFaults,
-        Spec::Convergence => Reads::OwnRule,
+        Spec::Counter | Spec::Set | Spec::Log => RequiredReads::EachObject,
+        Spec::Linearizable | Spec::Sessions(_) | Spec::QueueOf(_) => RequiredReads::AfterFaults,
+        Spec::Bank | Spec::ListAppend | Spec::LostWrites(_) => RequiredReads::AfterFaults,
+        Spec::Convergence => RequiredReads::CheckSpecific,
         _ => return check,
     };
     Box::new(WithEvidence { check, reads })
@@ -55,7 +55,7 @@ impl Check for WithEvidence {
         if finding.verdict != Verdict::Pass || record.load.is_none() {
             return finding;
         }
-        match self.missing(record) {
+        match self.missing_evidence(record) {
             Some(missing) => Finding { figures: finding.figures, ..missing },
             None => finding,
         }
@@ -63,33 +63,33 @@ impl Check for WithEvidence {
 }
 
 impl WithEvidence {
-    fn missing(&self, record: &Record) -> Option<Finding> {
-        let writes = || counted(record).filter(|o| has_written(o));
-        let reads = || counted(record).filter(|o| has_read(o));
-        let Some(first) = writes().map(settled).min() else {
-            return Some(Finding::new(Code::NoSuccess, words::NO_WRITE));
+    fn missing_evidence(&self, record: &Record) -> Option<Finding> {
+        let writes = || client_operations(record).filter(|o| has_written(o));
+        let reads = || client_operations(record).filter(|o| has_read(o));
+        let Some(first) = writes().map(latest_effect).min() else {
+            return Some(Finding::new(Code::NoSuccess, text::NO_WRITE));
         };
-        if self.reads == Reads::OwnRule {
+        if self.reads == RequiredReads::CheckSpecific {
             return None;
         }
         let last_read = reads().map(|o| o.invoked).max().unwrap_or_default();
         if last_read < first {
-            return Some(Finding::new(Code::NotReadAtEnd, words::NO_READ));
+            return Some(Finding::new(Code::NotReadAtEnd, text::NO_READ));
         }
         let is_later = |fault: &&FaultSpan| {
             fault.injected.as_ref().is_some_and(|change| change.issued > last_read)
         };
         if let Some(fault) = record.faults.iter().find(is_later) {
-            let finding = Finding::new(Code::NotReadAtEnd, words::no_read_after(fault));
+            let finding = Finding::new(Code::NotReadAtEnd, text::no_read_after(fault));
             return Some(finding.during(Some(fault)));
         }
-        if self.reads != Reads::OfEachObject {
+        if self.reads != RequiredReads::EachObject {
             return None;
         }
-        let written = latest(writes().filter_map(|o| Some((object(&o.call)?, settled(o)))));
+        let written = latest(writes().filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
         let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));
         let (key, _) = written.iter().find(|(key, at)| read.get(key) < Some(at))?;
-        Some(Finding::new(Code::NotReadAtEnd, words::unread(*key)).about(format!("k{key}")))
+        Some(Finding::new(Code::NotReadAtEnd, text::unread(*key)).about(format!("k{key}")))
     }
 }
 

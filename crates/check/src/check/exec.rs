@@ -5,7 +5,7 @@
 //! the end of its standard error. The program runs in its own process group, which is killed at the timeout and
 //! reaped, so that no process is left.
 
-mod words;
+mod text;
 
 use std::io::{Read, Write};
 use std::os::unix::process::CommandExt;
@@ -25,7 +25,7 @@ use crate::quantity::Span;
 pub struct Exec(pub spec::Exec);
 
 /// The maximum length of an answer, in bytes.
-const LONGEST: u64 = 1 << 20;
+const MAX_ANSWER_BYTES: u64 = 1 << 20;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -57,24 +57,24 @@ impl Check for Exec {
                     ..Finding::new(code, answer.summary)
                 }
             }
-            Err(failed) => {
+            Err(failure) => {
                 let program = self.0.command.first().map_or("", String::as_str);
-                Finding::new(Code::CheckProgramFailed, words::failed(program, &failed.why))
-                    .with_evidence(words::errors(&failed.stderr))
+                Finding::new(Code::CheckProgramFailed, text::failed(program, &failure.cause))
+                    .with_evidence(text::stderr_tail(&failure.stderr))
             }
         }
     }
 }
 
 /// A program that gave no verdict.
-struct Failed {
-    why: Why,
+struct ProgramFailure {
+    cause: FailureCause,
     /// What it wrote to its standard error.
     stderr: String,
 }
 
 /// Why a program gave no verdict.
-enum Why {
+enum FailureCause {
     /// The check has no command.
     NoCommand,
     /// It cannot be started.
@@ -90,10 +90,10 @@ enum Why {
 }
 
 impl Exec {
-    fn run(&self, record: &Record) -> Result<Answer, Failed> {
-        let unheard = |why| Failed { why, stderr: String::new() };
+    fn run(&self, record: &Record) -> Result<Answer, ProgramFailure> {
+        let without_stderr = |cause| ProgramFailure { cause, stderr: String::new() };
         let Some((program, arguments)) = self.0.command.split_first() else {
-            return Err(unheard(Why::NoCommand));
+            return Err(without_stderr(FailureCause::NoCommand));
         };
         let mut child = Command::new(program)
             .args(arguments)
@@ -102,7 +102,7 @@ impl Exec {
             .stderr(Stdio::piped())
             .process_group(0)
             .spawn()
-            .map_err(|e| unheard(Why::NotStarted(e)))?;
+            .map_err(|e| without_stderr(FailureCause::NotStarted(e)))?;
         let stdout = child.stdout.take().map(collect);
         let stderr = child.stderr.take().map(collect);
         let stdin = child.stdin.take();
@@ -121,12 +121,12 @@ impl Exec {
         };
         let (stdout, stderr) = (output(stdout), output(stderr));
         let answer = match status {
-            Ok(None) => Err(Why::TimedOut(self.0.timeout)),
-            Err(e) => Err(Why::NoStatus(e)),
-            Ok(Some(status)) if !status.success() => Err(Why::Ended(status)),
-            Ok(Some(_)) => serde_json::from_str(stdout.trim()).map_err(Why::Invalid),
+            Ok(None) => Err(FailureCause::TimedOut(self.0.timeout)),
+            Err(e) => Err(FailureCause::NoStatus(e)),
+            Ok(Some(status)) if !status.success() => Err(FailureCause::Ended(status)),
+            Ok(Some(_)) => serde_json::from_str(stdout.trim()).map_err(FailureCause::Invalid),
         };
-        answer.map_err(|why| Failed { why, stderr })
+        answer.map_err(|cause| ProgramFailure { cause, stderr })
     }
 }
 
@@ -134,7 +134,7 @@ fn collect(mut pipe: impl Read + Send + 'static) -> Receiver<String> {
     let (sender, receiver) = channel();
     std::thread::spawn(move || {
         let mut bytes = vec![];
-        let _ = pipe.by_ref().take(LONGEST).read_to_end(&mut bytes);
+        let _ = pipe.by_ref().take(MAX_ANSWER_BYTES).read_to_end(&mut bytes);
         let _ = sender.send(String::from_utf8_lossy(&bytes).into_owned());
         let _ = std::io::copy(&mut pipe, &mut std::io::sink());
     });
@@ -144,7 +144,7 @@ fn collect(mut pipe: impl Read + Send + 'static) -> Receiver<String> {
 /// Waits until the child exits and returns its status, or `None` if the deadline passes first. Kills the process
 /// group before it reaps the child, because the kernel could otherwise reuse the process ID.
 fn wait(child: &mut Child, deadline: Instant) -> std::io::Result<Option<ExitStatus>> {
-    let ended = loop {
+    let has_exited = loop {
         if has_ended(child)? {
             break true;
         }
@@ -156,7 +156,7 @@ fn wait(child: &mut Child, deadline: Instant) -> std::io::Result<Option<ExitStat
     if let Some(group) = pid(child) {
         let _ = kill_process_group(group, Signal::KILL);
     }
-    child.wait().map(|status| ended.then_some(status))
+    child.wait().map(|status| has_exited.then_some(status))
 }
 
 fn pid(child: &Child) -> Option<Pid> {

@@ -7,24 +7,24 @@
 
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 
 use super::budget::Limit;
 use super::linearized::Linearized;
-use super::names::Scene;
+use super::names::NamedRecord;
 use super::objects::models::{ContainerCall, Found, Queue, judge_queue};
 use super::objects::monitor::queue::{self, QueueOperation, QueueVerdict, QueueViolation};
 use super::objects::{Answer, Op, STEPS, evidence, proof};
-use super::view::{counted, settled};
+use super::operations::{client_operations, latest_effect};
 use super::{Budget, Check, Code, Finding, Names, describe};
 use crate::history::{Call, Key, Operation, Outcome, Record, Reply};
 
 /// Checks each queue for linearizability.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Fifo {
-    /// The limits of the search, and whether the verdict must be proven (see [`Budget::proving`]).
+    /// The limits of the search, and whether the verdict must be proven (see [`Budget::with_proofs`]).
     pub budget: Budget,
 }
 
@@ -38,60 +38,63 @@ impl Check for Fifo {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let scene = Scene { record, names };
+        let named = NamedRecord { record, names };
         let mut queues: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
-        for o in counted(record).filter(|o| !matches!(o.outcome, Outcome::Fail(_))) {
+        for o in client_operations(record).filter(|o| !matches!(o.outcome, Outcome::Fail(_))) {
             if let Call::Enqueue { key, .. } | Call::Dequeue { key } = o.call {
                 queues.entry(key).or_default().push(o);
             }
         }
         let operations: usize = queues.values().map(Vec::len).sum();
         if operations == 0 {
-            return Finding::new(Code::NoOperations, words::NOT_USED);
+            return Finding::new(Code::NoOperations, text::NOT_USED);
         }
-        let (mut broken, mut undecided, mut unproven) = (None, None, None);
+        let (mut violated, mut undecided, mut unproven) = (None, None, None);
         for (key, queue) in &queues {
-            match self.one(queue) {
-                One::Linearizable => {}
-                One::Unproven(why) => drop(unproven.get_or_insert((key, why))),
-                One::Broken(why, culprits) => drop(broken.get_or_insert((key, why, culprits))),
-                One::Undecided(why) => drop(undecided.get_or_insert((key, why))),
+            match self.check_queue(queue) {
+                QueueResult::Linearizable => {}
+                QueueResult::Unproven(reason) => _ = unproven.get_or_insert((key, reason)),
+                QueueResult::Broken(reason, culprits) => {
+                    _ = violated.get_or_insert((key, reason, culprits))
+                }
+                QueueResult::Undecided(reason) => _ = undecided.get_or_insert((key, reason)),
             }
         }
-        let finding = match (broken, undecided) {
-            (Some((key, why, mut culprits)), _) => {
+        let finding = match (violated, undecided) {
+            (Some((key, reason, mut culprits)), _) => {
                 culprits.sort_by_key(|o| (o.invoked, o.id));
                 let (n, ops) = (culprits.len(), ops(&culprits));
                 let calls: Vec<ContainerCall> = ops.iter().map(|op| op.call).collect();
-                let drawn = describe::drawn(scene, &Queue, &calls, &culprits);
-                let tried = self.budget.proves().then(|| proof::refute(&Queue, &ops)).transpose();
-                let code = match tried {
-                    Ok(_) => words::code(why.as_ref()),
+                let explanation = describe::explain(named, &Queue, &calls, &culprits);
+                let refutation =
+                    self.budget.proves().then(|| proof::refute(&Queue, &ops)).transpose();
+                let code = match refutation {
+                    Ok(_) => text::code(reason.as_ref()),
                     Err(_) => Code::Unproven,
                 };
-                let denied = denied(record, *key, why.as_ref());
-                let code = denied.map_or(code, |_| Code::AbortedRead);
-                let defect = tried.as_ref().err().copied();
-                Finding::new(code, words::broken(*key, why.as_ref(), denied, defect, names))
+                let failed_write = failed_enqueue(record, *key, reason.as_ref());
+                let code = failed_write.map_or(code, |_| Code::AbortedRead);
+                let defect = refutation.as_ref().err().copied();
+                Finding::new(code, text::broken(*key, reason.as_ref(), failed_write, defect, names))
                     .about(format!("k{key}"))
-                    .with_evidence([words::unexplained(n, operations)])
-                    .with_operations(scene, culprits)
-                    .with_evidence(denied.map(|write| describe::failed_write(scene, write)))
-                    .with_evidence(tried.ok().flatten().map(String::from))
-                    .with_explanations(drawn)
+                    .with_evidence([text::unexplained(n, operations)])
+                    .with_operations(named, culprits)
+                    .with_evidence(failed_write.map(|write| describe::failed_write(named, write)))
+                    .with_evidence(refutation.ok().flatten().map(String::from))
+                    .with_explanations(explanation)
             }
             (None, Some((key, reached))) => {
-                Finding::new(Code::LimitReached, words::undecided(*key, &reached))
+                Finding::new(Code::LimitReached, text::undecided(*key, &reached))
                     .about(format!("k{key}"))
             }
             (None, None) if !queues.values().flatten().any(|o| is_observed(o)) => {
-                Finding::new(Code::NoReads, words::NO_READ)
+                Finding::new(Code::NoReads, text::NO_READ)
             }
             (None, None) => Linearized {
                 operations,
                 objects: queues.len(),
                 kind: "queue",
-                unproven: unproven.map(|(key, why)| (Some(format!("k{key}")), why)),
+                unproven: unproven.map(|(key, reason)| (Some(format!("k{key}")), reason)),
                 is_proven: self.budget.proves(),
             }
             .finding(),
@@ -101,10 +104,14 @@ impl Check for Fifo {
 }
 
 /// Returns the enqueue of an element that was dequeued, if it was reported as failed.
-fn denied<'a>(record: &'a Record, key: Key, why: Option<&QueueViolation>) -> Option<&'a Operation> {
-    let Some(QueueViolation::Invented(element)) = why else { return None };
+fn failed_enqueue<'a>(
+    record: &'a Record,
+    key: Key,
+    reason: Option<&QueueViolation>,
+) -> Option<&'a Operation> {
+    let Some(QueueViolation::Invented(element)) = reason else { return None };
     let call = Call::Enqueue { key, element: *element };
-    counted(record).find(|o| o.call == call && matches!(o.outcome, Outcome::Fail(_)))
+    client_operations(record).find(|o| o.call == call && matches!(o.outcome, Outcome::Fail(_)))
 }
 
 fn is_observed(o: &Operation) -> bool {
@@ -112,7 +119,7 @@ fn is_observed(o: &Operation) -> bool {
 }
 
 /// The result for one queue.
-enum One<'a> {
+enum QueueResult<'a> {
     Linearizable,
     Unproven(&'static str),
     /// The reason, if it is a simple one, and a set of operations that is sufficient evidence.
@@ -122,46 +129,46 @@ enum One<'a> {
 }
 
 impl Fifo {
-    fn one<'a>(&self, all: &[&'a Operation]) -> One<'a> {
-        let (judged, budget) = (queue::judge(all), self.budget.usually(STEPS));
-        match judged {
+    fn check_queue<'a>(&self, all: &[&'a Operation]) -> QueueResult<'a> {
+        let (result, budget) = (queue::judge(all), self.budget.with_default_steps(STEPS));
+        match result {
             QueueVerdict::Linearizable(_) if budget.proves() => {
                 let ops = ops(all);
                 match proof::confirm(&Queue, &ops, queue::order(&ops)) {
-                    Ok(()) => One::Linearizable,
-                    Err(why) => One::Unproven(why),
+                    Ok(()) => QueueResult::Linearizable,
+                    Err(reason) => QueueResult::Unproven(reason),
                 }
             }
-            QueueVerdict::Linearizable(_) => One::Linearizable,
-            QueueVerdict::Broken(why, culprits) => One::Broken(Some(why), culprits),
-            QueueVerdict::Unexplained | QueueVerdict::Undecided => searched(all, budget),
+            QueueVerdict::Linearizable(_) => QueueResult::Linearizable,
+            QueueVerdict::Broken(reason, culprits) => QueueResult::Broken(Some(reason), culprits),
+            QueueVerdict::Unexplained | QueueVerdict::Undecided => search_queue(all, budget),
         }
     }
 }
 
-/// Searches for a linearization. QueueOperation where the monitor cannot decide.
-fn searched<'a>(queue: &[&'a Operation], budget: Budget) -> One<'a> {
+/// Searches for a linearization. Used where the monitor cannot decide.
+fn search_queue<'a>(queue: &[&'a Operation], budget: Budget) -> QueueResult<'a> {
     let (ops, mut left) = (ops(queue), budget);
     match judge_queue(&ops, &mut left) {
-        Answer::Yes => One::Linearizable,
-        Answer::Unproven(why) => One::Unproven(why),
+        Answer::Yes => QueueResult::Linearizable,
+        Answer::Unproven(reason) => QueueResult::Unproven(reason),
         Answer::No(at) => {
             let found = evidence::find(&Queue, &ops, at, judge_queue, budget.up_to(STEPS / 10));
             let culprits = found.culprits.iter().map(|(place, _)| queue[*place]).collect();
-            One::Broken(None, culprits)
+            QueueResult::Broken(None, culprits)
         }
-        Answer::GaveUp(_) => One::Undecided(budget.reached(&left)),
+        Answer::GaveUp(_) => QueueResult::Undecided(budget.exceeded_limit(&left)),
     }
 }
 
 /// Converts operations to calls of the queue model.
 fn ops(operations: &[&Operation]) -> Vec<Op<ContainerCall>> {
-    let one = |o: &&Operation| Op {
+    let convert = |o: &&Operation| Op {
         call: QueueOperation::call(*o),
         invoked: o.invoked.0,
         returned: o.returned.filter(|_| o.outcome.is_ok()).map(|t| t.0),
     };
-    operations.iter().map(one).collect()
+    operations.iter().map(convert).collect()
 }
 
 impl QueueOperation for Operation {
@@ -179,6 +186,6 @@ impl QueueOperation for Operation {
         self.invoked.0
     }
     fn returned(&self) -> u64 {
-        settled(self).0
+        latest_effect(self).0
     }
 }

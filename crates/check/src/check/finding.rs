@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::explanation::Explanation;
-use super::names::Scene;
+use super::names::NamedRecord;
 use super::{Code, Verdict, describe};
 use crate::history::{FaultSpan, Operation};
 
@@ -82,15 +82,18 @@ impl Finding {
     #[must_use]
     pub(super) fn with_operations<'a>(
         mut self,
-        record: impl Into<Scene<'a>>,
+        record: impl Into<NamedRecord<'a>>,
         operations: impl IntoIterator<Item = &'a Operation>,
     ) -> Finding {
         let operations: Vec<_> = operations.into_iter().collect();
-        self.concern(operations.iter().copied());
+        self.add_operations(operations.iter().copied());
         self.with_evidence(describe::operations(record, operations))
     }
     /// Appends operations without a description. Each operation is listed once.
-    pub(super) fn concern<'a>(&mut self, operations: impl IntoIterator<Item = &'a Operation>) {
+    pub(super) fn add_operations<'a>(
+        &mut self,
+        operations: impl IntoIterator<Item = &'a Operation>,
+    ) {
         self.operations.extend(operations.into_iter().map(|o| o.id));
         self.operations.sort_unstable();
         self.operations.dedup();
@@ -107,13 +110,13 @@ impl Finding {
         self.explanations.extend(all);
         self
     }
-    /// Applies `words` to every text of the finding.
+    /// Applies `rewrite` to every text of the finding.
     #[deprecated(note = "pass the names to `Check::check_named`")]
     #[must_use]
-    pub fn said(mut self, words: impl Fn(&str) -> String) -> Finding {
-        let own = self.evidence.iter_mut().chain([&mut self.summary]);
+    pub fn said(mut self, rewrite: impl Fn(&str) -> String) -> Finding {
+        let texts = self.evidence.iter_mut().chain([&mut self.summary]);
         let drawn = self.explanations.iter_mut().flat_map(Explanation::texts);
-        own.chain(drawn).for_each(|text| *text = words(text));
+        texts.chain(drawn).for_each(|text| *text = rewrite(text));
         self
     }
     /// Adds a figure.

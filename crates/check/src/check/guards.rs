@@ -1,6 +1,6 @@
 //! Reports for how long the guards of probes had no result, and so protected nothing.
 
-mod words;
+mod text;
 
 use std::time::Duration;
 
@@ -16,6 +16,6 @@ pub fn coverage(record: &Record) -> Option<Finding> {
         .filter_map(|sample| Some((Detail::Unguarded.probe(&sample.probe)?, sample.duration()?)));
     let guards: Vec<(&str, Duration)> = guards.collect();
     let longest = guards.iter().map(|(_, unguarded)| *unguarded).max()?;
-    let finding = Finding::pass(words::coverage(&guards));
+    let finding = Finding::pass(text::coverage(&guards));
     Some(finding.with_figure("unguarded_ms", longest.as_secs_f64() * 1e3))
 }

@@ -1,7 +1,7 @@
 //! Whether the injection and the heal of each fault were proven. A fault that was not injected says nothing about the
 //! system, so its case is inconclusive, never a pass.
 
-mod words;
+mod text;
 
 use super::{Case, CaseKind, Code, Finding};
 use crate::history::{Change, FaultSpan};
@@ -22,17 +22,17 @@ fn case(fault: &FaultSpan, name: String, kind: CaseKind, change: &Option<Change>
         Some(change) if change.evidence.is_empty() => Code::FaultNotMeasured,
         Some(_) => Code::Ok,
     };
-    let mut finding = Finding::new(code, words::summary(fault, kind, change.as_ref()));
+    let mut finding = Finding::new(code, text::summary(fault, kind, change.as_ref()));
     if let Some(change) = change {
         finding = finding
             .with_evidence(change.evidence.iter().map(|e| format!("{}: {}", e.node, e.measured)))
-            .with_figure(format!("{}_in_ms", words::verb(kind)), took_ms(change));
+            .with_figure(format!("{}_in_ms", text::verb(kind)), duration_ms(change));
     }
     let finding = finding.during(Some(fault));
     let seconds = change.as_ref().map_or(0.0, |c| c.measured.since(c.issued).as_secs_f64());
     Case { name, kind, line: Some(fault.line).filter(|line| *line > 0), finding, seconds }
 }
 
-fn took_ms(change: &Change) -> f64 {
+fn duration_ms(change: &Change) -> f64 {
     change.effective.since(change.issued).as_secs_f64() * 1e3
 }

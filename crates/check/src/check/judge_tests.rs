@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use super::invented::{add, done, kill, ms, record, unknown, value, whole};
+use super::fixtures::{add, done, kill, ms, record, unknown, value, whole};
 use super::spec::{self, Availability, LostWrites, Recovery, When};
 use super::{CaseKind, Code, Judgement, Spec, Verdict, judge};
 use crate::history::{Call, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time};
 use crate::quantity::{Ratio, Span};
 
-pub(super) fn drilled() -> Record {
+pub(super) fn passing_record() -> Record {
     let mut record = record("register");
     whole(&mut record, 10_000.0);
     for i in 0..1000 {
@@ -35,7 +35,7 @@ fn verdict_of(judgement: &Judgement, name: &str) -> Verdict {
 
 #[test]
 fn good_drill_passes_with_stable_case_names() {
-    let judgement = judge(&drilled(), &checks());
+    let judgement = judge(&passing_record(), &checks());
     let names: Vec<_> = judgement.cases.iter().map(|c| c.name.as_str()).collect();
     let drill = ["steady state", "drill ran to its end", "nodes", "enough work"];
     let rest = [
@@ -53,7 +53,7 @@ fn good_drill_passes_with_stable_case_names() {
 
 #[test]
 fn bad_service_without_an_injected_fault_is_inconclusive() {
-    let mut record = drilled();
+    let mut record = passing_record();
     record.operations.iter_mut().skip(300).for_each(|o| o.outcome = Outcome::Fail("no".into()));
     let spec = Availability { at_least: Ratio::new(0.9), when: When::All };
     let checks = [(Spec::Availability(spec), None)];
@@ -66,7 +66,7 @@ fn bad_service_without_an_injected_fault_is_inconclusive() {
 
 #[test]
 fn overloaded_runner_is_reported() {
-    let mut record = drilled();
+    let mut record = passing_record();
     for (i, o) in record.operations.iter_mut().enumerate() {
         o.process = i as u32 % 10;
         if i % 2 == 0 {
@@ -78,7 +78,7 @@ fn overloaded_runner_is_reported() {
 
 #[test]
 fn overloaded_demo_store_is_reported() {
-    let mut record = drilled();
+    let mut record = passing_record();
     record.faults.clear();
     assert_overloaded(&mut record);
 }
@@ -86,7 +86,7 @@ fn overloaded_demo_store_is_reported() {
 /// Drops the operations from 6 s to `until` (in ms), and returns the codes of `availability`, `recovery` and `enough
 /// work`. `saturated`: the end of the runner's saturation, which starts at the same time.
 fn codes_with_drops(until: f64, saturated: f64) -> [Code; 3] {
-    let mut record = drilled();
+    let mut record = passing_record();
     let is_dropped = |at: &Time| (ms(6000.0)..ms(until)).contains(at);
     record.dropped = record.operations.iter().map(|o| o.invoked).filter(is_dropped).collect();
     record.operations.retain(|o| !is_dropped(&o.invoked));
@@ -111,7 +111,7 @@ fn only_drops_of_a_saturated_runner_are_excused() {
 
 #[test]
 fn latency_excludes_the_warm_up() {
-    let mut record = drilled();
+    let mut record = passing_record();
     record.operations[0].returned = Some(ms(900.0));
     let spec: Spec = serde_json::from_str(r#"{"latency": {"max": "100ms"}}"#).unwrap();
     assert_eq!(spec.build().check(&record).code, Code::LatencyTooHigh);
@@ -135,13 +135,13 @@ fn assert_overloaded(record: &mut Record) {
 
 #[test]
 fn judgement_without_checks_is_inconclusive() {
-    assert_eq!(judge(&drilled(), &[]).verdict, Verdict::Inconclusive);
+    assert_eq!(judge(&passing_record(), &[]).verdict, Verdict::Inconclusive);
 }
 
 #[test]
 fn unproven_drill_is_inconclusive() {
-    type Spoil = (&'static str, fn(&mut Record));
-    let spoil: [Spoil; 8] = [
+    type Mutation = (&'static str, fn(&mut Record));
+    let mutate: [Mutation; 8] = [
         ("fault 1 kill: injected", |r| r.faults[0].injected = None),
         ("fault 1 kill: healed", |r| r.faults[0].healed = None),
         ("fault 1 kill: injected", |r| {
@@ -153,9 +153,9 @@ fn unproven_drill_is_inconclusive() {
         ("drill ran to its end", |r| r.end.as_mut().unwrap().aborted = Some("SIGTERM".into())),
         ("drill ran to its end", |r| r.end.as_mut().unwrap().left_behind.push("n1".into())),
     ];
-    for (name, spoil) in spoil {
-        let mut record = drilled();
-        spoil(&mut record);
+    for (name, mutate) in mutate {
+        let mut record = passing_record();
+        mutate(&mut record);
         let judgement = judge(&record, &checks());
         assert_eq!(verdict_of(&judgement, name), Verdict::Inconclusive, "{name}");
         assert!(judgement.verdict >= Verdict::Inconclusive);
@@ -164,13 +164,13 @@ fn unproven_drill_is_inconclusive() {
 
 #[test]
 fn unexpected_node_death_is_reported_with_time_cause_and_fault() {
-    let mut record = drilled();
+    let mut record = passing_record();
     let kind = NodeEventKind::Died("signal 6".into());
     record.nodes.push(NodeEvent { at: ms(4000.0), node: "n2".into(), kind });
     let judgement = judge(&record, &checks());
     assert_eq!(verdict_of(&judgement, "nodes"), Verdict::Inconclusive);
-    let words = &judgement.cases[2].finding.summary;
-    assert_eq!(words, "node n2 died at 4.000 s of signal 6, during fault 1: kill n1");
+    let summary = &judgement.cases[2].finding.summary;
+    assert_eq!(summary, "node n2 died at 4.000 s of signal 6, during fault 1: kill n1");
     let allowed = (Spec::NodeDeaths(spec::NodeDeaths { max: 1 }), None);
     assert_eq!(judge(&record, &[allowed]).verdict, Verdict::Pass);
 }
@@ -178,19 +178,19 @@ fn unexpected_node_death_is_reported_with_time_cause_and_fault() {
 #[test]
 fn clients_without_enough_work_are_inconclusive() {
     for keep in [0.0..0.0, 0.0..3000.0, 0.0..5000.0, 3000.0..10_000.0] {
-        let mut record = drilled();
+        let mut record = passing_record();
         record.operations.retain(|o| o.invoked >= ms(keep.start) && o.invoked < ms(keep.end));
         let judgement = judge(&record, &[(Spec::LostWrites(LostWrites { max: 0 }), None)]);
         assert_eq!(verdict_of(&judgement, "enough work"), Verdict::Inconclusive, "{keep:?}");
     }
-    let mut record = drilled();
+    let mut record = passing_record();
     record.operations.iter_mut().for_each(|o| o.outcome = unknown());
     assert_eq!(verdict_of(&judge(&record, &checks()), "enough work"), Verdict::Inconclusive);
 }
 
 #[test]
 fn drill_without_faults_is_reported_as_baseline() {
-    let mut record = drilled();
+    let mut record = passing_record();
     record.faults.clear();
     // The steady state is measured when the first fault is due.
     record.steady = None;
@@ -202,7 +202,7 @@ fn drill_without_faults_is_reported_as_baseline() {
 
 #[test]
 fn fault_checks_do_not_apply_to_a_baseline() {
-    let mut record = drilled();
+    let mut record = passing_record();
     record.faults.clear();
     record.steady = None;
     let judgement = judge(&record, &checks());
@@ -213,7 +213,7 @@ fn fault_checks_do_not_apply_to_a_baseline() {
 
 #[test]
 fn check_for_another_model_is_inconclusive() {
-    let judgement = judge(&drilled(), &[(Spec::Counter, None)]);
+    let judgement = judge(&passing_record(), &[(Spec::Counter, None)]);
     assert_eq!(verdict_of(&judgement, "counter"), Verdict::Inconclusive);
 }
 
@@ -242,7 +242,7 @@ fn empty_record_is_inconclusive_for_every_check() {
 
 fn exec(script: &str, timeout: Span) -> super::Finding {
     let command = vec!["sh".into(), "-c".into(), script.into()];
-    Spec::Exec(spec::Exec { command, timeout, name: None }).build().check(&drilled())
+    Spec::Exec(spec::Exec { command, timeout, name: None }).build().check(&passing_record())
 }
 
 #[test]
@@ -255,7 +255,7 @@ fn failing_check_program_is_inconclusive_and_shows_stderr() {
     assert!(finding.summary.contains("not a verdict"), "{}", finding.summary);
     let nothing = vec!["/nonexistent/check".to_string()];
     let spec = spec::Exec { command: nothing, timeout: Span::secs(20), name: None };
-    let finding = Spec::Exec(spec).build().check(&drilled());
+    let finding = Spec::Exec(spec).build().check(&passing_record());
     assert!(finding.summary.contains("cannot be started"), "{}", finding.summary);
 }
 
@@ -263,12 +263,12 @@ fn failing_check_program_is_inconclusive_and_shows_stderr() {
 fn hanging_check_program_is_killed_with_its_children() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("pid");
-    let began = Instant::now();
+    let started_at = Instant::now();
     let script = format!("sleep 300 & echo $! > {}; wait", file.display());
     let finding = exec(&script, Span::millis(500));
     assert_eq!(finding.verdict, Verdict::Inconclusive);
     assert!(finding.summary.contains("no answer within 500ms, killed"), "{}", finding.summary);
-    assert!(began.elapsed() < Duration::from_secs(60), "it did not wait for the sleep");
+    assert!(started_at.elapsed() < Duration::from_secs(60), "it did not wait for the sleep");
     let pid = std::fs::read_to_string(&file).unwrap();
     // The kernel may take a moment to end the process after the signal.
     let ended = || {

@@ -4,7 +4,7 @@
 //! Operations that did not succeed have no latency. The finding reports their number; the `availability` check judges
 //! them.
 
-mod words;
+mod text;
 
 use hdrhistogram::Histogram;
 
@@ -28,24 +28,24 @@ impl Check for Latency {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let Some(load) = Load::of(record) else {
-            return Finding::new(Code::NoOperations, words::NO_OPERATION);
+        let Some(load) = Load::from_record(record) else {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
         };
         if self.bounds().all(|b| b.2.is_none()) {
-            return Finding::new(Code::NoLimit, words::NO_LIMIT);
+            return Finding::new(Code::NoLimit, text::NO_LIMIT);
         }
-        let timeline = Timeline::of(&load);
+        let timeline = Timeline::from_load(&load);
         let Ok(mut histogram) = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3) else {
-            return Finding::inconclusive(words::NO_HISTOGRAM);
+            return Finding::inconclusive(text::NO_HISTOGRAM);
         };
         let mut left_out = 0;
         let end_of_plan = record.end_of_plan();
         let of_phase = record
             .operations
             .iter()
-            .filter(|o| o.stage == Stage::Load && o.invoked >= load.began)
+            .filter(|o| o.stage == Stage::Load && o.invoked >= load.started_at)
             .filter(|o| end_of_plan.is_none_or(|end| o.intended <= end))
-            .filter(|o| timeline.belongs(o.invoked, self.0.when));
+            .filter(|o| timeline.is_in_phase(o.invoked, self.0.when));
         for o in of_phase {
             match (o.outcome.is_ok(), o.returned) {
                 (true, Some(at)) => {
@@ -60,15 +60,15 @@ impl Check for Latency {
 }
 
 /// A percentile with its limit.
-struct Bounded {
+struct Percentile {
     name: &'static str,
     ms: f64,
-    bound: Span,
+    limit: Span,
 }
 
-impl Bounded {
-    fn is_kept(&self) -> bool {
-        self.ms <= self.bound.0.as_secs_f64() * 1e3
+impl Percentile {
+    fn is_within_limit(&self) -> bool {
+        self.ms <= self.limit.0.as_secs_f64() * 1e3
     }
 }
 
@@ -82,23 +82,23 @@ impl Latency {
 
     fn judge(&self, histogram: &Histogram<u64>, left_out: usize) -> Finding {
         if histogram.is_empty() {
-            return Finding::new(Code::NoSuccess, words::no_success(self.0.when));
+            return Finding::new(Code::NoSuccess, text::no_success(self.0.when));
         }
-        let took = |q: f64| histogram.value_at_quantile(q) as f64 / 1e3;
-        let bounds = self.bounds().filter_map(|(name, quantile, bound)| {
-            Some(Bounded { name, ms: took(quantile), bound: bound? })
+        let millis_at = |q: f64| histogram.value_at_quantile(q) as f64 / 1e3;
+        let bounds = self.bounds().filter_map(|(name, quantile, limit)| {
+            Some(Percentile { name, ms: millis_at(quantile), limit: limit? })
         });
-        let (kept, broken): (Vec<_>, Vec<_>) = bounds.partition(Bounded::is_kept);
-        let (code, shown) = match broken.is_empty() {
-            true => (Code::Ok, kept),
-            false => (Code::LatencyTooHigh, broken),
+        let (met, exceeded): (Vec<_>, Vec<_>) = bounds.partition(Percentile::is_within_limit);
+        let (code, reported) = match exceeded.is_empty() {
+            true => (Code::Ok, met),
+            false => (Code::LatencyTooHigh, exceeded),
         };
-        let mut finding = Finding::new(code, words::summary(&shown, self.0.when));
+        let mut finding = Finding::new(code, text::summary(&reported, self.0.when));
         for (name, quantile, _) in self.bounds() {
-            finding = finding.with_figure(format!("latency_{name}_ms"), took(quantile));
+            finding = finding.with_figure(format!("latency_{name}_ms"), millis_at(quantile));
         }
         finding
-            .with_evidence([words::counted(histogram.len(), left_out)])
+            .with_evidence([text::counted(histogram.len(), left_out)])
             .with_figure("latency_operations", histogram.len() as f64)
             .with_figure("latency_left_out", left_out as f64)
     }

@@ -17,8 +17,8 @@ impl Names {
             let name = self.keys.get(number as usize).filter(|name| *name != "nil")?;
             Some(format!("k{number} is {name}"))
         });
-        let all: Vec<String> = named.collect();
-        (!all.is_empty()).then(|| all.join(", "))
+        let parts: Vec<String> = named.collect();
+        (!parts.is_empty()).then(|| parts.join(", "))
     }
 }
 

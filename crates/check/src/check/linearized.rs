@@ -1,6 +1,6 @@
 //! The finding for objects that are all linearizable.
 
-mod words;
+mod text;
 
 use super::{Code, Finding};
 
@@ -22,7 +22,7 @@ impl Linearized<'_> {
     /// Returns the finding: a pass, unless a requested proof is missing.
     pub fn finding(self) -> Finding {
         let code = if self.unproven.is_some() { Code::Unproven } else { Code::Ok };
-        let finding = Finding::new(code, words::summary(&self));
+        let finding = Finding::new(code, text::summary(&self));
         Finding { object: self.unproven.and_then(|(object, _)| object), ..finding }
     }
 }

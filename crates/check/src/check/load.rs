@@ -5,10 +5,14 @@
 //! start and as unsuccessful. Only [`Stage::Load`] is included. An operation succeeds if its outcome is
 //! [`Outcome::Ok`], however late within the client's timeout: the `latency` check judges slow operations.
 //!
+//! Figures compare with the steady state. So the drill delays the first fault until the steady state holds, and the
+//! load counts only from then. The load ends with the plan: if the drill continues to observe its probes, that time
+//! would dilute an outage.
+//!
 //! [`Outcome::Ok`]: crate::history::Outcome::Ok
 //! [`LoadSpan`]: crate::history::LoadSpan
 
-use super::view::NEVER;
+use super::operations::NEVER;
 use crate::history::{FaultSpan, Operation, Record, Stage, Time};
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
@@ -43,11 +47,11 @@ impl Point<'_> {
         }
     }
     /// Whether it succeeded.
-    pub fn ok(&self) -> bool {
+    pub fn is_ok(&self) -> bool {
         matches!(self, Point::Started(o) if o.outcome.is_ok() && o.returned.is_some())
     }
     /// Whether no worker was free to start it.
-    pub fn dropped(&self) -> bool {
+    pub fn is_dropped(&self) -> bool {
         matches!(self, Point::Dropped(_))
     }
 }
@@ -58,9 +62,9 @@ pub struct Load<'a> {
     /// The record.
     pub record: &'a Record,
     /// The start of the load.
-    pub began: Time,
+    pub started_at: Time,
     /// The end of the load: no operation starts after it.
-    pub ended: Time,
+    pub ended_at: Time,
     /// Sorted by `at`.
     pub points: Vec<Point<'a>>,
     /// The indexes of the successful points, sorted by `returned`.
@@ -76,33 +80,33 @@ pub struct Load<'a> {
 
 impl<'a> Load<'a> {
     /// Returns the load of a record, or `None` if there is none.
-    pub fn of(record: &'a Record) -> Option<Load<'a>> {
+    pub fn from_record(record: &'a Record) -> Option<Load<'a>> {
         Load::until(record, record.end_of_plan())
     }
 
     /// Returns the load up to this time, or all of it.
     pub fn until(record: &'a Record, until: Option<Time>) -> Option<Load<'a>> {
-        let counts = record.load.map_or(Time::ZERO, |load| load.began);
-        let is_load = |o: &&Operation| o.stage == Stage::Load && o.invoked >= counts;
+        let load_start = record.load.map_or(Time::ZERO, |load| load.began);
+        let is_load = |o: &&Operation| o.stage == Stage::Load && o.invoked >= load_start;
         let operations = record.operations.iter().filter(is_load);
-        let dropped = record.dropped.iter().filter(|due| **due >= counts);
+        let dropped = record.dropped.iter().filter(|due| **due >= load_start);
         let dropped = dropped.map(|due| Point::Dropped(*due));
         let mut points: Vec<_> = operations.map(Point::Started).chain(dropped).collect();
         points.retain(|p| until.is_none_or(|until| p.due() <= until));
         points.sort_unstable_by_key(|p| (p.at(), p.returned()));
         let (first, last) = (points.first()?.at(), points.last()?.at());
-        let began = record.load.map_or(first, |l| l.began);
-        let ended = until.or(record.load.and_then(|l| l.ended)).unwrap_or(last);
+        let started_at = record.load.map_or(first, |l| l.began);
+        let ended_at = until.or(record.load.and_then(|l| l.ended)).unwrap_or(last);
         // A history of more than 2^32 operations does not fit into memory anyway.
-        let places = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
-        let mut answers: Vec<u32> = places.filter(|&i| points[i as usize].ok()).collect();
+        let indexes = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
+        let mut answers: Vec<u32> = indexes.filter(|&i| points[i as usize].is_ok()).collect();
         answers.sort_unstable_by_key(|&i| (points[i as usize].returned(), i));
-        let issued = record.faults.iter().filter_map(issued).filter(|&at| at >= began).min();
-        let first_fault = issued.unwrap_or(ended);
+        let issued = record.faults.iter().filter_map(issued).filter(|&at| at >= started_at).min();
+        let first_fault = issued.unwrap_or(ended_at);
         let mut load = Load {
             record,
-            began,
-            ended,
+            started_at,
+            ended_at,
             points,
             answers,
             first_fault,
@@ -115,15 +119,15 @@ impl<'a> Load<'a> {
 
     /// Measures the steady state. Excludes operations that were in flight at the first fault.
     fn measure_steady(&mut self) {
-        let span = self.first_fault.since(self.began).as_secs_f64();
-        let steady = self.between(self.began, self.first_fault);
+        let span = self.first_fault.since(self.started_at).as_secs_f64();
+        let steady = self.between(self.started_at, self.first_fault);
         let settled = steady.iter().filter(|p| p.returned() <= self.first_fault);
         let (n, ok) =
-            settled.fold((0usize, 0usize), |(n, ok), p| (n + 1, ok + usize::from(p.ok())));
-        let came = steady.len() as f64 / span;
+            settled.fold((0usize, 0usize), |(n, ok), p| (n + 1, ok + usize::from(p.is_ok())));
+        let actual_rate = steady.len() as f64 / span;
         if n >= 10 {
             self.steady_ratio = ok as f64 / n as f64;
-            self.rate = self.rate.min(came);
+            self.rate = self.rate.min(actual_rate);
         } else if let Some(measured) = self.record.steady {
             self.steady_ratio = measured.success.fraction();
         }
@@ -144,7 +148,7 @@ impl<'a> Load<'a> {
     /// Returns when the next injection after this time starts, or the end of the load.
     pub fn next_fault(&self, after: Time) -> Time {
         let all = self.record.faults.iter().filter_map(issued);
-        all.filter(|&at| at > after).min().unwrap_or(self.ended).min(self.ended)
+        all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
     }
 }
 

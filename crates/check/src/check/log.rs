@@ -13,11 +13,11 @@
 //! - *Reordered*: placed before an earlier message of the same sender, or before a message that was acknowledged
 //!   before this one was sent.
 
-mod words;
+mod text;
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::view::{NEVER, counted, possible, reply, settled};
+use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, Names, describe};
 use crate::history::{Call, Key, Message, Operation, Record, Reply, Time};
 
@@ -27,17 +27,17 @@ pub struct Log;
 
 /// The appends and reads of one log.
 #[derive(Default)]
-pub struct OneLog<'a> {
+pub struct LogHistory<'a> {
     appends: HashMap<Message, (&'a Operation, Option<u64>)>,
     reads: Vec<(&'a Operation, u64, &'a [Message])>,
 }
 
 /// The maximum number of violations shown with their operations.
-const SHOWN: usize = 8;
+const MAX_VIOLATIONS: usize = 8;
 
 /// A violation of a log.
 #[derive(Clone, Copy)]
-enum Wrong<'a> {
+enum Violation<'a> {
     /// The number of messages that were acknowledged and lost.
     Lost(usize),
     /// The number of messages that a later read missed.
@@ -55,12 +55,12 @@ enum Wrong<'a> {
 }
 
 /// A violation, and the operations that show it.
-type Bad<'a> = (Wrong<'a>, Vec<&'a Operation>);
+type ViolationWithOperations<'a> = (Violation<'a>, Vec<&'a Operation>);
 
 /// Groups the operations by log. Reads are sorted by time of invocation.
-pub fn gather(record: &Record) -> BTreeMap<Key, OneLog<'_>> {
-    let mut logs: BTreeMap<Key, OneLog> = BTreeMap::new();
-    for o in counted(record) {
+pub fn group_by_key(record: &Record) -> BTreeMap<Key, LogHistory<'_>> {
+    let mut logs: BTreeMap<Key, LogHistory> = BTreeMap::new();
+    for o in client_operations(record) {
         match (&o.call, reply(o)) {
             (Call::Append { key, message }, answer) => {
                 let offset = if let Some(Reply::Offset(at)) = answer { Some(*at) } else { None };
@@ -78,7 +78,7 @@ pub fn gather(record: &Record) -> BTreeMap<Key, OneLog<'_>> {
     logs
 }
 
-impl<'a> OneLog<'a> {
+impl<'a> LogHistory<'a> {
     /// Returns the appends of the lost messages and of the missed messages, each with a read that should contain the
     /// message.
     pub fn missing(&self) -> (Vec<[&'a Operation; 2]>, Vec<[&'a Operation; 2]>) {
@@ -90,27 +90,28 @@ impl<'a> OneLog<'a> {
         let (mut lost, mut missed) = (vec![], vec![]);
         let mut appends: Vec<_> =
             self.appends.iter().filter(|(_, a)| a.0.outcome.is_ok()).collect();
-        appends.sort_by_key(|(m, a)| (settled(a.0), **m));
+        appends.sort_by_key(|(m, a)| (latest_effect(a.0), **m));
         for (message, (append, offset)) in appends {
-            let begun = self.reads.partition_point(|(o, ..)| o.invoked <= settled(append));
+            let first_later =
+                self.reads.partition_point(|(o, ..)| o.invoked <= latest_effect(append));
             let covers = |i: &usize| self.reads[*i].1 <= offset.unwrap_or(0);
             let mut absent: Option<(usize, bool)> = None;
-            for i in (begun..self.reads.len()).filter(covers) {
+            for i in (first_later..self.reads.len()).filter(covers) {
                 match index[i].contains_key(message) {
                     false => absent = Some((i, false)),
                     true => absent = absent.map(|(i, _)| (i, true)),
                 }
             }
-            let Some((i, back)) = absent else { continue };
-            if back { &mut missed } else { &mut lost }.push([*append, self.reads[i].0]);
+            let Some((i, reappeared)) = absent else { continue };
+            if reappeared { &mut missed } else { &mut lost }.push([*append, self.reads[i].0]);
         }
         (lost, missed)
     }
 
     /// Whether a read started after the last acknowledgement.
-    pub fn read_at_end(&self) -> bool {
+    pub fn is_read_at_end(&self) -> bool {
         let acked = self.appends.values().filter(|(o, _)| o.outcome.is_ok());
-        let last = acked.map(|(o, _)| settled(o)).max().unwrap_or(Time::ZERO);
+        let last = acked.map(|(o, _)| latest_effect(o)).max().unwrap_or(Time::ZERO);
         self.appends.is_empty() || self.reads.iter().any(|(o, ..)| o.invoked > last)
     }
 
@@ -122,49 +123,53 @@ impl<'a> OneLog<'a> {
             let at = |i: usize| from.saturating_add(i as u64);
             all.extend(messages.iter().enumerate().map(|(i, m)| (at(i), *m, *read)));
         }
-        all.sort_unstable_by_key(|(at, m, o)| (*at, *m, settled(o), o.id));
+        all.sort_unstable_by_key(|(at, m, o)| (*at, *m, latest_effect(o), o.id));
         all.dedup_by_key(|(at, m, _)| (*at, *m));
         all
     }
 
-    fn wrong(&self) -> Vec<Bad<'a>> {
+    fn violations(&self) -> Vec<ViolationWithOperations<'a>> {
         let claims = self.claims();
-        let mut bad = vec![];
+        let mut found = vec![];
         if let Some(pair) = claims.windows(2).find(|p| p[0].0 == p[1].0) {
-            bad.push((Wrong::Disagreement(pair[0].0), vec![pair[0].2, pair[1].2]));
+            found.push((Violation::Disagreement(pair[0].0), vec![pair[0].2, pair[1].2]));
         }
         let mut place: HashMap<Message, (u64, &Operation)> = HashMap::new();
-        let (mut doubled, mut n) = (None, 0);
+        let (mut duplicate, mut n) = (None, 0);
         for (at, message, o) in &claims {
             if let Some((first, other)) = place.insert(*message, (*at, o)) {
-                doubled = doubled.or(Some((*message, [first, *at], vec![other, *o])));
+                duplicate = duplicate.or(Some((*message, [first, *at], vec![other, *o])));
                 n += 1;
             }
         }
-        bad.extend(doubled.map(|(message, offsets, operations)| {
-            (Wrong::Duplicated { message, offsets, all: n }, operations)
+        found.extend(duplicate.map(|(message, offsets, operations)| {
+            (Violation::Duplicated { message, offsets, all: n }, operations)
         }));
-        bad.extend(claims.iter().find_map(|(_, m, o)| self.phantom(*m, o)));
-        bad.extend(self.reordered(&claims));
-        bad
+        found.extend(claims.iter().find_map(|(_, m, o)| self.phantom(*m, o)));
+        found.extend(self.reordered(&claims));
+        found
     }
 
-    fn phantom(&self, m: Message, seen: &'a Operation) -> Option<Bad<'a>> {
+    fn phantom(&self, m: Message, seen: &'a Operation) -> Option<ViolationWithOperations<'a>> {
         let sent = self.appends.get(&m).map(|(o, _)| *o);
-        let real = sent.is_some_and(|o| possible(o) && o.invoked <= settled(seen));
-        let wrong = Wrong::Phantom { message: m, sent };
-        (!real).then(|| (wrong, sent.into_iter().chain([seen]).collect()))
+        let was_sent = sent.is_some_and(|o| may_take_effect(o) && o.invoked <= latest_effect(seen));
+        let violation = Violation::Phantom { message: m, sent };
+        (!was_sent).then(|| (violation, sent.into_iter().chain([seen]).collect()))
     }
 
-    fn reordered(&self, claims: &[(u64, Message, &'a Operation)]) -> Option<Bad<'a>> {
+    fn reordered(
+        &self,
+        claims: &[(u64, Message, &'a Operation)],
+    ) -> Option<ViolationWithOperations<'a>> {
         // Go backwards by offset. A message is out of order if it was sent after the earliest acknowledgement of
         // those behind it.
         let mut newest: HashMap<u32, (u32, &Operation)> = HashMap::new();
         for (_, m, o) in claims {
             let last = newest.entry(m.sender).or_insert((m.sequence, o));
             if m.sequence < last.0 {
-                let wrong = Wrong::Reordered { sender: m.sender, sequences: [last.0, m.sequence] };
-                return Some((wrong, vec![last.1, o]));
+                let violation =
+                    Violation::Reordered { sender: m.sender, sequences: [last.0, m.sequence] };
+                return Some((violation, vec![last.1, o]));
             }
             *last = (m.sequence, o);
         }
@@ -172,9 +177,9 @@ impl<'a> OneLog<'a> {
         for (_, m, _) in claims.iter().rev() {
             let Some((append, _)) = self.appends.get(m) else { continue };
             if let Some((_, other)) = earliest.filter(|(acked, _)| *acked < append.invoked) {
-                return Some((Wrong::Overtaken, vec![other, append]));
+                return Some((Violation::Overtaken, vec![other, append]));
             }
-            let settled = if append.outcome.is_ok() { settled(append) } else { NEVER };
+            let settled = if append.outcome.is_ok() { latest_effect(append) } else { NEVER };
             if earliest.is_none_or(|(acked, _)| settled < acked) {
                 earliest = Some((settled, append));
             }
@@ -189,40 +194,44 @@ impl Check for Log {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let logs = gather(record);
+        let logs = group_by_key(record);
         let reads: usize = logs.values().map(|l| l.reads.len()).sum();
-        let (mut bad, mut lost_messages, mut unread) = (vec![], 0, None);
+        let (mut found, mut lost_messages, mut unread) = (vec![], 0, None);
         for (key, log) in &logs {
             let (lost, missed) = log.missing();
             lost_messages += lost.len();
-            unread = unread.or((!log.read_at_end()).then_some(*key));
-            let first = |list: &[[_; 2]], wrong| list.first().map(|pair| (wrong, pair.to_vec()));
-            let lost = first(&lost, Wrong::Lost(lost.len()));
-            let missed = first(&missed, Wrong::Missed(missed.len()));
-            let all = lost.into_iter().chain(missed).chain(log.wrong());
-            bad.extend(all.map(|(wrong, operations)| (*key, wrong, operations)));
+            unread = unread.or((!log.is_read_at_end()).then_some(*key));
+            let first =
+                |list: &[[_; 2]], violation| list.first().map(|pair| (violation, pair.to_vec()));
+            let lost = first(&lost, Violation::Lost(lost.len()));
+            let missed = first(&missed, Violation::Missed(missed.len()));
+            let all = lost.into_iter().chain(missed).chain(log.violations());
+            found.extend(all.map(|(violation, operations)| (*key, violation, operations)));
         }
-        let finding = match (bad.first(), unread) {
-            (Some((key, wrong, _)), _) => {
-                let all = bad.iter().map(|(key, wrong, _)| wrong.sentence(*key));
+        let finding = match (found.first(), unread) {
+            (Some((key, violation, _)), _) => {
+                let all = found.iter().map(|(key, violation, _)| violation.describe(*key));
                 let mut finding =
-                    Finding::new(wrong.code(), describe::joined(all)).about(format!("k{key}"));
-                finding.concern(bad.iter().take(SHOWN).flat_map(|b| b.2.iter().copied()));
+                    Finding::new(violation.code(), describe::joined(all)).about(format!("k{key}"));
+                finding.add_operations(
+                    found.iter().take(MAX_VIOLATIONS).flat_map(|b| b.2.iter().copied()),
+                );
                 finding
             }
-            (None, _) if reads == 0 => Finding::new(Code::NoReads, words::NO_READ),
+            (None, _) if reads == 0 => Finding::new(Code::NoReads, text::NO_READ),
             (None, Some(key)) => {
-                Finding::new(Code::NotReadAtEnd, words::unread(key)).about(format!("k{key}"))
+                Finding::new(Code::NotReadAtEnd, text::unread(key)).about(format!("k{key}"))
             }
             (None, None) => {
                 let n: usize = logs.values().map(|l| l.appends.len()).sum();
-                Finding::pass(words::complete(n, reads))
+                Finding::pass(text::complete(n, reads))
             }
         };
-        let lines = bad.into_iter().take(SHOWN).flat_map(|(key, wrong, operations)| {
-            std::iter::once(format!("{}:", wrong.sentence(key)))
-                .chain(describe::operations(record, operations))
-        });
+        let lines =
+            found.into_iter().take(MAX_VIOLATIONS).flat_map(|(key, violation, operations)| {
+                std::iter::once(format!("{}:", violation.describe(key)))
+                    .chain(describe::operations(record, operations))
+            });
         finding.with_evidence(lines).with_figure("lost_messages", lost_messages as f64)
     }
 }

@@ -8,13 +8,13 @@
 mod registers;
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
-use super::view::{NEVER, counted, possible, reply, settled};
+use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, describe, legend, log, queue, spec};
 use crate::history::{Call, Key, Operation, Record, Reply, Stage, Step};
 
@@ -28,14 +28,14 @@ struct Loss<'a> {
     /// Writes that are certainly lost, each with the read that misses it.
     lost: Vec<(&'a Operation, &'a Operation)>,
     /// The minimum and maximum number of other lost writes that cannot be identified.
-    unnamed: (usize, usize),
+    unidentified: (usize, usize),
     /// The reads that miss them.
     reads: Vec<&'a Operation>,
     /// Objects that were written but not covered by a final read.
     unread: Vec<Key>,
     acknowledged: usize,
     /// The number of acknowledged writes that some read found or missed. `None`: all of them.
-    judged: Option<usize>,
+    observed_writes: Option<usize>,
 }
 
 impl Check for LostWrites {
@@ -51,7 +51,7 @@ impl Check for LostWrites {
             "queue" => queues(record),
             "log" => logs(record),
             "list-append" => lists(record),
-            other => return Finding::new(Code::ModelUnsupported, words::unsupported(other)),
+            other => return Finding::new(Code::ModelUnsupported, text::unsupported(other)),
         };
         self.judge(record, loss)
     }
@@ -59,49 +59,52 @@ impl Check for LostWrites {
 
 impl LostWrites {
     fn judge(&self, record: &Record, mut loss: Loss) -> Finding {
-        loss.lost.sort_by_key(|(o, _)| (settled(o), o.id));
+        loss.lost.sort_by_key(|(o, _)| (latest_effect(o), o.id));
         let oldest = loss.oldest().map_or(0.0, |(age, ..)| age.as_secs_f64() * 1e3);
-        let (least, most) = (loss.lost.len() + loss.unnamed.0, loss.lost.len() + loss.unnamed.1);
+        let (min_lost, max_lost) =
+            (loss.lost.len() + loss.unidentified.0, loss.lost.len() + loss.unidentified.1);
         let max = self.0.max;
-        let summary = words::summary(record, &loss, max);
-        let finding = if least as u64 > max {
+        let summary = text::summary(record, &loss, max);
+        let finding = if min_lost as u64 > max {
             Finding::new(Code::LostWrite, summary)
         } else if loss.acknowledged == 0 {
-            Finding::new(Code::NoSuccess, words::NONE_ACKNOWLEDGED)
+            Finding::new(Code::NoSuccess, text::NONE_ACKNOWLEDGED)
         } else if let Some(key) = loss.unread.first() {
-            Finding::new(Code::NotReadAtEnd, words::unread(*key, loss.unread.len()))
+            Finding::new(Code::NotReadAtEnd, text::unread(*key, loss.unread.len()))
                 .about(format!("k{key}"))
-        } else if loss.judged == Some(0) {
-            Finding::new(Code::OverwrittenUnread, words::overwritten(loss.acknowledged))
-        } else if least > 0 && most as u64 > max {
+        } else if loss.observed_writes == Some(0) {
+            Finding::new(Code::OverwrittenUnread, text::overwritten(loss.acknowledged))
+        } else if min_lost > 0 && max_lost as u64 > max {
             Finding::new(Code::TooUncertain, summary)
         } else {
             Finding::pass(summary)
         };
-        let shown = loss.lost.iter().map(|(o, _)| *o).take(20);
-        let shown = shown.chain(loss.reads.iter().copied().take(4));
-        let unnamed = (loss.unnamed.0 > 0).then(|| words::UNNAMED.to_string());
+        let listed = loss.lost.iter().map(|(o, _)| *o).take(20);
+        let listed = listed.chain(loss.reads.iter().copied().take(4));
+        let unidentified = (loss.unidentified.0 > 0).then(|| text::UNIDENTIFIED.to_string());
         let oldest_lost = loss.oldest().filter(|_| finding.code == Code::LostWrite);
-        let during =
-            oldest_lost.and_then(|(_, o, _)| describe::overlapping(record, settled(o), settled(o)));
+        let during = oldest_lost.and_then(|(_, o, _)| {
+            describe::overlapping(record, latest_effect(o), latest_effect(o))
+        });
         let key = oldest_lost.and_then(|(_, o, _)| legend::key(&o.call));
         let object = finding.object.clone().or(key.map(|key| format!("k{key}")));
         Finding { object, ..finding }
             .during(during)
-            .with_evidence(unnamed)
-            .with_operations(record, shown.filter(|_| least > 0))
-            .with_figure("lost_writes", least as f64)
-            .with_figure("lost_writes_at_most", most as f64)
+            .with_evidence(unidentified)
+            .with_operations(record, listed.filter(|_| min_lost > 0))
+            .with_figure("lost_writes", min_lost as f64)
+            .with_figure("lost_writes_at_most", max_lost as f64)
             .with_figure("oldest_lost_ms", oldest)
             .with_figure("acknowledged_writes", loss.acknowledged as f64)
-            .with_figure("judged_writes", loss.judged.unwrap_or(loss.acknowledged) as f64)
+            .with_figure("judged_writes", loss.observed_writes.unwrap_or(loss.acknowledged) as f64)
     }
 }
 
 impl<'a> Loss<'a> {
     /// Returns the lost write with the greatest age: the age, the write, and the read that misses it.
     fn oldest(&self) -> Option<(Duration, &'a Operation, &'a Operation)> {
-        let aged = self.lost.iter().map(|(o, read)| (read.invoked.since(settled(o)), *o, *read));
+        let aged =
+            self.lost.iter().map(|(o, read)| (read.invoked.since(latest_effect(o)), *o, *read));
         aged.max_by_key(|(age, o, _)| (*age, Reverse(o.id)))
     }
 }
@@ -132,7 +135,7 @@ impl<'a> Loss<'a> {
 
 fn counters(record: &Record) -> Loss<'_> {
     let mut adds: BTreeMap<Key, Vec<(&Operation, i64)>> = BTreeMap::new();
-    for o in counted(record).filter(|o| possible(o)) {
+    for o in client_operations(record).filter(|o| may_take_effect(o)) {
         if let Call::Add { key, delta } = o.call {
             adds.entry(key).or_default().push((o, delta));
         }
@@ -141,8 +144,8 @@ fn counters(record: &Record) -> Loss<'_> {
     let mut loss = Loss::default();
     for (key, adds) in &adds {
         let deltas = |acked: bool| {
-            let of = adds.iter().filter(move |(o, _)| o.outcome.is_ok() == acked);
-            of.map(|(_, delta)| *delta).collect::<Vec<i64>>()
+            let matching = adds.iter().filter(move |(o, _)| o.outcome.is_ok() == acked);
+            matching.map(|(_, delta)| *delta).collect::<Vec<i64>>()
         };
         let acked = deltas(true);
         loss.acknowledged += acked.len();
@@ -151,12 +154,12 @@ fn counters(record: &Record) -> Loss<'_> {
             continue;
         };
         let total = if let Some(Reply::Value(v)) = reply(read) { v.unwrap_or(0) } else { 0 };
-        let (least, most) = missing_additions(&acked, &deltas(false), total);
-        if least > 0 {
+        let (min_lost, max_lost) = missing_additions(&acked, &deltas(false), total);
+        if min_lost > 0 {
             loss.reads.push(read);
         }
-        loss.unnamed.0 += least;
-        loss.unnamed.1 += most;
+        loss.unidentified.0 += min_lost;
+        loss.unidentified.1 += max_lost;
     }
     loss
 }
@@ -176,7 +179,7 @@ fn missing_additions(acked: &[i64], unknown: &[i64], total: i64) -> (usize, usiz
     sorted.retain(|delta| low > 0 || *delta > 0);
     sorted.sort_unstable();
     let largest_first = sorted.iter().rev().take_while(|d| **d > 0);
-    let least = largest_first
+    let min_lost = largest_first
         .scan(0_i128, |lost, d| (*lost < low).then(|| *lost += i128::from(*d)))
         .count();
     let sums = sorted.iter().scan(0_i128, |lost, d| {
@@ -184,13 +187,13 @@ fn missing_additions(acked: &[i64], unknown: &[i64], total: i64) -> (usize, usiz
         Some(*lost)
     });
     // The sums fall, then rise, so the last one within the limit has the most additions.
-    let most = (1..).zip(sums).filter(|(_, lost)| *lost <= high).last().map_or(0, |(n, _)| n);
-    (least, most.max(least))
+    let max_lost = (1..).zip(sums).filter(|(_, lost)| *lost <= high).last().map_or(0, |(n, _)| n);
+    (min_lost, max_lost.max(min_lost))
 }
 
 fn sets(record: &Record) -> Loss<'_> {
     let reads = last_reads(record);
-    let there: HashMap<Key, HashSet<i64>> = reads
+    let final_values: HashMap<Key, HashSet<i64>> = reads
         .iter()
         .filter_map(|(key, o)| match reply(o) {
             Some(Reply::Values(values)) => Some((*key, values.iter().copied().collect())),
@@ -199,17 +202,17 @@ fn sets(record: &Record) -> Loss<'_> {
         .collect();
     let mut lost: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
     let mut loss = Loss::default();
-    for o in counted(record).filter(|o| o.outcome.is_ok()) {
+    for o in client_operations(record).filter(|o| o.outcome.is_ok()) {
         let Call::Insert { key, element } = o.call else { continue };
         loss.acknowledged += 1;
-        let gone = lost.entry(key).or_default();
-        if there.get(&key).is_some_and(|there| !there.contains(&element)) {
-            gone.push(o);
+        let missing_writes = lost.entry(key).or_default();
+        if final_values.get(&key).is_some_and(|final_values| !final_values.contains(&element)) {
+            missing_writes.push(o);
         }
     }
-    for (key, gone) in lost {
+    for (key, missing_writes) in lost {
         match reads.get(&key) {
-            Some(read) => loss.add(read, gone),
+            Some(read) => loss.add(read, missing_writes),
             None => loss.unread.push(key),
         }
     }
@@ -219,21 +222,21 @@ fn sets(record: &Record) -> Loss<'_> {
 fn queues(record: &Record) -> Loss<'_> {
     let mut loss = Loss::default();
     let enqueued = |o: &&Operation| matches!(o.call, Call::Enqueue { .. }) && o.outcome.is_ok();
-    loss.acknowledged = counted(record).filter(enqueued).count();
-    for (key, queue) in queue::gather(record) {
+    loss.acknowledged = client_operations(record).filter(enqueued).count();
+    for (key, queue) in queue::group_by_key(record) {
         let missing = queue.missing();
-        let gone = missing.enqueues.len() - missing.excused;
+        let missing_writes = missing.enqueues.len() - missing.excused;
         match missing.drained {
             Some(empty) if missing.excused == 0 => loss.add(empty, missing.enqueues),
             // It is unknown which elements the dequeues of unknown outcome took.
             Some(empty) => {
-                loss.unnamed.0 += gone;
-                loss.unnamed.1 += missing.enqueues.len();
-                if gone > 0 {
+                loss.unidentified.0 += missing_writes;
+                loss.unidentified.1 += missing.enqueues.len();
+                if missing_writes > 0 {
                     loss.reads.push(empty);
                 }
             }
-            None if gone > 0 => loss.unread.push(key),
+            None if missing_writes > 0 => loss.unread.push(key),
             None => {}
         }
     }
@@ -243,10 +246,10 @@ fn queues(record: &Record) -> Loss<'_> {
 fn logs(record: &Record) -> Loss<'_> {
     let mut loss = Loss::default();
     let sent = |o: &&Operation| matches!(o.call, Call::Append { .. }) && o.outcome.is_ok();
-    loss.acknowledged = counted(record).filter(sent).count();
-    for (key, log) in log::gather(record) {
+    loss.acknowledged = client_operations(record).filter(sent).count();
+    for (key, log) in log::group_by_key(record) {
         let (lost, _) = log.missing();
-        if !log.read_at_end() {
+        if !log.is_read_at_end() {
             loss.unread.push(key);
         }
         for [append, read] in lost {
@@ -258,7 +261,7 @@ fn logs(record: &Record) -> Loss<'_> {
 }
 
 fn lists(record: &Record) -> Loss<'_> {
-    let mut there: HashMap<Key, (&Operation, HashSet<i64>)> = HashMap::new();
+    let mut final_values: HashMap<Key, (&Operation, HashSet<i64>)> = HashMap::new();
     let finals = record.operations.iter().filter(|o| o.stage == Stage::Final);
     for o in finals {
         let (Call::Txn { steps }, Some(Reply::Txn(answers))) = (&o.call, reply(o)) else {
@@ -266,20 +269,20 @@ fn lists(record: &Record) -> Loss<'_> {
         };
         for (step, answer) in steps.iter().zip(answers) {
             if let (Step::Read { key }, Some(values)) = (step, answer) {
-                there.insert(*key, (o, values.iter().copied().collect()));
+                final_values.insert(*key, (o, values.iter().copied().collect()));
             }
         }
     }
     let mut loss = Loss::default();
     let mut unread = HashSet::new();
-    for o in counted(record).filter(|o| o.outcome.is_ok() && settled(o) < NEVER) {
+    for o in client_operations(record).filter(|o| o.outcome.is_ok() && latest_effect(o) < NEVER) {
         let Call::Txn { steps } = &o.call else { continue };
         let mut missed_by = None;
         let mut appends = 0;
         for step in steps {
             let Step::Append { key, value } = step else { continue };
             appends += 1;
-            match there.get(key) {
+            match final_values.get(key) {
                 None if unread.insert(*key) => loss.unread.push(*key),
                 Some((read, values)) if !values.contains(value) => missed_by = Some(*read),
                 _ => {}

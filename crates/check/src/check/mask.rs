@@ -17,9 +17,9 @@ impl Mask {
     }
 
     pub fn set(&mut self, slot: u32) {
-        let words = (slot / 64) as usize;
-        if self.high.len() < words {
-            self.high.resize(words, 0);
+        let high_words = (slot / 64) as usize;
+        if self.high.len() < high_words {
+            self.high.resize(high_words, 0);
         }
         if let Some(word) = self.word(slot) {
             *word |= 1 << (slot % 64);

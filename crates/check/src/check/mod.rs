@@ -4,6 +4,28 @@
 //! A scenario selects checks by [`Spec`], and [`judge`] applies all of them to a record. `service` and `timeline`
 //! define what the figures mean. Only `exec` has side effects: it starts a program of the user.
 //!
+//! No verdict depends on a clock or on unseeded randomness, unless the user sets a time limit. So a record can be
+//! judged again years later.
+//!
+//! # Modules
+//!
+//! - `judge` runs the checks of a record. `validity`, `injection` and `guards` judge the drill itself, and `evidence`
+//!   keeps a check of data from passing without a write and a later read.
+//! - Data: `linearizable`, `fifo`, [`objects`], [`sessions`], [`isolation`], [`messages`] and `list_append` decide
+//!   consistency models. [`streaming`] does so during a drill, and [`explanation`] draws the results.
+//! - Counters, sets, queues and logs of a drill have two checks. `counter`, `set`, `queue` and `log` look for lost,
+//!   duplicated or reordered elements, and a system with lagging replicas can pass them. `linearizable` is stricter.
+//!   `bank`, `convergence` and `lost_writes` check data, too.
+//! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
+//! - The sentences of each check are in its `text.rs`, with snapshots in `wording`.
+//!
+//! # Figures
+//!
+//! `service` defines outage and recovery, `load` and `timeline` the phases, and `availability` which operations count.
+//! Two kinds of tests compare the figures with a known outage. `figure_tests` generates records. The accuracy tests of
+//! the package `firedrill` drill a scripted system a hundred times for each way of failing (silent, failing fast,
+//! flapping, slow). They use the real drill in virtual time, which works because a drill takes all its time from tokio.
+//!
 //! # Use in other tests
 //!
 //! Checks also work without a drill: a [`Check`] judges any [`Record`], for example one with nothing but the
@@ -62,12 +84,12 @@
 //! {"p":1,"t0":1,"t1":8,"s":"ok","txn":[["r",2,null],["w",1,1]]}
 //! "#;
 //! let history = Transactions::read(text.as_bytes(), None)?;
-//! let judged = |model| {
+//! let verdict = |model| {
 //!     isolation::check(&history, Workload::RwRegister, &Options::model(model)).verdict
 //! };
-//! assert_eq!(judged(Model::SnapshotIsolation), Verdict::Valid);
-//! assert_eq!(judged(Model::Serializable), Verdict::Invalid);
-//! # Ok::<(), firedrill_check::history::foreign::Wrong>(())
+//! assert_eq!(verdict(Model::SnapshotIsolation), Verdict::Valid);
+//! assert_eq!(verdict(Model::Serializable), Verdict::Invalid);
+//! # Ok::<(), firedrill_check::history::foreign::LineError>(())
 //! ```
 
 mod alert;
@@ -79,17 +101,18 @@ mod clients;
 mod code;
 mod convergence;
 mod counter;
-mod credibility;
 mod describe;
 mod evidence;
 mod exec;
 pub mod explanation;
 mod fifo;
+#[cfg(test)]
+mod figure_tests;
 mod finding;
+#[cfg(test)]
+mod fixtures;
 mod guards;
 mod injection;
-#[cfg(test)]
-mod invented;
 pub mod isolation;
 mod judge;
 #[cfg(test)]
@@ -103,12 +126,14 @@ mod load;
 mod log;
 mod lost_writes;
 mod mask;
+mod member_status;
 pub mod messages;
 #[cfg(test)]
-mod mutations;
+mod mutation_tests;
 mod names;
 mod node_deaths;
 pub mod objects;
+mod operations;
 mod probe;
 mod queue;
 mod recovery;
@@ -116,18 +141,15 @@ mod redundancy;
 #[cfg(test)]
 mod redundancy_tests;
 mod saturation;
-#[cfg(test)]
-mod scripted;
 mod service;
 pub mod sessions;
 mod set;
 pub mod spec;
-mod standings;
 pub mod streaming;
 mod timeline;
 mod used;
+mod validity;
 mod verdict;
-mod view;
 #[cfg(test)]
 mod wording;
 

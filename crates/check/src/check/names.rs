@@ -53,13 +53,13 @@ impl Names {
 
 /// A record, with the names for its description.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Scene<'a> {
+pub(super) struct NamedRecord<'a> {
     pub record: &'a Record,
     pub names: &'a Names,
 }
 
-impl<'a> From<&'a Record> for Scene<'a> {
-    fn from(record: &'a Record) -> Scene<'a> {
-        Scene { record, names: Names::none() }
+impl<'a> From<&'a Record> for NamedRecord<'a> {
+    fn from(record: &'a Record) -> NamedRecord<'a> {
+        NamedRecord { record, names: Names::none() }
     }
 }

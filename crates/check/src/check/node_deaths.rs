@@ -1,7 +1,7 @@
 //! Limits the number of nodes that died of another cause than firedrill. Without this check, any such death makes the
-//! drill inconclusive (`credibility`).
+//! drill inconclusive (`validity`).
 
-use super::credibility::{deaths, words};
+use super::validity::{deaths, text};
 use super::{Check, Code, Finding, spec};
 use crate::history::Record;
 
@@ -18,9 +18,9 @@ impl Check for NodeDeaths {
         let deaths = deaths(record);
         let (n, max) = (deaths.len(), self.0.max);
         let code = if n as u64 <= max { Code::Ok } else { Code::TooManyNodeDeaths };
-        let lines = deaths.iter().map(|(event, how)| words::death(record, event, how));
+        let lines = deaths.iter().map(|(event, cause)| text::death(record, event, cause));
         let node = deaths.first().map(|(event, _)| event.node.to_string());
-        let finding = Finding { object: node, ..Finding::new(code, words::deaths_allowed(n, max)) };
+        let finding = Finding { object: node, ..Finding::new(code, text::deaths_allowed(n, max)) };
         finding.with_evidence(lines).with_figure("node_deaths", n as f64)
     }
 }

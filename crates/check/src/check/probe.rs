@@ -3,11 +3,16 @@
 //! A sample is good if its figure is within the limits, or if its condition holds. A sample without a result is
 //! neither good nor bad. It makes the check inconclusive if the verdict depends on it, so missing data is never a
 //! pass. The same applies to the time between two samples, and to the time by which the probe lags behind the system.
+//!
+//! A sample shows the past, and says nothing about the time until the next one. So each probe has a
+//! [`Timing`](crate::history::Timing), which the drill derives from the query and the server. `share` and
+//! `recovery_time` bound each figure from both sides, and give no verdict if the limit lies in between. The drill
+//! continues until they have their samples.
 
 mod readings;
-mod returns;
+mod recovery_time;
 mod share;
-mod words;
+mod text;
 
 use super::{Check, Finding, spec};
 use crate::history::Record;
@@ -23,16 +28,16 @@ impl Check for Probe {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let (spec, readings) = (&self.0, Readings::of(&self.0, record));
+        let (spec, readings) = (&self.0, Readings::from_record(&self.0, record));
         let finding = match spec.within {
-            _ if readings.lacks_limit(spec) => words::no_limit(spec),
+            _ if readings.lacks_limit(spec) => text::no_limit(spec),
             None => {
                 let share = share::measure(spec, record, &readings);
-                share.add_figures(words::share(spec, record, &readings, &share))
+                share.add_figures(text::share(spec, record, &readings, &share))
             }
             Some(within) => {
-                let returns = returns::measure(spec, record, &readings, within.0);
-                returns.add_figures(words::returns(spec, &readings, &returns))
+                let recoveries = recovery_time::measure(spec, record, &readings, within.0);
+                recoveries.add_figures(text::recoveries(spec, &readings, &recoveries))
             }
         };
         let lag = readings.timing.lag;

@@ -11,12 +11,12 @@
 //! several times, and the order is not checked if an element may have been redelivered. With at-most-once delivery
 //! elements may be lost.
 
-mod words;
+mod text;
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use super::spec::Delivery;
-use super::view::{NEVER, counted, possible, reply, settled};
 use super::{Check, Code, Finding, Names, describe};
 use crate::history::{Call, Key, Operation, Record, Reply, Time};
 
@@ -25,11 +25,11 @@ use crate::history::{Call, Key, Operation, Record, Reply, Time};
 pub struct Queue(pub Delivery);
 
 /// The maximum number of violations shown with their operations.
-const SHOWN: usize = 8;
+const MAX_VIOLATIONS: usize = 8;
 
 /// The operations of one queue.
 #[derive(Default)]
-pub struct OneQueue<'a> {
+pub struct QueueHistory<'a> {
     enqueues: HashMap<i64, &'a Operation>,
     dequeues: HashMap<i64, Vec<&'a Operation>>,
     empties: Vec<&'a Operation>,
@@ -37,7 +37,7 @@ pub struct OneQueue<'a> {
 }
 
 /// A violation of a queue.
-enum Wrong<'a> {
+enum Violation<'a> {
     /// `untaken` acknowledged elements have no known dequeue. Dequeues of unknown outcome may have taken `excused`.
     Lost { untaken: usize, excused: usize },
     /// The element was taken more than once.
@@ -59,9 +59,9 @@ pub struct Missing<'a> {
 }
 
 /// Groups the operations by queue.
-pub fn gather(record: &Record) -> BTreeMap<Key, OneQueue<'_>> {
-    let mut queues: BTreeMap<Key, OneQueue> = BTreeMap::new();
-    for o in counted(record) {
+pub fn group_by_key(record: &Record) -> BTreeMap<Key, QueueHistory<'_>> {
+    let mut queues: BTreeMap<Key, QueueHistory> = BTreeMap::new();
+    for o in client_operations(record) {
         match (&o.call, reply(o)) {
             (Call::Enqueue { key, element }, _) => {
                 queues.entry(*key).or_default().enqueues.insert(*element, o);
@@ -73,7 +73,7 @@ pub fn gather(record: &Record) -> BTreeMap<Key, OneQueue<'_>> {
             (Call::Dequeue { key }, Some(Reply::Value(None))) => {
                 queues.entry(*key).or_default().empties.push(o);
             }
-            (Call::Dequeue { key }, None) if possible(o) => {
+            (Call::Dequeue { key }, None) if may_take_effect(o) => {
                 queues.entry(*key).or_default().unknown += 1;
             }
             _ => {}
@@ -82,16 +82,16 @@ pub fn gather(record: &Record) -> BTreeMap<Key, OneQueue<'_>> {
     queues
 }
 
-impl<'a> OneQueue<'a> {
+impl<'a> QueueHistory<'a> {
     /// Returns the elements that are missing at the end.
     pub fn missing(&self) -> Missing<'a> {
         let acked = self.enqueues.iter().filter(|(_, o)| o.outcome.is_ok());
-        let last = acked.clone().map(|(_, o)| settled(o)).max().unwrap_or(Time::ZERO);
+        let last = acked.clone().map(|(_, o)| latest_effect(o)).max().unwrap_or(Time::ZERO);
         let drained =
             self.empties.iter().copied().filter(|o| o.invoked > last).max_by_key(|o| o.id);
-        let gone = acked.filter(|(element, _)| !self.dequeues.contains_key(element));
-        let mut enqueues: Vec<_> = gone.map(|(_, o)| *o).collect();
-        enqueues.sort_by_key(|o| (settled(o), o.id));
+        let unaccounted = acked.filter(|(element, _)| !self.dequeues.contains_key(element));
+        let mut enqueues: Vec<_> = unaccounted.map(|(_, o)| *o).collect();
+        enqueues.sort_by_key(|o| (latest_effect(o), o.id));
         let excused = self.unknown.min(enqueues.len());
         Missing { enqueues, excused, drained }
     }
@@ -102,21 +102,22 @@ impl<'a> OneQueue<'a> {
         twice.first().map(|(element, d)| (**element, d.to_vec()))
     }
 
-    fn phantom(&self) -> Option<(Wrong<'a>, Vec<&'a Operation>)> {
+    fn phantom(&self) -> Option<(Violation<'a>, Vec<&'a Operation>)> {
         let mut all: Vec<_> = self
             .dequeues
             .iter()
             .filter_map(|(element, d)| {
                 let dequeue = *d.first()?;
                 let enqueue = self.enqueues.get(element).copied();
-                let real = enqueue.is_some_and(|e| possible(e) && e.invoked <= settled(dequeue));
+                let was_enqueued = enqueue
+                    .is_some_and(|e| may_take_effect(e) && e.invoked <= latest_effect(dequeue));
                 let operations = || enqueue.into_iter().chain([dequeue]).collect();
-                (!real).then(|| (*element, enqueue, operations()))
+                (!was_enqueued).then(|| (*element, enqueue, operations()))
             })
             .collect();
         all.sort_by_key(|(element, ..): &(i64, _, Vec<_>)| *element);
         let (element, enqueue, operations) = all.into_iter().next()?;
-        Some((Wrong::Phantom(element, enqueue), operations))
+        Some((Violation::Phantom(element, enqueue), operations))
     }
 
     /// Returns the operations of an element, or of an empty result, that overtook another element.
@@ -125,17 +126,17 @@ impl<'a> OneQueue<'a> {
         let mut after: Vec<(Time, Time, Vec<&Operation>)> = vec![];
         for (element, d) in &self.dequeues {
             let (Some(e), Some(d)) = (self.enqueues.get(element), d.first()) else { continue };
-            if settled(e) < NEVER {
-                before.push((settled(e), d.invoked, e, d));
+            if latest_effect(e) < NEVER {
+                before.push((latest_effect(e), d.invoked, e, d));
             }
-            after.push((e.invoked, settled(d), vec![e, d]));
+            after.push((e.invoked, latest_effect(d), vec![e, d]));
         }
-        after.extend(self.empties.iter().map(|o| (o.invoked, settled(o), vec![*o])));
+        after.extend(self.empties.iter().map(|o| (o.invoked, latest_effect(o), vec![*o])));
         before.sort_unstable_by_key(|b| (b.0, b.1, b.2.id));
         after.sort_unstable_by_key(|a| (a.0, a.1, a.2[0].id));
         let (mut next, mut latest) = (0, None::<&(Time, Time, &Operation, &Operation)>);
-        for (begun, taken, operations) in after {
-            while before.get(next).is_some_and(|b| b.0 < begun) {
+        for (invoked, taken, operations) in after {
+            while before.get(next).is_some_and(|b| b.0 < invoked) {
                 latest = latest.into_iter().chain(&before[next..=next]).max_by_key(|b| b.1);
                 next += 1;
             }
@@ -153,25 +154,25 @@ impl Check for Queue {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let queues = gather(record);
+        let queues = group_by_key(record);
         if queues.values().all(|q| q.enqueues.is_empty() && q.dequeues.is_empty()) {
-            return Finding::new(Code::NoOperations, words::NOT_USED);
+            return Finding::new(Code::NoOperations, text::NOT_USED);
         }
-        let (mut bad, mut undrained) = (vec![], vec![]);
+        let (mut violations, mut undrained) = (vec![], vec![]);
         let (mut lost, mut excused, mut taken, mut untaken) = (0, 0, 0, 0);
         for (key, queue) in &queues {
             let missing = queue.missing();
             taken += queue.dequeues.len();
             untaken += missing.enqueues.len();
             excused += missing.excused;
-            let gone = missing.enqueues.len() - missing.excused;
+            let unaccounted = missing.enqueues.len() - missing.excused;
             match missing.drained {
                 _ if self.0 == Delivery::AtMostOnce => {}
-                Some(empty) if gone > 0 => {
-                    lost += gone;
+                Some(empty) if unaccounted > 0 => {
+                    lost += unaccounted;
                     let (untaken, excused) = (missing.enqueues.len(), missing.excused);
                     let operations = missing.enqueues.iter().copied().chain([empty]).collect();
-                    bad.push((*key, Wrong::Lost { untaken, excused }, operations));
+                    violations.push((*key, Violation::Lost { untaken, excused }, operations));
                 }
                 None if !missing.enqueues.is_empty() => undrained.push(*key),
                 _ => {}
@@ -180,33 +181,36 @@ impl Check for Queue {
             let redelivers = self.0 == Delivery::AtLeastOnce;
             let is_ordered = !redelivers || (duplicated.is_none() && queue.unknown == 0);
             if let Some((element, operations)) = duplicated.filter(|_| !redelivers) {
-                bad.push((*key, Wrong::Duplicated(element), operations));
+                violations.push((*key, Violation::Duplicated(element), operations));
             }
-            if let Some((wrong, operations)) = queue.phantom() {
-                bad.push((*key, wrong, operations));
+            if let Some((violation, operations)) = queue.phantom() {
+                violations.push((*key, violation, operations));
             }
             if let Some(operations) = queue.out_of_order().filter(|_| is_ordered) {
-                bad.push((*key, Wrong::OutOfOrder, operations));
+                violations.push((*key, Violation::OutOfOrder, operations));
             }
         }
-        let finding = match (bad.first(), undrained.first()) {
-            (Some((key, wrong, _)), _) => {
-                let all = bad.iter().map(|(key, wrong, _)| wrong.sentence(*key));
+        let finding = match (violations.first(), undrained.first()) {
+            (Some((key, violation, _)), _) => {
+                let all = violations.iter().map(|(key, violation, _)| violation.describe(*key));
                 let mut finding =
-                    Finding::new(wrong.code(), describe::joined(all)).about(format!("k{key}"));
-                finding.concern(bad.iter().take(SHOWN).flat_map(|b| b.2.iter().copied()));
+                    Finding::new(violation.code(), describe::joined(all)).about(format!("k{key}"));
+                finding.add_operations(
+                    violations.iter().take(MAX_VIOLATIONS).flat_map(|b| b.2.iter().copied()),
+                );
                 finding
             }
             (None, Some(key)) => {
-                Finding::new(Code::QueueNotDrained, words::undrained(*key)).about(format!("k{key}"))
+                Finding::new(Code::QueueNotDrained, text::undrained(*key)).about(format!("k{key}"))
             }
-            (None, None) if taken == 0 => Finding::new(Code::NoReads, words::NOT_TAKEN),
-            (None, None) => Finding::pass(words::kept(self.0, taken, untaken)),
+            (None, None) if taken == 0 => Finding::new(Code::NoReads, text::NOT_TAKEN),
+            (None, None) => Finding::pass(text::guarantee_holds(self.0, taken, untaken)),
         };
-        let lines = bad.into_iter().take(SHOWN).flat_map(|(key, wrong, operations)| {
-            std::iter::once(format!("{}:", wrong.sentence(key)))
-                .chain(describe::operations(record, operations))
-        });
+        let lines =
+            violations.into_iter().take(MAX_VIOLATIONS).flat_map(|(key, violation, operations)| {
+                std::iter::once(format!("{}:", violation.describe(key)))
+                    .chain(describe::operations(record, operations))
+            });
         finding
             .with_evidence(lines)
             .with_figure("lost_elements", lost as f64)
@@ -218,7 +222,7 @@ impl Check for Queue {
 mod tests {
     use super::*;
     use crate::check::Verdict::{self, Fail, Pass};
-    use crate::check::invented::{add, done, ms, record, value};
+    use crate::check::fixtures::{add, done, ms, record, value};
 
     /// Enqueues 1 and 2, dequeues the given elements, then finds the queue empty. Returns a verdict for each
     /// guarantee.

@@ -15,12 +15,12 @@
 mod kinds;
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::time::Duration;
 
 use super::load::Load;
-use super::service::{self, Outage, Return, Rule};
+use super::service::{self, Outage, Rule, ServiceReturn};
 use super::spec::{self, Since};
 use super::{Check, Code, Finding, Verdict};
 use crate::history::{Change, FaultSpan, Record, Time};
@@ -31,10 +31,10 @@ use kinds::{Kinds, Status};
 pub struct Recovery(pub spec::Recovery);
 
 /// The result for one fault.
-struct One<'a> {
+struct FaultResult<'a> {
     fault: &'a FaultSpan,
     code: Code,
-    course: Course<'a>,
+    outcome: RecoveryOutcome<'a>,
     /// The kind of operation that was the last to come back, if it came later than the load as a whole.
     lagging: Option<String>,
     after_heal: Option<AfterHeal>,
@@ -43,7 +43,7 @@ struct One<'a> {
 }
 
 /// How service developed after a fault. Times count from the injection or the heal.
-enum Course<'a> {
+enum RecoveryOutcome<'a> {
     /// There was no such change (`injection` or `heal`).
     Missing(&'static str),
     /// This change was not proven, for this reason.
@@ -52,16 +52,16 @@ enum Course<'a> {
     Idle,
     /// The next fault or the end of the load came after this time.
     TooShort(Duration),
-    /// Service was back after `took`. `doubt`: the limit lies within the resolution.
-    Back { took: Duration, resolution: Duration, doubt: Option<Doubt> },
+    /// Service was back after `elapsed`. `uncertainty`: the limit lies within the resolution.
+    Back { elapsed: Duration, resolution: Duration, uncertainty: Option<Uncertainty> },
     /// Service was back after this time at the latest; later faults are included.
-    AtMost { took: Duration, resolution: Duration },
+    AtMost { elapsed: Duration, resolution: Duration },
     /// Service was not back within `waited`, until the next fault or the end of the load.
     NotBack { waited: Duration, before_fault: bool, last_bad: Time },
 }
 
 /// The main cause of a coarse resolution.
-enum Doubt {
+enum Uncertainty {
     /// There were few operations.
     Rate,
     /// The injection took this long.
@@ -99,24 +99,23 @@ impl Service<'_> {
     }
 
     fn name(&self, kind: u32) -> String {
-        words::kind(&self.load.record.header.workload.model, kind)
+        text::kind(&self.load.record.header.workload.model, kind)
     }
 }
 
-impl One<'_> {
+impl FaultResult<'_> {
     /// Returns the recovery time and its resolution.
     fn recovery(&self) -> Option<(Duration, Duration)> {
-        match self.course {
-            Course::Back { took, resolution, .. } | Course::AtMost { took, resolution } => {
-                Some((took, resolution))
-            }
+        match self.outcome {
+            RecoveryOutcome::Back { elapsed, resolution, .. }
+            | RecoveryOutcome::AtMost { elapsed, resolution } => Some((elapsed, resolution)),
             _ => None,
         }
     }
 
     fn after_heal(&self) -> Option<Duration> {
         match self.after_heal {
-            Some(AfterHeal::Back(took)) => Some(took),
+            Some(AfterHeal::Back(elapsed)) => Some(elapsed),
             _ => None,
         }
     }
@@ -128,31 +127,36 @@ impl Check for Recovery {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let Some(load) = Load::of(record) else {
-            return Finding::new(Code::NoOperations, words::NO_OPERATION);
+        let Some(load) = Load::from_record(record) else {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
         };
-        let wanted = |f: &&FaultSpan| {
+        let is_selected = |f: &&FaultSpan| {
             let number = f.number().to_string();
             self.0.fault.as_ref().is_none_or(|w| w.eq_ignore_ascii_case(&f.fault) || *w == number)
         };
-        let rule = Rule::of(&self.0);
-        let (outages, kinds) = (service::outages(&load, rule.window), Kinds::of(&load, rule));
+        let rule = Rule::from_spec(&self.0);
+        let (outages, kinds) =
+            (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
         let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
-        let all: Vec<_> =
-            record.faults.iter().filter(wanted).map(|f| self.one(&service, f)).collect();
-        if all.is_empty() {
-            return Finding::new(Code::NoFault, words::no_fault(self.0.fault.as_deref()));
+        let results: Vec<_> = record
+            .faults
+            .iter()
+            .filter(is_selected)
+            .map(|f| self.check_fault(&service, f))
+            .collect();
+        if results.is_empty() {
+            return Finding::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
         }
-        self.sum_up(all)
+        self.summarize(results)
     }
 }
 
 impl Recovery {
-    fn one<'a>(&self, service: &Service, fault: &'a FaultSpan) -> One<'a> {
-        let none = |code, course| One {
+    fn check_fault<'a>(&self, service: &Service, fault: &'a FaultSpan) -> FaultResult<'a> {
+        let without_figures = |code, outcome| FaultResult {
             fault,
             code,
-            course,
+            outcome,
             lagging: None,
             after_heal: None,
             outage: None,
@@ -161,13 +165,15 @@ impl Recovery {
             Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
             Since::Heal => (&fault.healed, Code::FaultNotHealed, "heal"),
         };
-        let Some(change) = change else { return none(missing, Course::Missing(what)) };
-        if let Some(why) = &change.unproven {
-            return none(Code::FaultNotProven, Course::Unproven(what, why));
+        let Some(change) = change else {
+            return without_figures(missing, RecoveryOutcome::Missing(what));
+        };
+        if let Some(reason) = &change.unproven {
+            return without_figures(Code::FaultNotProven, RecoveryOutcome::Unproven(what, reason));
         }
         let next = service.load.next_fault(self.origin(change).0);
         let outage = fault.injected.as_ref().map(|injected| outage(service, injected, next));
-        One { outage, ..self.measure(service, fault, change) }
+        FaultResult { outage, ..self.measure(service, fault, change) }
     }
 
     /// Returns the time from which recovery counts, and its uncertainty.
@@ -178,28 +184,37 @@ impl Recovery {
         }
     }
 
-    fn measure<'a>(&self, service: &Service, fault: &'a FaultSpan, change: &Change) -> One<'a> {
-        let (origin, width) = self.origin(change);
+    fn measure<'a>(
+        &self,
+        service: &Service,
+        fault: &'a FaultSpan,
+        change: &Change,
+    ) -> FaultResult<'a> {
+        let (origin, injection_time) = self.origin(change);
         let next = service.load.next_fault(origin);
         let heal = fault.healed.as_ref().filter(|h| h.issued > origin && h.issued < next);
         let disturbed = |heal: &Change| {
-            let failed = service.load.between(heal.issued, heal.effective).iter().find(|p| !p.ok());
+            let failed =
+                service.load.between(heal.issued, heal.effective).iter().find(|p| !p.is_ok());
             failed.map_or(heal.effective, |point| point.at())
         };
         let before_heal = heal.map(|heal| (disturbed(heal), service.back(origin, heal.issued)));
-        let before_heal = before_heal.filter(|(_, own)| matches!(own.found, Return::Back { .. }));
-        let status = before_heal.map_or_else(|| service.back(origin, next), |(_, own)| own);
-        let (code, course) = self.judge(service, origin, next, status, width);
+        let before_heal = before_heal
+            .filter(|(_, candidate)| matches!(candidate.found, ServiceReturn::Back { .. }));
+        let status =
+            before_heal.map_or_else(|| service.back(origin, next), |(_, candidate)| candidate);
+        let (code, outcome) = self.judge(service, origin, next, status, injection_time);
         let lagging = status.lagging.map(|kind| service.name(kind));
-        let mut one = One { fault, code, course, lagging, after_heal: None, outage: None };
+        let mut result =
+            FaultResult { fault, code, outcome, lagging, after_heal: None, outage: None };
         let after = before_heal.and_then(|(healed, _)| self.after_heal(service, healed, next));
         if let Some((code, after_heal)) = after {
-            one.after_heal = Some(after_heal);
-            if code.verdict() > one.code.verdict() {
-                one.code = code;
+            result.after_heal = Some(after_heal);
+            if code.verdict() > result.code.verdict() {
+                result.code = code;
             }
         }
-        one
+        result
     }
 
     /// Judges the disturbance that a heal caused. `None`: there is no figure.
@@ -208,22 +223,24 @@ impl Recovery {
         let deadline = healed + self.0.within.0;
         let uncertain = |kind| Some((Code::TooUncertain, AfterHeal::Uncertain(service.name(kind))));
         match status.found {
-            Return::Back { at, resolution } => {
+            ServiceReturn::Back { at, resolution } => {
                 let back = AfterHeal::Back(at.since(healed));
                 let is_late = status.latest().is_none_or(|latest| latest > deadline);
-                match (status.lagging, status.unseen) {
+                match (status.lagging, status.evidence_gap) {
                     (Some(kind), _) if at > deadline && at - resolution <= deadline => {
                         uncertain(kind)
                     }
                     _ if at > deadline => Some((Code::RecoveryTooSlow, back)),
-                    (_, Some(unseen)) if unseen.has_failed && is_late => uncertain(unseen.kind),
+                    (_, Some(evidence_gap)) if evidence_gap.has_failed && is_late => {
+                        uncertain(evidence_gap.kind)
+                    }
                     _ => Some((Code::Ok, back)),
                 }
             }
-            Return::NotBack { .. } => {
+            ServiceReturn::NotBack { .. } => {
                 Some((self.not_back(status, healed, next), AfterHeal::NotBack(next.since(healed))))
             }
-            Return::TooShort | Return::NoOperations => None,
+            ServiceReturn::TooShort | ServiceReturn::NoOperations => None,
         }
     }
 
@@ -231,7 +248,9 @@ impl Recovery {
         let deadline = origin + self.0.within.0;
         match (status.found, status.lagging) {
             _ if next <= deadline => Code::TooShort,
-            (Return::NotBack { last_bad }, Some(_)) if last_bad <= deadline => Code::TooUncertain,
+            (ServiceReturn::NotBack { last_bad }, Some(_)) if last_bad <= deadline => {
+                Code::TooUncertain
+            }
             _ => Code::NotRecovered,
         }
     }
@@ -242,52 +261,68 @@ impl Recovery {
         origin: Time,
         next: Time,
         status: Status,
-        width: Duration,
-    ) -> (Code, Course<'static>) {
+        injection_time: Duration,
+    ) -> (Code, RecoveryOutcome<'static>) {
         let within = self.0.within.0;
         let at_most = |least| {
-            let most = self.bounded(service, origin, next).filter(|most| *most <= within)?;
-            let resolution = most.saturating_sub(least);
-            Some((Code::Ok, Course::AtMost { took: most, resolution }))
+            let upper = self.upper_bound(service, origin, next).filter(|upper| *upper <= within)?;
+            let resolution = upper.saturating_sub(least);
+            Some((Code::Ok, RecoveryOutcome::AtMost { elapsed: upper, resolution }))
         };
         match status.found {
-            Return::Back { at, resolution } => {
-                let took = at.since(origin);
+            ServiceReturn::Back { at, resolution } => {
+                let elapsed = at.since(origin);
                 // Missing evidence cannot excuse a recovery that failures show to be too slow.
-                if took.saturating_sub(resolution + width) > within {
-                    let course = Course::Back { took, resolution: resolution + width, doubt: None };
-                    return (Code::RecoveryTooSlow, course);
+                if elapsed.saturating_sub(resolution + injection_time) > within {
+                    let outcome = RecoveryOutcome::Back {
+                        elapsed,
+                        resolution: resolution + injection_time,
+                        uncertainty: None,
+                    };
+                    return (Code::RecoveryTooSlow, outcome);
                 }
-                let unseen =
-                    status.unseen.filter(|own| !own.has_succeeded || own.length > resolution);
-                let resolution = unseen.map_or(resolution, |own| own.length.max(resolution));
-                let doubt = match (unseen, unseen.map(|own| own.kind).or(status.lagging)) {
-                    (Some(own), _) if !own.has_succeeded => {
-                        Some(Doubt::NoSuccess(service.name(own.kind)))
-                    }
-                    _ if took + resolution + width <= within => None,
-                    _ if width > resolution => Some(Doubt::Injection(width)),
-                    (_, Some(kind)) => Some(Doubt::Rare(service.name(kind))),
-                    (_, None) => Some(Doubt::Rate),
-                };
-                let code = if doubt.is_some() { Code::TooUncertain } else { Code::Ok };
-                (code, Course::Back { took, resolution: resolution + width, doubt })
+                let evidence_gap =
+                    status.evidence_gap.filter(|gap| !gap.has_succeeded || gap.length > resolution);
+                let resolution = evidence_gap.map_or(resolution, |gap| gap.length.max(resolution));
+                let uncertainty =
+                    match (evidence_gap, evidence_gap.map(|gap| gap.kind).or(status.lagging)) {
+                        (Some(gap), _) if !gap.has_succeeded => {
+                            Some(Uncertainty::NoSuccess(service.name(gap.kind)))
+                        }
+                        _ if elapsed + resolution + injection_time <= within => None,
+                        _ if injection_time > resolution => {
+                            Some(Uncertainty::Injection(injection_time))
+                        }
+                        (_, Some(kind)) => Some(Uncertainty::Rare(service.name(kind))),
+                        (_, None) => Some(Uncertainty::Rate),
+                    };
+                let code = if uncertainty.is_some() { Code::TooUncertain } else { Code::Ok };
+                (
+                    code,
+                    RecoveryOutcome::Back {
+                        elapsed,
+                        resolution: resolution + injection_time,
+                        uncertainty,
+                    },
+                )
             }
-            Return::NoOperations => (Code::NoOperations, Course::Idle),
-            Return::NotBack { last_bad } => at_most(last_bad.since(origin)).unwrap_or_else(|| {
-                let (waited, before_fault) = (next.since(origin), next < service.load.ended);
-                let code = self.not_back(status, origin, next);
-                (code, Course::NotBack { waited, before_fault, last_bad })
-            }),
-            Return::TooShort => at_most(Duration::ZERO)
-                .unwrap_or_else(|| (Code::TooShort, Course::TooShort(next.since(origin)))),
+            ServiceReturn::NoOperations => (Code::NoOperations, RecoveryOutcome::Idle),
+            ServiceReturn::NotBack { last_bad } => {
+                at_most(last_bad.since(origin)).unwrap_or_else(|| {
+                    let (waited, before_fault) = (next.since(origin), next < service.load.ended_at);
+                    let code = self.not_back(status, origin, next);
+                    (code, RecoveryOutcome::NotBack { waited, before_fault, last_bad })
+                })
+            }
+            ServiceReturn::TooShort => at_most(Duration::ZERO)
+                .unwrap_or_else(|| (Code::TooShort, RecoveryOutcome::TooShort(next.since(origin)))),
         }
     }
 
     /// Returns an upper bound: the time until service was back after later faults, too.
-    fn bounded(&self, service: &Service, from: Time, next: Time) -> Option<Duration> {
+    fn upper_bound(&self, service: &Service, from: Time, next: Time) -> Option<Duration> {
         let mut bound = next;
-        while bound < service.load.ended && bound.since(from) <= self.0.within.0 {
+        while bound < service.load.ended_at && bound.since(from) <= self.0.within.0 {
             bound = service.load.next_fault(bound);
             if let Some(latest) = service.back(from, bound).latest() {
                 return Some(latest.since(from));
@@ -296,25 +331,26 @@ impl Recovery {
         None
     }
 
-    fn sum_up(&self, all: Vec<One>) -> Finding {
-        let verdict = Verdict::worst(all.iter().map(|o| o.code.verdict()));
+    fn summarize(&self, results: Vec<FaultResult>) -> Finding {
+        let verdict = Verdict::worst(results.iter().map(|o| o.code.verdict()));
         let within = self.0.within;
-        let worst = all.iter().max_by_key(|one| one.recovery());
-        let blamed = all.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
-        let after_heal = all.iter().filter_map(One::after_heal).max();
-        let summary = words::summary(blamed, worst, after_heal, within);
-        let code = blamed.map_or(Code::Ok, |one| one.code);
-        let mut finding = Finding::new(code, summary).during(blamed.map(|one| one.fault));
-        if let Some((took, resolution)) = worst.and_then(One::recovery) {
+        let worst = results.iter().max_by_key(|result| result.recovery());
+        let deciding =
+            results.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
+        let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
+        let summary = text::summary(deciding, worst, after_heal, within);
+        let code = deciding.map_or(Code::Ok, |result| result.code);
+        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
+        if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
             finding = finding
-                .with_figure("recovery_ms", millis(took))
+                .with_figure("recovery_ms", millis(elapsed))
                 .with_figure("recovery_resolution_ms", millis(resolution));
         }
         if let Some(worst) = after_heal {
             finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
         }
         // The longest outage need not belong to the fault with the largest total.
-        let outages = || all.iter().filter_map(|one| one.outage);
+        let outages = || results.iter().filter_map(|result| result.outage);
         let longest = outages().max_by_key(|(_, longest, _)| *longest);
         if let Some(((sum, _, first), (_, longest, second))) = outages().max().zip(longest) {
             let resolution = first.max(second);
@@ -323,42 +359,42 @@ impl Recovery {
                 .with_figure("longest_outage_ms", millis(longest))
                 .with_figure("outage_resolution_ms", millis(resolution));
         }
-        for one in all {
-            finding = with_one(finding, one);
+        for result in results {
+            finding = with_fault_figures(finding, result);
         }
         finding
     }
 }
 
-fn with_one(mut finding: Finding, one: One) -> Finding {
-    let fault = one.fault.number();
+fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
+    let fault = result.fault.number();
     let mut figure = |what: &str, value: Duration| {
         finding.figures.insert(format!("fault{fault}_{what}_ms"), millis(value));
     };
-    if let Some((took, resolution)) = one.recovery() {
-        figure("recovery", took);
+    if let Some((elapsed, resolution)) = result.recovery() {
+        figure("recovery", elapsed);
         figure("recovery_resolution", resolution);
     }
-    if let Some(took) = one.after_heal() {
-        figure("recovery_after_heal", took);
+    if let Some(elapsed) = result.after_heal() {
+        figure("recovery_after_heal", elapsed);
     }
-    if let Some((sum, longest, resolution)) = one.outage {
+    if let Some((sum, longest, resolution)) = result.outage {
         figure("outage", sum);
         figure("longest_outage", longest);
         figure("outage_resolution", resolution);
     }
-    finding.with_evidence([words::evidence(&one)])
+    finding.with_evidence([text::evidence(&result)])
 }
 
 /// Returns the outages from an injection until `to`: the total duration, the longest one, and the resolution.
 fn outage(service: &Service, injected: &Change, to: Time) -> (Duration, Duration, Duration) {
-    let (from, width) = (injected.effective, injected.effective.since(injected.issued));
+    let (from, injection_time) = (injected.effective, injected.effective.since(injected.issued));
     let inside: Vec<_> = service.outages.iter().filter(|o| o.to > from && o.from < to).collect();
     let lengths = inside.iter().map(|o| o.within(from, to));
     let longest = lengths.clone().max().unwrap_or_default();
     let resolution = inside.iter().map(|o| o.resolution).sum::<Duration>();
-    let unseen = service::normal_gap(service.load);
-    (lengths.sum(), longest, resolution + width + unseen)
+    let evidence_gap = service::normal_gap(service.load);
+    (lengths.sum(), longest, resolution + injection_time + evidence_gap)
 }
 
 fn millis(span: Duration) -> f64 {

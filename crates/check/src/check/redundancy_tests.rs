@@ -1,54 +1,54 @@
 //! Tests `redundancy` with constructed records in which members leave and may return.
 
-use super::invented::{kill, ms, record, whole};
+use super::fixtures::{kill, ms, record, whole};
 use super::spec::Redundancy;
 use super::{Code, Finding, Spec, Verdict};
-use crate::history::{Membership, NodeEvent, NodeEventKind, Record, Standing};
+use crate::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Record};
 use crate::quantity::Span;
 
 pub(super) fn check(record: &Record) -> Finding {
     Spec::Redundancy(Redundancy { within: Span::secs(5) }).build().check(record)
 }
 
-pub(super) fn absent() -> Standing {
-    Standing::Absent("no connection: Connection refused".into())
+pub(super) fn absent() -> MemberStatus {
+    MemberStatus::Absent("no connection: Connection refused".into())
 }
 
 /// Records the state found by a poll; the previous poll was 600 ms earlier.
-pub(super) fn found(record: &mut Record, at: f64, node: &str, standing: Standing) {
+pub(super) fn add_poll(record: &mut Record, at: f64, node: &str, status: MemberStatus) {
     let after = ms((at - 600.0).max(0.0));
-    let kind = NodeEventKind::Stands { standing, after };
+    let kind = NodeEventKind::Stands { standing: status, after };
     record.nodes.push(NodeEvent { at: ms(at), node: node.into(), kind });
 }
 
-fn happened(record: &mut Record, at: f64, node: &str, kind: NodeEventKind) {
+fn add_event(record: &mut Record, at: f64, node: &str, kind: NodeEventKind) {
     record.nodes.push(NodeEvent { at: ms(at), node: node.into(), kind });
 }
 
-/// n1 is killed at 4 s and restarted at 8 s. `course` lists its states; the other nodes are caught up. Polls end at
+/// n1 is killed at 4 s and restarted at 8 s. `changes` lists its states; the other nodes are caught up. Polls end at
 /// `end`.
-pub(super) fn drill(course: &[(f64, Standing)], end: f64) -> Record {
+pub(super) fn drill(changes: &[(f64, MemberStatus)], end: f64) -> Record {
     let mut record = record("register");
     whole(&mut record, 12_000.0);
     record.faults = vec![kill(0, ms(4000.0), ms(8000.0))];
     for node in ["n1", "n2", "n3"] {
-        found(&mut record, 100.0, node, Standing::Full);
+        add_poll(&mut record, 100.0, node, MemberStatus::Full);
     }
-    for (at, standing) in course {
-        found(&mut record, *at, "n1", standing.clone());
+    for (at, status) in changes {
+        add_poll(&mut record, *at, "n1", status.clone());
     }
-    let last = course.last().map_or(Standing::Full, |(_, standing)| standing.clone());
-    for (node, standing) in [("n1", last), ("n2", Standing::Full), ("n3", Standing::Full)] {
-        found(&mut record, end, node, standing);
+    let last = changes.last().map_or(MemberStatus::Full, |(_, status)| status.clone());
+    for (node, status) in [("n1", last), ("n2", MemberStatus::Full), ("n3", MemberStatus::Full)] {
+        add_poll(&mut record, end, node, status);
     }
     record
 }
 
 #[test]
 fn member_that_returns_in_time_passes() {
-    let behind = Standing::Behind("12 entries of the log short".into());
-    let course = [(4500.0, absent()), (8300.0, behind), (9500.0, Standing::Full)];
-    let finding = check(&drill(&course, 12_000.0));
+    let behind = MemberStatus::Behind("12 entries of the log short".into());
+    let changes = [(4500.0, absent()), (8300.0, behind), (9500.0, MemberStatus::Full)];
+    let finding = check(&drill(&changes, 12_000.0));
     assert_eq!((finding.code, finding.fault), (Code::Ok, None), "{finding:?}");
     assert_eq!(finding.figures["redundancy_ms"], 1500.0);
     assert_eq!(finding.figures["fault1_redundancy_resolution_ms"], 600.0);
@@ -59,31 +59,31 @@ fn witness_must_return_and_outsider_need_not() {
     for (membership, code) in
         [(Membership::Witness, Code::MemberNotRestored), (Membership::Outsider, Code::Ok)]
     {
-        let mut record = restarted_in_vain();
-        happened(&mut record, 14_000.0, "n1", membership.event(ms(14_000.0)).unwrap());
+        let mut record = failed_restart();
+        add_event(&mut record, 14_000.0, "n1", membership.event(ms(14_000.0)).unwrap());
         assert_eq!(check(&record).code, code, "{membership:?}");
     }
 }
 
 /// n1 is started again and dies at once.
-pub(super) fn restarted_in_vain() -> Record {
+pub(super) fn failed_restart() -> Record {
     let mut record = drill(&[(4500.0, absent())], 13_500.0);
-    happened(&mut record, 8100.0, "n1", NodeEventKind::Started);
-    happened(&mut record, 8400.0, "n1", NodeEventKind::Died("exit code 1".into()));
+    add_event(&mut record, 8100.0, "n1", NodeEventKind::Started);
+    add_event(&mut record, 8400.0, "n1", NodeEventKind::Died("exit code 1".into()));
     record.nodes.sort_by_key(|event| event.at);
     record
 }
 
 #[test]
 fn member_that_never_returns_fails() {
-    let finding = check(&restarted_in_vain());
+    let finding = check(&failed_restart());
     assert_eq!((finding.code, finding.fault), (Code::MemberNotRestored, Some(0)), "{finding:?}");
     assert!(!finding.figures.contains_key("redundancy_ms"), "{finding:?}");
 }
 
 #[test]
 fn member_that_returns_too_late_fails() {
-    let finding = check(&drill(&[(4500.0, absent()), (13_100.0, Standing::Full)], 14_000.0));
+    let finding = check(&drill(&[(4500.0, absent()), (13_100.0, MemberStatus::Full)], 14_000.0));
     assert_eq!(finding.code, Code::RedundancyTooSlow);
     assert_eq!(finding.figures["redundancy_ms"], 5100.0);
 }
@@ -91,9 +91,10 @@ fn member_that_returns_too_late_fails() {
 #[test]
 fn flapping_member_is_back_when_it_stays() {
     let flap = |last: f64| {
-        let full = Standing::Full;
-        let course = [(4500.0, absent()), (8500.0, full.clone()), (9000.0, absent()), (last, full)];
-        check(&drill(&course, 14_000.0))
+        let full = MemberStatus::Full;
+        let changes =
+            [(4500.0, absent()), (8500.0, full.clone()), (9000.0, absent()), (last, full)];
+        check(&drill(&changes, 14_000.0))
     };
     assert_eq!(flap(9500.0).figures["redundancy_ms"], 1500.0);
     assert_eq!(flap(13_500.0).verdict, Verdict::Fail);
@@ -116,15 +117,15 @@ fn unknown_member_state_is_inconclusive() {
     let finding = check(&record);
     assert_eq!(finding.code, Code::MembersNotPolled);
 
-    let unknown = || Standing::Unknown("the client asks members nothing".into());
+    let unknown = || MemberStatus::Unknown("the client asks members nothing".into());
     for node in ["n1", "n2", "n3"] {
-        found(&mut record, 100.0, node, unknown());
+        add_poll(&mut record, 100.0, node, unknown());
     }
     let finding = check(&record);
     assert_eq!(finding.code, Code::MemberStateUnknown);
     // A member that is certainly lost fails the check even if the state of another one is unknown.
     let mut record = drill(&[(4500.0, absent())], 13_500.0);
-    found(&mut record, 13_600.0, "n2", unknown());
+    add_poll(&mut record, 13_600.0, "n2", unknown());
     assert_eq!(check(&record).verdict, Verdict::Fail);
 }
 
@@ -142,7 +143,7 @@ fn unproven_heal_fails_only_for_restarted_members() {
     record.faults[0].healed.as_mut().unwrap().unproven = Some("n1: not ready".into());
     let finding = check(&record);
     assert_eq!(finding.code, Code::FaultNotProven, "{finding:?}");
-    happened(&mut record, 8100.0, "n1", NodeEventKind::Started);
+    add_event(&mut record, 8100.0, "n1", NodeEventKind::Started);
     let finding = check(&record);
     assert_eq!(finding.code, Code::MemberNotRestored);
 }
@@ -158,7 +159,7 @@ fn too_little_time_after_the_heal_is_inconclusive() {
 #[test]
 fn next_fault_makes_the_time_an_upper_bound() {
     let second = |from: f64, to: f64, back: f64| {
-        let mut record = drill(&[(4500.0, absent()), (back, Standing::Full)], 30_000.0);
+        let mut record = drill(&[(4500.0, absent()), (back, MemberStatus::Full)], 30_000.0);
         record.faults.push(kill(1, ms(from), ms(to)));
         check(&record)
     };

@@ -1,5 +1,8 @@
 //! The times in which the runner, not the system, kept the workers busy. The load engine measures them, and records
 //! each as a sample of [`Sample::SATURATION`].
+//!
+//! Latency alone cannot tell a slow runner from a slow system. So `judge` repeats a failed check of service on the best
+//! record that a faster runner could have made, and keeps the failure only if that record fails, too.
 
 use std::time::Duration;
 
@@ -10,7 +13,7 @@ pub struct Saturation(Vec<(Time, Time, Duration)>);
 
 impl Saturation {
     /// Reads the intervals of a record.
-    pub fn of(record: &Record) -> Saturation {
+    pub fn from_record(record: &Record) -> Saturation {
         let samples = record.samples.iter().filter(|sample| sample.probe == Sample::SATURATION);
         let intervals = samples.filter_map(|sample| match sample.value {
             SampleValue::Number(seconds) => {
@@ -39,13 +42,13 @@ impl Saturation {
             operation.invoked = operation.intended;
             operation.returned = operation.returned.map(|at| (at - delay).max(operation.intended));
         }
-        let (own, others): (Vec<Time>, _) =
+        let (runner_drops, others): (Vec<Time>, _) =
             record.dropped.iter().copied().partition(|due| self.at(*due).is_some());
         best.dropped = others;
         let success = |due| {
             Operation::new(0, Call::Read { key: 0 }, due, Some(due), Outcome::Ok(Reply::Done))
         };
-        best.operations.extend(own.into_iter().map(success));
+        best.operations.extend(runner_drops.into_iter().map(success));
         Some(best)
     }
 }

@@ -9,7 +9,7 @@
 //!
 //! A gap counts only if it is longer than gaps in the steady state, and longer than a run of random failures. If
 //! operations that were due after the first answer were invoked late, the runner itself stalled. That part of the gap
-//! is not part of the outage.
+//! is not part of the outage, because without operations nothing shows whether the service works.
 //!
 //! **Recovery.** Service is back at the first time at which a successful operation was invoked or an outage ended,
 //! such that the following holds in the window that starts there, and in each later window until the bound (the next
@@ -44,13 +44,13 @@ pub struct Rule {
 
 impl Default for Rule {
     fn default() -> Rule {
-        Rule::of(&spec::Recovery::within(Span::secs(0)))
+        Rule::from_spec(&spec::Recovery::within(Span::secs(0)))
     }
 }
 
 impl Rule {
     /// Returns the rule of a `recovery` check.
-    pub fn of(spec: &spec::Recovery) -> Rule {
+    pub fn from_spec(spec: &spec::Recovery) -> Rule {
         let fraction = |r: Ratio| r.fraction();
         let window = spec.window.0.max(Duration::from_millis(1));
         Rule { window, success: fraction(spec.success), rate: fraction(spec.rate) }
@@ -69,7 +69,7 @@ pub struct Outage {
     /// The maximum error of its length.
     pub resolution: Duration,
     /// The last operation that shows that service was not back yet.
-    pub probe: Time,
+    pub last_failure: Time,
 }
 
 impl Outage {
@@ -81,17 +81,17 @@ impl Outage {
 
 /// A successful operation, reduced to its times.
 #[derive(Debug, Clone, Copy)]
-struct Answer {
-    asked: Time,
-    came: Time,
+struct Success {
+    invoked: Time,
+    returned: Time,
 }
 
-impl Answer {
-    fn of(point: &Point) -> Answer {
-        Answer { asked: point.at(), came: point.returned() }
+impl Success {
+    fn from_point(point: &Point) -> Success {
+        Success { invoked: point.at(), returned: point.returned() }
     }
     fn waited(&self) -> Duration {
-        self.came.since(self.asked)
+        self.returned.since(self.invoked)
     }
 }
 
@@ -99,82 +99,85 @@ impl Answer {
 pub fn outages(load: &Load, window: Duration) -> Vec<Outage> {
     let normal = normal_gap(load);
     let mut found = vec![];
-    let mut last = Answer { asked: load.began, came: load.began };
-    for answer in load.answers().map(Answer::of) {
-        if answer.came.since(last.came) > normal {
-            let usual = usual_latency(load, answer.came, window);
+    let mut last = Success { invoked: load.started_at, returned: load.started_at };
+    for answer in load.answers().map(Success::from_point) {
+        if answer.returned.since(last.returned) > normal {
+            let usual = usual_latency(load, answer.returned, window);
             found.extend(outage(load, last, answer, usual, normal));
         }
         last = answer;
     }
-    if load.ended.since(last.came) > normal && !is_chance(load, last.came, load.ended) {
-        let (from, to) = (last.came, load.ended);
+    if load.ended_at.since(last.returned) > normal
+        && !is_random_failure_run(load, last.returned, load.ended_at)
+    {
+        let (from, to) = (last.returned, load.ended_at);
         let resolution = last.waited() + normal;
-        found.push(Outage { from, to, answered: to, resolution, probe: to });
+        found.push(Outage { from, to, answered: to, resolution, last_failure: to });
     }
     found
 }
 
 fn outage(
     load: &Load,
-    last: Answer,
-    answer: Answer,
+    last: Success,
+    answer: Success,
     usual: Duration,
     normal: Duration,
 ) -> Option<Outage> {
-    let waited = answer.asked + usual.saturating_mul(3) < answer.came
-        && waited_for_service(load, last, answer, answer.came - usual);
-    let to = if waited { answer.came - usual } else { answer.asked };
-    let from = last.came + stood_still(load, last.came, to);
-    if to.since(from) <= normal || is_chance(load, from, to) {
+    let waited = answer.invoked + usual.saturating_mul(3) < answer.returned
+        && waited_for_service(load, last, answer, answer.returned - usual);
+    let to = if waited { answer.returned - usual } else { answer.invoked };
+    let from = last.returned + runner_stall(load, last.returned, to);
+    if to.since(from) <= normal || is_random_failure_run(load, from, to) {
         return None;
     }
     // The resolution at the start: service may have ended before the last answer returned, or only when the next
     // operation failed.
-    let inside = load.between(last.came, to);
-    let first = inside.iter().find(|p| !p.dropped()).map_or(to, Point::at);
-    let at_start = last.waited().max(first.since(last.came));
+    let inside = load.between(last.returned, to);
+    let first = inside.iter().find(|p| !p.is_dropped()).map_or(to, Point::at);
+    let at_start = last.waited().max(first.since(last.returned));
     // An operation that was invoked earlier than that and was still waiting at `to` was not served, whatever its
     // outcome.
-    let patience = usual.saturating_mul(2);
+    let max_wait = usual.saturating_mul(2);
     // After a pause, the first answer may be that of a new operation. Then the older ones show the pause; a single one
     // may only be slow.
-    let is_overdue = |p: &&Point| p.ok() && to.since(p.at()) > patience;
+    let is_overdue = |p: &&Point| p.is_ok() && to.since(p.at()) > max_wait;
     let is_pause = waited || inside.iter().filter(is_overdue).nth(1).is_some();
-    let probe = last_probe(load, from, to, is_pause.then_some(patience));
-    let resolution = at_start + to.since(probe) + answer.came.since(to);
-    Some(Outage { from, to, answered: answer.came, resolution, probe })
+    let last_failure = last_sign_of_outage(load, from, to, is_pause.then_some(max_wait));
+    let resolution = at_start + to.since(last_failure) + answer.returned.since(to);
+    Some(Outage { from, to, answered: answer.returned, resolution, last_failure })
 }
 
 /// Whether the operation with this answer was invoked before service started again, at `late`. This is not the case
 /// if others received errors faster than it received its answer: then service may have started right after the last
 /// error, with a slow first answer. Nor is it the case if no other operation waited.
-fn waited_for_service(load: &Load, last: Answer, answer: Answer, late: Time) -> bool {
-    let inside = load.between(last.came, late);
+fn waited_for_service(load: &Load, last: Success, answer: Success, late: Time) -> bool {
+    let inside = load.between(last.returned, late);
     let is_error =
-        |p: &&Point| !p.ok() && !p.dropped() && p.returned().since(p.at()) < answer.waited();
+        |p: &&Point| !p.is_ok() && !p.is_dropped() && p.returned().since(p.at()) < answer.waited();
     if let Some(error) = inside.iter().rev().find(is_error) {
-        return error.at() >= answer.asked;
+        return error.at() >= answer.invoked;
     }
-    let waits = |p: &&Point| p.dropped() || (p.at() != answer.asked && p.returned() >= late);
+    let waits = |p: &&Point| p.is_dropped() || (p.at() != answer.invoked && p.returned() >= late);
     inside.iter().any(|p| waits(&p))
 }
 
 /// The number of operations on each side of a gap from which the random failure rate is estimated.
-const CONTEXT: usize = 200;
+const CONTEXT_OPERATIONS: usize = 200;
 
 /// Whether a gap is only a run of random failures, with a probability of at least 1 % in a load of this length. The
 /// failure rate is that of operations which follow a successful one, so that other outages nearby have little
 /// influence.
-fn is_chance(load: &Load, from: Time, to: Time) -> bool {
+fn is_random_failure_run(load: &Load, from: Time, to: Time) -> bool {
     let low = load.points.partition_point(|p| p.at() < from);
     let high = load.points.partition_point(|p| p.at() < to);
-    let before = &load.points[low.saturating_sub(CONTEXT)..low];
-    let after = &load.points[high..(high + CONTEXT).min(load.points.len())];
+    let before = &load.points[low.saturating_sub(CONTEXT_OPERATIONS)..low];
+    let after = &load.points[high..(high + CONTEXT_OPERATIONS).min(load.points.len())];
     // The fault may cause the random failures, so use the worse side of the gap if it has enough operations.
     let [before, after] = [before, after].map(failures_after_success);
     let all = (before.0 + after.0, before.1 + after.1);
-    let sides = [before, after].into_iter().filter(|side| side.1 >= CONTEXT / 10).chain([all]);
+    let sides =
+        [before, after].into_iter().filter(|side| side.1 >= CONTEXT_OPERATIONS / 10).chain([all]);
     let ratio = |(failed, n): (usize, usize)| failed as f64 / n.max(1) as f64;
     let fails = sides.map(ratio).fold(0.0, f64::max);
     let run = i32::try_from(high - low).unwrap_or(i32::MAX);
@@ -183,30 +186,30 @@ fn is_chance(load: &Load, from: Time, to: Time) -> bool {
 
 /// Counts the operations that follow a successful one: how many of them failed, and their total.
 fn failures_after_success(points: &[Point]) -> (usize, usize) {
-    let pairs = || points.windows(2).filter(|pair| pair[0].ok());
-    (pairs().filter(|pair| !pair[1].ok()).count(), pairs().count())
+    let pairs = || points.windows(2).filter(|pair| pair[0].is_ok());
+    (pairs().filter(|pair| !pair[1].is_ok()).count(), pairs().count())
 }
 
 /// Returns how long the runner stalled at the start of a gap: until it invoked the operations that were due.
-fn stood_still(load: &Load, from: Time, to: Time) -> Duration {
+fn runner_stall(load: &Load, from: Time, to: Time) -> Duration {
     let invoked = load.points.partition_point(|p| p.at() <= from);
     // Accumulated operations are invoked at once, in any order.
-    let mut next = load.points[invoked..].iter().filter(|p| !p.dropped()).take(AT_ONCE);
+    let mut next = load.points[invoked..].iter().filter(|p| !p.is_dropped()).take(MAX_BURST);
     let Some(first) = next.next() else { return Duration::ZERO };
     let due = next.map(Point::due).fold(first.due(), Time::min).max(from);
     first.at().min(to).since(due)
 }
 
 /// The number of accumulated operations among which the earliest due time is searched.
-const AT_ONCE: usize = 16;
+const MAX_BURST: usize = 16;
 
 /// Returns the last operation which shows that service was not back just before `to`: it did not succeed, or, if all
-/// operations had to wait, it had already waited longer than `patience`.
-fn last_probe(load: &Load, from: Time, to: Time, patience: Option<Duration>) -> Time {
+/// operations had to wait, it had already waited longer than `max_wait`.
+fn last_sign_of_outage(load: &Load, from: Time, to: Time, max_wait: Option<Duration>) -> Time {
     let before = load.between(from, to).iter().rev();
-    let waited = |p: &Point| patience.is_some_and(|patience| p.at() + patience < to);
-    let mut probes = before.filter(|p| !p.dropped() && (!p.ok() || waited(p)));
-    probes.next().map_or(from, Point::at)
+    let waited = |p: &Point| max_wait.is_some_and(|max_wait| p.at() + max_wait < to);
+    let mut failures = before.filter(|p| !p.is_dropped() && (!p.is_ok() || waited(p)));
+    failures.next().map_or(from, Point::at)
 }
 
 /// Returns the longest time between answers in the steady state. The result is at least 2 arrival intervals, and at
@@ -225,18 +228,18 @@ pub fn normal_gap(load: &Load) -> Duration {
 
 /// Returns the 95th percentile of latency for operations invoked in the window after `from`.
 fn usual_latency(load: &Load, from: Time, window: Duration) -> Duration {
-    let begun = load.between(from, from + window).iter().filter(|p| p.ok());
-    let mut took: Vec<_> = begun.map(|p| p.returned().since(p.at())).collect();
-    if took.is_empty() {
+    let successful = load.between(from, from + window).iter().filter(|p| p.is_ok());
+    let mut latencies: Vec<_> = successful.map(|p| p.returned().since(p.at())).collect();
+    if latencies.is_empty() {
         return Duration::MAX; // without successful operations, no latency is unusual
     }
-    let at = (took.len() * 95 / 100).min(took.len() - 1);
-    *took.select_nth_unstable(at).1
+    let at = (latencies.len() * 95 / 100).min(latencies.len() - 1);
+    *latencies.select_nth_unstable(at).1
 }
 
 /// Whether and when service returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Return {
+pub enum ServiceReturn {
     /// Service was back.
     Back {
         /// The time.
@@ -256,8 +259,14 @@ pub enum Return {
 }
 
 /// Returns when service was back after `origin` and stayed back until `bound`.
-pub fn back(load: &Load, outages: &[Outage], origin: Time, bound: Time, rule: &Rule) -> Return {
-    returned(load, outages, origin, bound, rule, true)
+pub fn back(
+    load: &Load,
+    outages: &[Outage],
+    origin: Time,
+    bound: Time,
+    rule: &Rule,
+) -> ServiceReturn {
+    find_return(load, outages, origin, bound, rule, true)
 }
 
 /// Returns when service was back for one window after `origin`, regardless of later windows.
@@ -267,46 +276,51 @@ pub fn first_back(
     origin: Time,
     bound: Time,
     rule: &Rule,
-) -> Return {
-    returned(load, outages, origin, bound, rule, false)
+) -> ServiceReturn {
+    find_return(load, outages, origin, bound, rule, false)
 }
 
-fn returned(
+fn find_return(
     load: &Load,
     outages: &[Outage],
     origin: Time,
     bound: Time,
     rule: &Rule,
-    stays: bool,
-) -> Return {
+    must_stay: bool,
+) -> ServiceReturn {
     if bound.since(origin) < rule.window {
-        return Return::TooShort;
+        return ServiceReturn::TooShort;
     }
-    let struck = |p: &&Point| p.ok() || p.returned() <= bound || bound >= load.ended;
-    let points: Vec<_> = load.between(origin, bound).iter().filter(struck).collect();
-    if points.iter().all(|p| p.dropped()) {
-        return Return::NoOperations;
+    let is_relevant = |p: &&Point| p.is_ok() || p.returned() <= bound || bound >= load.ended_at;
+    let points: Vec<_> = load.between(origin, bound).iter().filter(is_relevant).collect();
+    if points.iter().all(|p| p.is_dropped()) {
+        return ServiceReturn::NoOperations;
     }
-    let scope = Scope::new(load, outages, points, bound, *rule);
-    let last_bad = if stays { scope.last_bad() } else { None };
+    let scan = WindowScan::new(load, outages, points, bound, *rule);
+    let last_bad = if must_stay { scan.last_bad() } else { None };
     let first = last_bad.map_or(origin, |t| t + Duration::from_nanos(1));
-    for (at, answered, probe) in scope.candidates(origin, first) {
+    for (at, answered, last_failure) in scan.candidates(origin, first) {
         if at + rule.window > bound {
             break;
         }
-        let enough = stays || scope.served(at, at + rule.window) as f64 >= scope.needed;
-        if enough && scope.begins_well(at) {
-            let probe = probe.unwrap_or_else(|| last_probe(load, origin, at, None)).max(origin);
-            return Return::Back { at, resolution: at.since(probe) + answered.since(at) };
+        let enough = must_stay || scan.served(at, at + rule.window) as f64 >= scan.needed;
+        if enough && scan.is_good_first_window(at) {
+            let last_failure = last_failure
+                .unwrap_or_else(|| last_sign_of_outage(load, origin, at, None))
+                .max(origin);
+            return ServiceReturn::Back {
+                at,
+                resolution: at.since(last_failure) + answered.since(at),
+            };
         }
     }
-    Return::NotBack { last_bad: last_bad.unwrap_or(origin) }
+    ServiceReturn::NotBack { last_bad: last_bad.unwrap_or(origin) }
 }
 
 /// A time at which service may have been back, the answer that shows it, and the last sign of an outage.
 type Candidate = (Time, Time, Option<Time>);
 
-struct Scope<'a> {
+struct WindowScan<'a> {
     points: Vec<&'a Point<'a>>,
     /// Prefix sums of the failed points.
     failed: Vec<u32>,
@@ -320,24 +334,33 @@ struct Scope<'a> {
     needed: f64,
 }
 
-impl<'a> Scope<'a> {
+impl<'a> WindowScan<'a> {
     fn new(
         load: &Load,
         outages: &'a [Outage],
         points: Vec<&'a Point<'a>>,
         bound: Time,
         rule: Rule,
-    ) -> Scope<'a> {
+    ) -> WindowScan<'a> {
         let mut failed = Vec::with_capacity(points.len() + 1);
         failed.push(0);
         for p in &points {
-            failed.push(failed.last().copied().unwrap_or(0) + u32::from(!p.ok()));
+            failed.push(failed.last().copied().unwrap_or(0) + u32::from(!p.is_ok()));
         }
-        let mut served: Vec<Time> = points.iter().filter(|p| p.ok()).map(|p| p.due()).collect();
+        let mut served: Vec<Time> = points.iter().filter(|p| p.is_ok()).map(|p| p.due()).collect();
         served.sort_unstable();
         let offered = load.rate * rule.window.as_secs_f64();
         let needed = (rule.rate * rule.success * load.steady_ratio * offered).floor() - 1.0;
-        Scope { points, failed, served, outages, bound, rule, steady: load.steady_ratio, needed }
+        WindowScan {
+            points,
+            failed,
+            served,
+            outages,
+            bound,
+            rule,
+            steady: load.steady_ratio,
+            needed,
+        }
     }
 
     fn allowed(&self, n: usize) -> u32 {
@@ -380,14 +403,14 @@ impl<'a> Scope<'a> {
 
     /// Returns the times at which service may have been back, in order.
     fn candidates(&self, origin: Time, first: Time) -> impl Iterator<Item = Candidate> {
-        let begun = self.points.iter().filter(move |p| p.ok() && p.at() >= first);
-        let served = begun.filter(|p| {
+        let successful = self.points.iter().filter(move |p| p.is_ok() && p.at() >= first);
+        let served = successful.filter(|p| {
             let near = self.outages.partition_point(|o| o.to <= p.at());
             self.outages.get(near).is_none_or(|o| p.at() < o.from || p.at() >= o.to)
         });
         let ended = self.outages.iter().filter(move |o| o.to >= first.max(origin));
         let mut served = served.map(|p| (p.at(), p.returned(), None)).peekable();
-        let mut ended = ended.map(|o| (o.to, o.answered, Some(o.probe))).peekable();
+        let mut ended = ended.map(|o| (o.to, o.answered, Some(o.last_failure))).peekable();
         // Both lists are sorted, and usually one of the first candidates is sufficient, so merge them lazily.
         std::iter::from_fn(move || match (served.peek(), ended.peek()) {
             (Some(s), Some(e)) if (s.0, s.1) < (e.0, e.1) => served.next(),
@@ -397,7 +420,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether the window that starts at `at` has few enough outages, and no prefix of it has too many failures.
-    fn begins_well(&self, at: Time) -> bool {
+    fn is_good_first_window(&self, at: Time) -> bool {
         let window = self.rule.window;
         if self.stalled(at, at + window) > window.mul_f64(1.0 - self.rule.rate) {
             return false;

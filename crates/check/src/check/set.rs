@@ -6,12 +6,12 @@
 //! - *Phantom*: read, although its insertion never happened, had certainly failed, or had not started yet.
 //! - *Doubled*: twice in one read.
 
-mod words;
+mod text;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::names::Scene;
-use super::view::{NEVER, counted, possible, reply, settled};
+use super::names::NamedRecord;
+use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, Names, describe};
 use crate::history::{Call, Key, Operation, Record, Reply, Time};
 
@@ -20,42 +20,48 @@ use crate::history::{Call, Key, Operation, Record, Reply, Time};
 pub struct Set;
 
 #[derive(Default)]
-struct OneSet<'a> {
+struct SetHistory<'a> {
     inserts: HashMap<i64, &'a Operation>,
     reads: Vec<(&'a Operation, &'a [i64])>,
 }
 
 /// The kinds of violation, worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Wrong {
+enum ViolationKind {
     Lost,
     /// The insertion was not acknowledged, but a read returned the element before it was lost.
     Vanished,
     /// A read returned the element, but its insertion was reported as failed.
-    Denied,
+    Aborted,
     Phantom,
-    Doubled,
+    Duplicated,
     Stale,
 }
 
-impl Wrong {
-    const ALL: [Wrong; 6] =
-        [Wrong::Lost, Wrong::Vanished, Wrong::Denied, Wrong::Phantom, Wrong::Doubled, Wrong::Stale];
+impl ViolationKind {
+    const ALL: [ViolationKind; 6] = [
+        ViolationKind::Lost,
+        ViolationKind::Vanished,
+        ViolationKind::Aborted,
+        ViolationKind::Phantom,
+        ViolationKind::Duplicated,
+        ViolationKind::Stale,
+    ];
 
     fn code(self) -> Code {
         match self {
-            Wrong::Lost => Code::LostWrite,
-            Wrong::Vanished => Code::VanishedWrite,
-            Wrong::Denied => Code::AbortedRead,
-            Wrong::Phantom => Code::Phantom,
-            Wrong::Doubled => Code::Duplicate,
-            Wrong::Stale => Code::StaleRead,
+            ViolationKind::Lost => Code::LostWrite,
+            ViolationKind::Vanished => Code::VanishedWrite,
+            ViolationKind::Aborted => Code::AbortedRead,
+            ViolationKind::Phantom => Code::Phantom,
+            ViolationKind::Duplicated => Code::Duplicate,
+            ViolationKind::Stale => Code::StaleRead,
         }
     }
 }
 
-struct Bad<'a> {
-    wrong: Wrong,
+struct Violation<'a> {
+    kind: ViolationKind,
     key: Key,
     element: i64,
     operations: Vec<&'a Operation>,
@@ -71,8 +77,8 @@ impl Check for Set {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let mut sets: BTreeMap<Key, OneSet> = BTreeMap::new();
-        for o in counted(record) {
+        let mut sets: BTreeMap<Key, SetHistory> = BTreeMap::new();
+        for o in client_operations(record) {
             match (&o.call, reply(o)) {
                 (Call::Insert { key, element }, _) => {
                     sets.entry(*key).or_default().inserts.insert(*element, o);
@@ -84,102 +90,111 @@ impl Check for Set {
             }
         }
         let unread = sets.iter().find(|(_, s)| {
-            let acked = s.inserts.values().filter(|o| o.outcome.is_ok()).map(|o| settled(o)).min();
+            let acked =
+                s.inserts.values().filter(|o| o.outcome.is_ok()).map(|o| latest_effect(o)).min();
             acked.is_some_and(|t| s.reads.iter().all(|(r, _)| r.invoked <= t))
         });
         let unread = unread.map(|(key, _)| *key);
-        let mut bad: Vec<_> = sets.iter_mut().flat_map(|(key, set)| judge(*key, set)).collect();
-        let begun = |b: &Bad| b.operations.first().map(|o| (o.invoked, o.id));
-        bad.sort_by_key(|b| (b.wrong, begun(b), b.key, b.element));
+        let mut violations: Vec<_> =
+            sets.iter_mut().flat_map(|(key, set)| find_violations(*key, set)).collect();
+        let first_invocation = |b: &Violation| b.operations.first().map(|o| (o.invoked, o.id));
+        violations.sort_by_key(|b| (b.kind, first_invocation(b), b.key, b.element));
         let reads: usize = sets.values().map(|s| s.reads.len()).sum();
-        match (bad.first(), unread) {
-            (None, _) if reads == 0 => Finding::new(Code::NoReads, words::NO_READ),
+        match (violations.first(), unread) {
+            (None, _) if reads == 0 => Finding::new(Code::NoReads, text::NO_READ),
             (None, Some(key)) => {
-                Finding::new(Code::NotReadAtEnd, words::unread(key)).about(format!("k{key}"))
+                Finding::new(Code::NotReadAtEnd, text::unread(key)).about(format!("k{key}"))
             }
             (None, None) => {
                 let n: usize = sets.values().map(|s| s.inserts.len()).sum();
-                Finding::pass(words::agree(n, reads))
+                Finding::pass(text::agree(n, reads))
             }
-            (Some(worst), _) => explain(Scene { record, names }, &bad, worst),
+            (Some(worst), _) => explain(NamedRecord { record, names }, &violations, worst),
         }
-        .with_figure("lost_elements", number(&bad, Wrong::Lost) as f64)
+        .with_figure("lost_elements", count_of(&violations, ViolationKind::Lost) as f64)
     }
 }
 
-fn number(bad: &[Bad], wrong: Wrong) -> usize {
-    bad.iter().filter(|b| b.wrong == wrong).count()
+fn count_of(violations: &[Violation], kind: ViolationKind) -> usize {
+    violations.iter().filter(|b| b.kind == kind).count()
 }
 
-fn explain(scene: Scene, bad: &[Bad], worst: &Bad) -> Finding {
-    let mut finding = Finding::new(worst.wrong.code(), words::summary(scene, bad))
+fn explain(named: NamedRecord, violations: &[Violation], worst: &Violation) -> Finding {
+    let mut finding = Finding::new(worst.kind.code(), text::summary(named, violations))
         .about(format!("k{}", worst.key))
         .during(
             worst
                 .operations
                 .first()
-                .and_then(|o| describe::overlapping(scene.record, o.invoked, o.invoked)),
+                .and_then(|o| describe::overlapping(named.record, o.invoked, o.invoked)),
         );
-    let first = |wrong| bad.iter().find(|bad: &&Bad| bad.wrong == wrong);
-    for bad in Wrong::ALL.into_iter().filter_map(first) {
+    let first = |kind| violations.iter().find(|violations: &&Violation| violations.kind == kind);
+    for violations in ViolationKind::ALL.into_iter().filter_map(first) {
         finding = finding
-            .with_evidence([words::element(scene, bad)])
-            .with_operations(scene, bad.operations.iter().copied());
+            .with_evidence([text::element(named, violations)])
+            .with_operations(named, violations.operations.iter().copied());
     }
     finding
 }
 
-fn judge<'a>(key: Key, set: &mut OneSet<'a>) -> Vec<Bad<'a>> {
+fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>> {
     set.reads.sort_by_key(|(r, _)| (r.invoked, r.id));
-    let mut bad = vec![];
+    let mut violations = vec![];
     let mut seen: HashMap<i64, HashSet<usize>> = HashMap::new();
     let mut known: HashMap<i64, (Time, &Operation)> = HashMap::new();
-    let mut told: HashSet<i64> = HashSet::new();
+    let mut reported: HashSet<i64> = HashSet::new();
     for (i, (read, values)) in set.reads.iter().enumerate() {
         for element in *values {
             if !seen.entry(*element).or_default().insert(i) {
                 let operations = vec![*read];
-                bad.push(Bad { wrong: Wrong::Doubled, key, element: *element, operations });
+                violations.push(Violation {
+                    kind: ViolationKind::Duplicated,
+                    key,
+                    element: *element,
+                    operations,
+                });
             }
-            let end = settled(read);
+            let end = latest_effect(read);
             let since = known.entry(*element).or_insert((end, read));
             *since = (*since).min_by_time((end, read));
             let insert = set.inserts.get(element);
-            if insert.is_none_or(|o| !possible(o) || o.invoked > end) && told.insert(*element) {
+            if insert.is_none_or(|o| !may_take_effect(o) || o.invoked > end)
+                && reported.insert(*element)
+            {
                 let operations = insert.copied().into_iter().chain([*read]).collect();
-                let wrong = match insert.is_some_and(|o| !possible(o)) {
-                    true => Wrong::Denied,
-                    false => Wrong::Phantom,
+                let kind = match insert.is_some_and(|o| !may_take_effect(o)) {
+                    true => ViolationKind::Aborted,
+                    false => ViolationKind::Phantom,
                 };
-                bad.push(Bad { wrong, key, element: *element, operations });
+                violations.push(Violation { kind, key, element: *element, operations });
             }
         }
     }
     for (element, insert) in &set.inserts {
         if insert.outcome.is_ok() {
             let since = known.entry(*element).or_insert((NEVER, insert));
-            *since = (*since).min_by_time((settled(insert), insert));
+            *since = (*since).min_by_time((latest_effect(insert), insert));
         }
     }
     let none = HashSet::new();
     for (element, (since, proof)) in known {
-        let had = seen.get(&element).unwrap_or(&none);
+        let found_by = seen.get(&element).unwrap_or(&none);
         let first = set.reads.partition_point(|(r, _)| r.invoked <= since);
-        let missing = (first..set.reads.len()).filter(|i| !had.contains(i));
+        let missing = (first..set.reads.len()).filter(|i| !found_by.contains(i));
         let (one, last) = missing.fold((None, None), |(a, _), i| (a.or(Some(i)), Some(i)));
         let (Some(one), Some(last)) = (one, last) else { continue };
         let is_acknowledged = set.inserts.get(&element).is_some_and(|o| o.outcome.is_ok());
-        let wrong = match had.iter().any(|i| *i > last) {
-            true => Wrong::Stale,
-            false if is_acknowledged => Wrong::Lost,
-            false => Wrong::Vanished,
+        let kind = match found_by.iter().any(|i| *i > last) {
+            true => ViolationKind::Stale,
+            false if is_acknowledged => ViolationKind::Lost,
+            false => ViolationKind::Vanished,
         };
-        let shown = if wrong == Wrong::Stale { one } else { last };
+        let witness = if kind == ViolationKind::Stale { one } else { last };
         let insert = set.inserts.get(&element).copied();
-        let operations = insert.into_iter().chain([proof, set.reads[shown].0]).collect();
-        bad.push(Bad { wrong, key, element, operations });
+        let operations = insert.into_iter().chain([proof, set.reads[witness].0]).collect();
+        violations.push(Violation { kind, key, element, operations });
     }
-    bad
+    violations
 }
 
 trait Earlier {
@@ -195,7 +210,7 @@ impl Earlier for (Time, &Operation) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::invented::{add, done, ms, record, unknown};
+    use crate::check::fixtures::{add, done, ms, record, unknown};
     use crate::history::Outcome;
 
     fn check(inserts: [Outcome; 2], reads: &[&[i64]]) -> Finding {

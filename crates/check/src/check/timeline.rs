@@ -8,7 +8,7 @@
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
 use super::load::Load;
-use super::service::{self, Return, Rule};
+use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
 use crate::history::{FaultSpan, Record, Time};
 
@@ -22,29 +22,29 @@ pub struct Timeline {
 
 impl Timeline {
     /// Determines the phases of a load.
-    pub fn of(load: &Load) -> Timeline {
+    pub fn from_load(load: &Load) -> Timeline {
         let rule = Rule::default();
         let outages = service::outages(load, rule.window);
         let mut spans = vec![];
         for fault in &load.record.faults {
             let Some(injected) = &fault.injected else { continue };
-            let end = fault.healed.as_ref().map_or(load.ended, |healed| {
+            let end = fault.healed.as_ref().map_or(load.ended_at, |healed| {
                 let next = load.next_fault(healed.effective);
                 match service::first_back(load, &outages, healed.effective, next, &rule) {
-                    Return::Back { at, .. } => at,
-                    Return::NotBack { .. } | Return::NoOperations => next,
-                    Return::TooShort => next.max(healed.effective),
+                    ServiceReturn::Back { at, .. } => at,
+                    ServiceReturn::NotBack { .. } | ServiceReturn::NoOperations => next,
+                    ServiceReturn::TooShort => next.max(healed.effective),
                 }
             });
             spans.push((injected.issued, end));
         }
-        Timeline::of_spans(load.first_fault, spans)
+        Timeline::from_spans(load.first_fault, spans)
     }
 
     /// Determines the phases of a drill, which may have no load.
-    pub fn of_record(record: &Record) -> Timeline {
+    pub fn from_record(record: &Record) -> Timeline {
         if let Some(load) = Load::until(record, None) {
-            return Timeline::of(&load);
+            return Timeline::from_load(&load);
         }
         let never = Time(u64::MAX);
         let span = |fault: &FaultSpan| {
@@ -53,10 +53,10 @@ impl Timeline {
         };
         let spans: Vec<_> = record.faults.iter().filter_map(span).collect();
         let first_fault = spans.iter().map(|(from, _)| *from).min().unwrap_or(never);
-        Timeline::of_spans(first_fault, spans)
+        Timeline::from_spans(first_fault, spans)
     }
 
-    fn of_spans(first_fault: Time, mut spans: Vec<(Time, Time)>) -> Timeline {
+    fn from_spans(first_fault: Time, mut spans: Vec<(Time, Time)>) -> Timeline {
         spans.sort_unstable();
         let mut faulted: Vec<(Time, Time)> = vec![];
         for (from, to) in spans {
@@ -94,13 +94,13 @@ impl Timeline {
     }
 
     /// Whether a given time belongs to the phase that a check asks for.
-    pub fn belongs(&self, at: Time, when: When) -> bool {
+    pub fn is_in_phase(&self, at: Time, when: When) -> bool {
         when == When::All || self.phase(at) == when
     }
 }
 
 /// Returns the name of a phase.
-pub fn words(when: When) -> &'static str {
+pub fn phase_name(when: When) -> &'static str {
     match when {
         When::Steady => "steady",
         When::Faulted => "faulted",
@@ -113,6 +113,6 @@ pub fn words(when: When) -> &'static str {
 pub fn within(when: When) -> String {
     match when {
         When::All => String::new(),
-        when => format!(" in the {} phase", words(when)),
+        when => format!(" in the {} phase", phase_name(when)),
     }
 }

@@ -3,11 +3,11 @@
 
 /// The number of used operations for each class, sorted by class, without zeros.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Used(Vec<(u32, u32)>);
+pub(super) struct UsedCounts(Vec<(u32, u32)>);
 
-impl Used {
+impl UsedCounts {
     /// Whether `other` uses at least as many operations of each class.
-    pub fn is_within(&self, other: &Used) -> bool {
+    pub fn is_within(&self, other: &UsedCounts) -> bool {
         let mut others = other.each();
         self.0.len() <= other.0.len()
             && self.each().all(|(class, n)| others.any(|(other, most)| other == class && n <= most))

@@ -1,4 +1,7 @@
 //! Facts about probes, which a record stores as samples with derived names, such as `lag of errors`.
+//!
+//! The types of a record cannot get new fields, because programs build them. So the lag of a probe, the age of an alert
+//! and the saturation of the runner ([`Sample::SATURATION`]) are samples.
 
 use std::time::Duration;
 

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::packed::open;
 use super::{
     Call, End, FaultSpan, Header, LoadSpan, NodeEvent, Operation, Outcome, Process, Record, Sample,
-    Stage, Steady, Time, told,
+    Stage, Steady, Time, message,
 };
 use crate::inventory::NodeId;
 
@@ -333,7 +333,7 @@ fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, HistoryError> {
     let bad = |line: usize, why: String| HistoryError::Format {
         path: path.to_path_buf(),
         line,
-        why: told::plain(&why),
+        why: message::sanitize(&why),
     };
     let mut record: Option<Record> = None;
     let mut shared = Shared::default();
@@ -347,8 +347,9 @@ fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, HistoryError> {
             break; // skip an incomplete last line, which may end within a character
         }
         number += 1;
-        let line = serde_json::from_slice(&text)
-            .map_err(|e| bad(number, format!("not a line of a history: {}", told::of_json(&e))))?;
+        let line = serde_json::from_slice(&text).map_err(|e| {
+            bad(number, format!("not a line of a history: {}", message::from_json(&e)))
+        })?;
         match (&mut record, line) {
             (None, Line::Firedrill { version, header }) => {
                 if version > VERSION {

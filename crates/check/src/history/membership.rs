@@ -1,10 +1,12 @@
 //! Which nodes are members of the replicated system, as opposed to its proxies and applications.
 //!
 //! A record names only the exceptions, each as an unknown state with a fixed reason. All other nodes count as replicas.
+//!
+//! These reasons are values of the record's format, not messages: readers compare them, so they never change.
 
 use std::collections::BTreeMap;
 
-use super::{NodeEventKind, Record, Standing, Time};
+use super::{MemberStatus, NodeEventKind, Record, Time};
 use crate::inventory::NodeId;
 
 const WITNESS: &str = "it stores no data";
@@ -33,12 +35,12 @@ impl Membership {
             Membership::Witness => WITNESS,
             Membership::Outsider => OUTSIDER,
         };
-        Some(NodeEventKind::Stands { standing: Standing::Unknown(reason.into()), after: at })
+        Some(NodeEventKind::Stands { standing: MemberStatus::Unknown(reason.into()), after: at })
     }
 
     /// Returns the membership that an event records, if it is such an event.
     pub fn of_event(event: &NodeEventKind) -> Option<Membership> {
-        let NodeEventKind::Stands { standing: Standing::Unknown(reason), .. } = event else {
+        let NodeEventKind::Stands { standing: MemberStatus::Unknown(reason), .. } = event else {
             return None;
         };
         match reason.as_str() {

@@ -154,7 +154,7 @@ impl Outcome {
     }
 
     /// Whether two reads of the same object returned the same data. The elements of a set have no order.
-    pub fn says_the_same(&self, other: &Outcome) -> bool {
+    pub fn has_same_data(&self, other: &Outcome) -> bool {
         match (self, other) {
             (Outcome::Ok(Reply::Values(a)), Outcome::Ok(Reply::Values(b))) => {
                 let (mut a, mut b) = (a.clone(), b.clone());
@@ -164,6 +164,12 @@ impl Outcome {
             }
             _ => self == other,
         }
+    }
+
+    /// The former name of [`Outcome::has_same_data`].
+    #[deprecated(note = "use `has_same_data`")]
+    pub fn says_the_same(&self, other: &Outcome) -> bool {
+        self.has_same_data(other)
     }
 }
 

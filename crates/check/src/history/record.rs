@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::noticed::Noticed;
+use super::orchestrator::Noticed;
 use super::{Operation, Sample, Time};
 use crate::inventory::{Inventory, NodeId};
 use crate::parallel;
@@ -245,7 +245,7 @@ pub enum NodeEventKind {
     /// The state of the node as a member of the system. Recorded when it changes, and after the last poll.
     Stands {
         /// The state.
-        standing: Standing,
+        standing: MemberStatus,
         /// The start of the previous poll; the change happened after it. For the first poll, its own start.
         after: Time,
     },
@@ -255,7 +255,7 @@ pub enum NodeEventKind {
 /// on the member's answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
+pub enum MemberStatus {
     /// The member is healthy and caught up, so the system has full redundancy from it.
     Full,
     /// The member answers, but is unhealthy or not caught up, for this reason.
@@ -266,20 +266,39 @@ pub enum Standing {
     Unknown(String),
 }
 
-impl Standing {
+impl MemberStatus {
     /// Formats the state as `full`, `behind: why`, `absent: why` or `unknown: why`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
-            Standing::Full => "full".into(),
-            Standing::Behind(why) => format!("behind: {why}"),
-            Standing::Absent(why) => format!("absent: {why}"),
-            Standing::Unknown(why) => format!("unknown: {why}"),
+            MemberStatus::Full => "full".into(),
+            MemberStatus::Behind(why) => format!("behind: {why}"),
+            MemberStatus::Absent(why) => format!("absent: {why}"),
+            MemberStatus::Unknown(why) => format!("unknown: {why}"),
         }
     }
     /// Whether both states are equal, ignoring digits in their reasons.
-    pub fn says_as(&self, other: &Standing) -> bool {
-        let bare = |s: &Standing| s.words().replace(|c: char| c.is_ascii_digit(), "");
-        bare(self) == bare(other)
+    pub fn eq_ignoring_digits(&self, other: &MemberStatus) -> bool {
+        use MemberStatus::{Absent, Behind, Full, Unknown};
+        let without_digits = |reason: &str| reason.replace(|c: char| c.is_ascii_digit(), "");
+        match (self, other) {
+            (Full, Full) => true,
+            (Behind(a), Behind(b)) | (Absent(a), Absent(b)) | (Unknown(a), Unknown(b)) => {
+                without_digits(a) == without_digits(b)
+            }
+            _ => false,
+        }
+    }
+
+    /// The former name of [`MemberStatus::describe`].
+    #[deprecated(note = "use `describe`")]
+    pub fn words(&self) -> String {
+        self.describe()
+    }
+
+    /// The former name of [`MemberStatus::eq_ignoring_digits`].
+    #[deprecated(note = "use `eq_ignoring_digits`")]
+    pub fn says_as(&self, other: &MemberStatus) -> bool {
+        self.eq_ignoring_digits(other)
     }
 }
 

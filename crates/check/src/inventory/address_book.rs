@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+
+use parking_lot::RwLock;
 
 use super::{Inventory, NodeId};
 
@@ -38,8 +41,8 @@ impl Location {
     /// Whether an address leads to the port of this name.
     fn has(&self, port: &str, address: &str) -> bool {
         let Some(port) = self.ports.get(port) else { return false };
-        let is_own = |at: SocketAddr| at.port() == *port && self.hosts.contains(&at.ip());
-        address.parse().is_ok_and(is_own)
+        let is_direct = |at: SocketAddr| at.port() == *port && self.hosts.contains(&at.ip());
+        address.parse().is_ok_and(is_direct)
             || self.published.get(port).is_some_and(|at| at == address)
     }
 }
@@ -65,10 +68,14 @@ impl Backend {
 
 /// The addresses of all nodes. Clones share the same data.
 #[derive(Debug, Clone, Default)]
-pub struct AddressBook(Arc<RwLock<Pages>>);
+pub struct AddressBook(Arc<RwLock<Entries>>);
+
+// Part of the released API. A lock of parking_lot does not implement these traits, unlike that of std.
+impl UnwindSafe for AddressBook {}
+impl RefUnwindSafe for AddressBook {}
 
 #[derive(Debug, Default)]
-struct Pages {
+struct Entries {
     edition: u64,
     nodes: BTreeMap<NodeId, Endpoints>,
     /// The nodes' internal addresses, by port name and address, where these differ from the addresses for clients.
@@ -80,45 +87,41 @@ struct Pages {
 }
 
 impl AddressBook {
-    fn pages(&self) -> RwLockReadGuard<'_, Pages> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the addresses of a node and takes them from all other nodes. Returns whether anything changed.
     pub fn write(&self, node: &NodeId, endpoints: Endpoints) -> bool {
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        pages.withdrawn.remove(node);
-        if pages.nodes.get(node) == Some(&endpoints) {
+        let mut entries = self.0.write();
+        entries.withdrawn.remove(node);
+        if entries.nodes.get(node) == Some(&endpoints) {
             return false;
         }
-        for (_, others) in pages.nodes.iter_mut().filter(|(other, _)| *other != node) {
+        for (_, others) in entries.nodes.iter_mut().filter(|(other, _)| *other != node) {
             others.retain(|_, address| !endpoints.values().any(|taken| taken == address));
         }
-        pages.nodes.insert(node.clone(), endpoints);
-        pages.edition += 1;
+        entries.nodes.insert(node.clone(), endpoints);
+        entries.edition += 1;
         true
     }
 
     /// Hides the addresses of a node from clients until the next [`AddressBook::write`]. [`AddressBook::read`] and
     /// [`AddressBook::owner`] still return them.
     pub fn withdraw(&self, node: &NodeId) {
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        pages.withdrawn.insert(node.clone());
+        let mut entries = self.0.write();
+        entries.withdrawn.insert(node.clone());
     }
 
     /// Sets the servers that the platform's load balancer sends new connections to.
     pub fn route(&self, backends: Vec<Backend>) {
-        self.0.write().unwrap_or_else(PoisonError::into_inner).backends = Some(backends.into());
+        self.0.write().backends = Some(backends.into());
     }
 
     /// Returns the servers of the last [`AddressBook::route`]. `None`: the platform has no load balancer.
     pub fn backends(&self) -> Option<Arc<[Backend]>> {
-        self.pages().backends.clone()
+        self.0.read().backends.clone()
     }
 
     /// Adds the nodes of the inventory that are missing.
     pub fn complete(&self, inventory: &Inventory) {
-        let missing = |id: &NodeId| !self.pages().nodes.contains_key(id);
+        let missing = |id: &NodeId| !self.0.read().nodes.contains_key(id);
         for node in inventory.nodes().iter().filter(|node| missing(&node.id)) {
             self.write(&node.id, node.endpoints.clone());
         }
@@ -126,8 +129,8 @@ impl AddressBook {
 
     /// Adds an internal address of a node, which other nodes use and may return to clients.
     pub fn write_inner(&self, node: &NodeId, port: &str, address: String) {
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        pages.inner.insert((port.into(), address), node.clone());
+        let mut entries = self.0.write();
+        entries.inner.insert((port.into(), address), node.clone());
     }
 
     /// Replaces the location of a node. Its IP addresses no longer belong to other nodes, unless they had exactly the
@@ -137,39 +140,39 @@ impl AddressBook {
         if location.hosts.is_empty() && location.published.is_empty() {
             return;
         }
-        let mut pages = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        let before = pages.locations.remove(node).map(|before| before.hosts);
+        let mut entries = self.0.write();
+        let before = entries.locations.remove(node).map(|before| before.hosts);
         if let Some(before) = before.filter(|before| *before != location.hosts) {
-            for other in pages.locations.values_mut().filter(|other| other.hosts != before) {
+            for other in entries.locations.values_mut().filter(|other| other.hosts != before) {
                 other.hosts.retain(|host| !location.hosts.contains(host));
             }
         }
-        pages.locations.insert(node.clone(), location);
+        entries.locations.insert(node.clone(), location);
     }
 
     /// Returns the locations of the nodes that are containers or pods.
     pub fn locations(&self) -> BTreeMap<NodeId, Location> {
-        self.pages().locations.clone()
+        self.0.read().locations.clone()
     }
 
     /// Returns the nodes, sorted by name.
     pub fn nodes(&self) -> Vec<NodeId> {
-        self.pages().nodes.keys().cloned().collect()
+        self.0.read().nodes.keys().cloned().collect()
     }
 
     /// Returns the nodes that have a port of this name, or all nodes if none has.
     pub fn serving(&self, port: &str) -> Vec<NodeId> {
-        let pages = self.pages();
-        let serving = pages.nodes.iter().filter(|(_, ends)| ends.contains_key(port));
+        let entries = self.0.read();
+        let serving = entries.nodes.iter().filter(|(_, addresses)| addresses.contains_key(port));
         let serving: Vec<NodeId> = serving.map(|(node, _)| node.clone()).collect();
-        if serving.is_empty() { pages.nodes.keys().cloned().collect() } else { serving }
+        if serving.is_empty() { entries.nodes.keys().cloned().collect() } else { serving }
     }
 
     /// Returns the addresses of a node for clients; empty if the node is withdrawn.
     pub fn endpoints(&self, node: &NodeId) -> Endpoints {
-        let pages = self.pages();
-        let there = pages.nodes.get(node).filter(|_| !pages.withdrawn.contains(node));
-        there.cloned().unwrap_or_default()
+        let entries = self.0.read();
+        let visible = entries.nodes.get(node).filter(|_| !entries.withdrawn.contains(node));
+        visible.cloned().unwrap_or_default()
     }
 
     /// Returns the address of a node's port. `None`: the node has no such port, another node now has its address, or
@@ -180,32 +183,33 @@ impl AddressBook {
 
     /// Returns the node whose port has this address, for clients or internally.
     pub fn owner(&self, port: &str, address: &str) -> Option<NodeId> {
-        let pages = self.pages();
-        let mut nodes = pages.nodes.iter();
-        let is_here = |ends: &Endpoints| ends.get(port).is_some_and(|own| own == address);
-        let for_clients = nodes.find(|(_, ends)| is_here(ends)).map(|(node, _)| node);
-        let inner = || pages.inner.get(&(port.to_string(), address.to_string()));
-        let located = || pages.locations.iter().find(|(_, at)| at.has(port, address));
+        let entries = self.0.read();
+        let mut nodes = entries.nodes.iter();
+        let is_here =
+            |addresses: &Endpoints| addresses.get(port).is_some_and(|known| known == address);
+        let for_clients = nodes.find(|(_, addresses)| is_here(addresses)).map(|(node, _)| node);
+        let inner = || entries.inner.get(&(port.to_string(), address.to_string()));
+        let located = || entries.locations.iter().find(|(_, at)| at.has(port, address));
         for_clients.or_else(inner).or_else(|| Some(located()?.0)).cloned()
     }
 
     /// Returns all addresses and their edition, which changes when an address changes.
     pub fn read(&self) -> (u64, BTreeMap<NodeId, Endpoints>) {
-        let pages = self.pages();
-        (pages.edition, pages.nodes.clone())
+        let entries = self.0.read();
+        (entries.edition, entries.nodes.clone())
     }
 
     /// Returns the number of the current edition.
     pub fn edition(&self) -> u64 {
-        self.pages().edition
+        self.0.read().edition
     }
 }
 
 impl From<&Inventory> for AddressBook {
     fn from(inventory: &Inventory) -> AddressBook {
         let nodes = inventory.nodes().iter().map(|n| (n.id.clone(), n.endpoints.clone()));
-        let pages = Pages { nodes: nodes.collect(), ..Pages::default() };
-        AddressBook(Arc::new(RwLock::new(pages)))
+        let entries = Entries { nodes: nodes.collect(), ..Entries::default() };
+        AddressBook(Arc::new(RwLock::new(entries)))
     }
 }
 
@@ -214,8 +218,8 @@ impl FromIterator<(NodeId, String)> for AddressBook {
     fn from_iter<I: IntoIterator<Item = (NodeId, String)>>(all: I) -> AddressBook {
         let client = |(node, address)| (node, Endpoints::from([("client".to_string(), address)]));
         let nodes = all.into_iter().map(client).collect();
-        let pages = Pages { nodes, ..Pages::default() };
-        AddressBook(Arc::new(RwLock::new(pages)))
+        let entries = Entries { nodes, ..Entries::default() };
+        AddressBook(Arc::new(RwLock::new(entries)))
     }
 }
 

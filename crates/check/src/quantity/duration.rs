@@ -9,7 +9,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{ParseError, bad, notation};
+use super::{ParseError, invalid, notation};
 
 /// The names of the units, with their length in nanoseconds.
 const UNITS: [(&[&str], u64); 10] = [
@@ -72,15 +72,15 @@ fn amount(number: &str, unit: u64) -> Option<u128> {
 /// A regular expression for what [`parse_duration`] accepts, up to `max`. Only the sum of several parts can exceed it.
 pub fn duration_pattern(max: Duration) -> String {
     let names = |names: &[&str]| match names {
-        [exact @ ("m" | "M"), names @ ..] => format!("({exact}|{})", notation::words(names)),
-        names => notation::words(names),
+        [exact @ ("m" | "M"), names @ ..] => format!("({exact}|{})", notation::any_case_of(names)),
+        names => notation::any_case_of(names),
     };
-    let part = |(own, unit): &(&[&str], u64)| {
+    let part = |(spellings, unit): &(&[&str], u64)| {
         format!(
             "({}|{})\\s*{}",
             notation::up_to(max.as_nanos(), (*unit).into()),
             notation::ZERO,
-            names(own)
+            names(spellings)
         )
     };
     let parts: Vec<String> = UNITS.iter().map(part).collect();
@@ -113,12 +113,12 @@ impl FromStr for Span {
             Some(duration) if duration <= SPAN_MAX => Ok(Span(duration)),
             Some(_) if text.contains('M') && !text.contains('m') => {
                 let minutes = text.replace('M', "m");
-                bad(format!("a duration of at most 24h, `{minutes}` (`M` is a month)"), s)
+                invalid(format!("a duration of at most 24h, `{minutes}` (`M` is a month)"), s)
             }
             None if is_number(text) => {
-                bad(format!("a duration with its unit, `{text}s` or `{text}ms`"), s)
+                invalid(format!("a duration with its unit, `{text}s` or `{text}ms`"), s)
             }
-            _ => bad(SPAN, s),
+            _ => invalid(SPAN, s),
         }
     }
 }
@@ -150,7 +150,7 @@ impl FromStr for SpanRange {
             (Err(error), _) | (_, Err(error)) if matches!(error.expected, Cow::Owned(_)) => {
                 Err(error) // it names the right spelling
             }
-            _ => bad(RANGE, s),
+            _ => invalid(RANGE, s),
         }
     }
 }

@@ -112,8 +112,8 @@ impl<'de> Deserialize<'de> for Level {
                 }
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Level, E> {
-                let wrong = || E::custom(format!("expected {LEVEL}, found `{text}`"));
-                Level::parse(text).ok_or_else(wrong)
+                let invalid = || E::custom(format!("expected {LEVEL}, found `{text}`"));
+                Level::parse(text).ok_or_else(invalid)
             }
         }
         d.deserialize_any(LevelVisitor)
@@ -147,8 +147,8 @@ mod tests {
         assert_eq!(read("3").unwrap(), Level::Number(3.0));
         assert_eq!(read("\"0.5 %\"").unwrap(), Level::Fraction(0.005));
         assert_eq!(read("\"250ms\"").unwrap(), Level::Seconds(0.25));
-        for wrong in ["\"many\"", "\"NaN\"", "\"inf%\"", "\"\"", "true"] {
-            assert!(read(wrong).unwrap_err().to_string().contains("such as"), "{wrong}");
+        for invalid in ["\"many\"", "\"NaN\"", "\"inf%\"", "\"\"", "true"] {
+            assert!(read(invalid).unwrap_err().to_string().contains("such as"), "{invalid}");
         }
         for json in ["3.0", "\"0.5%\"", "\"250ms\""] {
             assert_eq!(serde_json::to_string(&read(json).unwrap()).unwrap(), json);

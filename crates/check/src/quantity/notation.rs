@@ -32,8 +32,8 @@ pub(super) fn up_to(max: u128, unit: u128) -> String {
 /// Matches the decimal places up to `places`.
 fn lower(places: &str, rest: &str) -> Vec<String> {
     let below = (0..places.len()).filter_map(|at| Some(lower_at(places, at, '0')? + rest));
-    let begun = (1..places.len()).map(|length| places[..length].to_string());
-    below.chain(begun).chain([format!("{places}0*")]).collect()
+    let prefixes = (1..places.len()).map(|length| places[..length].to_string());
+    below.chain(prefixes).chain([format!("{places}0*")]).collect()
 }
 
 /// The digits before `at`, followed by a lower digit than the one there.
@@ -47,12 +47,12 @@ fn lower_at(digits: &str, at: usize, lowest: char) -> Option<String> {
 pub(super) const ZERO: &str = r"(0+(\.0*)?|\.0+)";
 
 /// Matches one of these words, which are in lower case, in any letter case.
-pub(super) fn words(words: &[&str]) -> String {
+pub(super) fn any_case_of(names: &[&str]) -> String {
     let any_case = |c: char| match c.to_uppercase().next() {
         Some(upper) if upper != c => format!("[{c}{upper}]"),
         _ => c.to_string(),
     };
-    let all: Vec<String> = words.iter().map(|word| word.chars().map(any_case).collect()).collect();
+    let all: Vec<String> = names.iter().map(|word| word.chars().map(any_case).collect()).collect();
     format!("({})", all.join("|"))
 }
 

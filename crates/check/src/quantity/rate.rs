@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::json;
 
-use super::{ParseError, bad, notation};
+use super::{ParseError, invalid, notation};
 
 /// A rate of operations (`500/s`, `30/min`, `200 rps`), stored per second: above 0, at most 1,000,000.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -65,7 +65,7 @@ impl Rate {
 impl FromStr for Rate {
     type Err = ParseError;
     fn from_str(s: &str) -> Result<Self, ParseError> {
-        Rate::parse(s).map_or_else(|| bad(RATE, s), Ok)
+        Rate::parse(s).map_or_else(|| invalid(RATE, s), Ok)
     }
 }
 
@@ -77,10 +77,10 @@ impl fmt::Display for Rate {
 
 static RATE_PATTERN: LazyLock<String> = LazyLock::new(|| {
     let up_to = |seconds: u32| notation::up_to(u128::from(RATE_MAX) * u128::from(seconds), 1);
-    let (counted, per) = (notation::words(COUNTED), notation::words(&["per"]));
-    let mut all = vec![format!("{}\\s*{}?", up_to(1), notation::words(PER_SECOND))];
+    let (counted, per) = (notation::any_case_of(COUNTED), notation::any_case_of(&["per"]));
+    let mut all = vec![format!("{}\\s*{}?", up_to(1), notation::any_case_of(PER_SECOND))];
     all.extend(INTERVALS.iter().map(|(names, seconds)| {
-        let (number, interval) = (up_to(*seconds), notation::words(names));
+        let (number, interval) = (up_to(*seconds), notation::any_case_of(names));
         format!("{number}\\s*{counted}?\\s*(/| {per} )\\s*{interval}")
     }));
     all.join("|")
@@ -115,7 +115,7 @@ impl FromStr for Bandwidth {
         let text = s.trim().to_lowercase();
         let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
         let number = number.trim();
-        let Ok(n) = number.parse::<f64>() else { return bad(BANDWIDTH, s) };
+        let Ok(n) = number.parse::<f64>() else { return invalid(BANDWIDTH, s) };
         let name = EACH_SECOND.iter().find_map(|each| unit.strip_suffix(each)).unwrap_or(unit);
         let factor = BITS.iter().find(|(known, _)| *known == name.trim_end());
         let bits = factor.map(|(_, factor)| n * *factor as f64);
@@ -123,16 +123,16 @@ impl FromStr for Bandwidth {
             (Some(bits), _) if bits > 0.0 && bits <= BANDWIDTH_MAX as f64 => {
                 Ok(Bandwidth::bits(bits as u64))
             }
-            (None, "") => bad(format!("a bandwidth, `{number}kbit` or `{number}mbit`"), s),
+            (None, "") => invalid(format!("a bandwidth, `{number}kbit` or `{number}mbit`"), s),
             // `tc` reads `mbps` as megabytes, most others as megabits.
             (None, _) => match unit.strip_suffix("bps").or_else(|| name.strip_suffix('b')) {
                 Some(prefix @ ("" | "k" | "m" | "g")) => {
                     let bits = format!("`{number}{prefix}bit`");
-                    bad(format!("bits per second, {bits}, or 8 times as many for bytes"), s)
+                    invalid(format!("bits per second, {bits}, or 8 times as many for bytes"), s)
                 }
-                _ => bad(BANDWIDTH, s),
+                _ => invalid(BANDWIDTH, s),
             },
-            _ => bad(BANDWIDTH, s),
+            _ => invalid(BANDWIDTH, s),
         }
     }
 }
@@ -150,10 +150,10 @@ impl fmt::Display for Bandwidth {
 }
 
 static BANDWIDTH_PATTERN: LazyLock<String> = LazyLock::new(|| {
-    let each = notation::words(EACH_SECOND);
+    let each = notation::any_case_of(EACH_SECOND);
     let units = BITS.iter().map(|(name, factor)| {
         let number = notation::up_to(BANDWIDTH_MAX.into(), u128::from(*factor));
-        format!("{number}\\s*{}\\s*{each}?", notation::words(&[name]))
+        format!("{number}\\s*{}\\s*{each}?", notation::any_case_of(&[name]))
     });
     units.collect::<Vec<_>>().join("|")
 });

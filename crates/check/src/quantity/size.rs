@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::rate::EACH_SECOND;
-use super::{ParseError, bad, notation};
+use super::{ParseError, invalid, notation};
 
 /// An amount of memory or disk space in bytes (`64MiB`, `1GB`, `512KiB`, `100B`): above 0, at most 1 PiB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,22 +59,22 @@ fn amount(text: &str, expected: &'static str) -> Result<u64, ParseError> {
     let lower = text.trim().to_lowercase();
     let (number, unit) = lower.split_at(lower.find(char::is_alphabetic).unwrap_or(lower.len()));
     let number = number.trim();
-    let Ok(n) = number.parse::<f64>() else { return bad(expected, text) };
+    let Ok(n) = number.parse::<f64>() else { return invalid(expected, text) };
     let known = UNITS.iter().find(|(name, _)| names(name).iter().any(|name| name == unit));
     match (known, unit) {
         (Some((_, factor)), _) => match n * *factor as f64 {
             bytes if bytes > 0.0 && bytes <= BYTES_MAX as f64 => Ok((bytes as u64).max(1)),
-            _ => bad(expected, text),
+            _ => invalid(expected, text),
         },
         // `512M` is 512 MiB in Docker, and 512 MB in Kubernetes.
         (None, "k" | "m" | "g" | "t") => {
             let unit = unit.to_uppercase();
-            bad(format!("an amount of bytes, `{number}{unit}B` or `{number}{unit}iB`"), text)
+            invalid(format!("an amount of bytes, `{number}{unit}B` or `{number}{unit}iB`"), text)
         }
         (None, "") if n > 0.0 => {
-            bad(format!("an amount with its unit, `{number}B` or `{number}MiB`"), text)
+            invalid(format!("an amount with its unit, `{number}B` or `{number}MiB`"), text)
         }
-        _ => bad(expected, text),
+        _ => invalid(expected, text),
     }
 }
 
@@ -85,7 +85,7 @@ static BYTES_PATTERN: LazyLock<String> = LazyLock::new(|| {
         format!(
             "{}\\s*{}",
             notation::up_to(BYTES_MAX.into(), u128::from(*factor)),
-            notation::words(&names)
+            notation::any_case_of(&names)
         )
     });
     units.collect::<Vec<_>>().join("|")
@@ -127,7 +127,7 @@ impl FromStr for Throughput {
             Some(bytes) => amount(bytes, THROUGHPUT)
                 .map(|bytes| Throughput(Bytes(bytes)))
                 .map_err(|error| ParseError { found: s.to_string(), ..error }),
-            None => bad(THROUGHPUT, s),
+            None => invalid(THROUGHPUT, s),
         }
     }
 }
@@ -156,7 +156,7 @@ impl FromStr for Cpus {
     fn from_str(s: &str) -> Result<Self, ParseError> {
         match s.trim().parse::<f64>() {
             Ok(n) if (0.01..=1024.0).contains(&n) => Ok(Cpus((n * 1000.0).round() as u32)),
-            _ => bad(CPUS, s),
+            _ => invalid(CPUS, s),
         }
     }
 }
@@ -169,7 +169,7 @@ impl fmt::Display for Cpus {
 
 as_text!(Bytes, "Bytes", notation::schema(BYTES, &BYTES_PATTERN, None));
 as_text!(Throughput, "BytesPerSecond", {
-    let pattern = format!("({})\\s*{}", *BYTES_PATTERN, notation::words(EACH_SECOND));
+    let pattern = format!("({})\\s*{}", *BYTES_PATTERN, notation::any_case_of(EACH_SECOND));
     notation::schema(THROUGHPUT, &pattern, None)
 });
 

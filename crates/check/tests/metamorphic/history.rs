@@ -6,9 +6,9 @@ use std::fmt::Debug;
 use firedrill_check::check::Verdict;
 
 /// A small random number generator (splitmix64).
-pub struct Chance(pub u64);
+pub struct Rng(pub u64);
 
-impl Chance {
+impl Rng {
     pub fn below(&mut self, n: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -16,7 +16,7 @@ impl Chance {
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         (z ^ (z >> 31)) % n.max(1)
     }
-    pub fn place(&mut self, len: usize) -> usize {
+    pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
     pub fn one_in(&mut self, n: u64) -> bool {
@@ -65,7 +65,7 @@ pub trait Subject {
     type State: Default + Clone;
 
     /// Makes a random call, with the result of the model. `n` is unique for each call, from 1.
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, n: i64) -> Self::Call;
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, n: i64) -> Self::Call;
     /// Returns calls for the end of the history, after everything has taken effect, so that the checker has enough
     /// evidence.
     fn last(&self, state: &mut Self::State) -> Vec<Self::Call> {
@@ -77,13 +77,13 @@ pub trait Subject {
     /// Whether the call, with this result, left the state unchanged.
     fn reads(&self, call: &Self::Call) -> bool;
     /// Whether the call never changes the state, whatever its result.
-    fn only_asks(&self, call: &Self::Call) -> bool {
+    fn is_read_only(&self, call: &Self::Call) -> bool {
         self.reads(call)
     }
     /// Returns the same call with an impossible result.
-    fn spoiled(&self, call: &Self::Call) -> Option<Self::Call>;
+    fn corrupted(&self, call: &Self::Call) -> Option<Self::Call>;
     /// Returns sequences of calls that are invalid, whatever happened on other keys before.
-    fn wrong(&self) -> Vec<Vec<(Self::Call, End)>> {
+    fn invalid_sequences(&self) -> Vec<Vec<(Self::Call, End)>> {
         vec![]
     }
     /// Renames the keys and values of a call. Returns `None` if that would change its meaning.
@@ -103,25 +103,25 @@ pub trait Subject {
 }
 
 /// The distance between the times at which operations take effect.
-const APART: u64 = 1000;
+const EFFECT_SPACING: u64 = 1000;
 
 /// Generates a valid history.
-pub fn valid<S: Subject>(subject: &S, chance: &mut Chance) -> History<S::Call> {
+pub fn valid<S: Subject>(subject: &S, rng: &mut Rng) -> History<S::Call> {
     let mut state = S::State::default();
     let (mut history, mut clients): (History<S::Call>, Vec<u64>) = (vec![], vec![]);
-    let (count, long) = (4 + chance.below(16), 1 + chance.below(5 * APART));
-    let (unknown, failed) = (4 + chance.below(8), 6 + chance.below(12));
+    let (count, long) = (4 + rng.below(16), 1 + rng.below(5 * EFFECT_SPACING));
+    let (unknown, failed) = (4 + rng.below(8), 6 + rng.below(12));
     for n in 1..=count {
-        let at = 10 * APART + n * APART;
-        let (from, to) = (at - chance.below(long), at + chance.below(long));
+        let at = 10 * EFFECT_SPACING + n * EFFECT_SPACING;
+        let (from, to) = (at - rng.below(long), at + rng.below(long));
         let end = match () {
-            () if chance.one_in(unknown) => End::Unknown { happened: chance.one_in(2) },
-            () if chance.one_in(failed) => End::Fail,
+            () if rng.one_in(unknown) => End::Unknown { happened: rng.one_in(2) },
+            () if rng.one_in(failed) => End::Fail,
             () => End::Ok,
         };
         let call = match end {
-            End::Ok | End::Unknown { happened: true } => subject.call(chance, &mut state, n as i64),
-            _ => subject.call(chance, &mut state.clone(), n as i64),
+            End::Ok | End::Unknown { happened: true } => subject.call(rng, &mut state, n as i64),
+            _ => subject.call(rng, &mut state.clone(), n as i64),
         };
         // Use a free client. After an unknown outcome a client stops.
         let free = clients.iter().position(|until| *until < from);
@@ -130,7 +130,7 @@ pub fn valid<S: Subject>(subject: &S, chance: &mut Chance) -> History<S::Call> {
         clients[client] = if matches!(end, End::Unknown { .. }) { u64::MAX } else { to };
         history.push(Event { client: client as u32, call, from, to, end });
     }
-    let mut at = 10 * APART + count * APART + long + APART;
+    let mut at = 10 * EFFECT_SPACING + count * EFFECT_SPACING + long + EFFECT_SPACING;
     for call in subject.last(&mut state) {
         let client = clients.len() as u32;
         history.push(Event { client, call, from: at, to: at + 1, end: End::Ok });

@@ -14,15 +14,15 @@ mod transactions;
 use firedrill_check::check::Verdict;
 use firedrill_check::check::isolation::Level;
 
-use history::{Chance, End, Event, History, Subject, valid, with};
-use relations::{Keeps, relations};
+use history::{End, Event, History, Rng, Subject, valid, with};
+use relations::{Preserves, relations};
 
 const CASES: u64 = 60;
 
 /// Swaps two calls. In most cases nothing explains their results in the new places.
-fn exchanged<C: Clone>(chance: &mut Chance, history: &[Event<C>]) -> History<C> {
+fn swap_calls<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
     let mut history = history.to_vec();
-    let (a, b) = (chance.place(history.len()), chance.place(history.len()));
+    let (a, b) = (rng.index(history.len()), rng.index(history.len()));
     let (one, other) = (history[a].call.clone(), history[b].call.clone());
     (history[a].call, history[b].call) = (other, one);
     // Operations of unknown outcome that did not happen may now be necessary.
@@ -32,7 +32,7 @@ fn exchanged<C: Clone>(chance: &mut Chance, history: &[Event<C>]) -> History<C> 
 }
 
 /// Formats a history with one operation per line.
-fn told<C: std::fmt::Debug>(history: &[Event<C>]) -> String {
+fn describe<C: std::fmt::Debug>(history: &[Event<C>]) -> String {
     let one = |e: &Event<C>| {
         let Event { client, call, from, to, end } = e;
         format!("\n  {from} to {to}, client {client}: {call:?}, {end:?}")
@@ -41,15 +41,15 @@ fn told<C: std::fmt::Debug>(history: &[Event<C>]) -> String {
 }
 
 /// Gives one successful operation an impossible result.
-fn spoiled<S: Subject>(
+fn corrupted<S: Subject>(
     subject: &S,
-    chance: &mut Chance,
+    rng: &mut Rng,
     history: &[Event<S::Call>],
 ) -> Option<History<S::Call>> {
-    let from = chance.place(history.len());
+    let from = rng.index(history.len());
     let mut places = (0..history.len()).map(|i| (from + i) % history.len());
     places.find_map(|at| {
-        let call = subject.spoiled(&history[at].call).filter(|_| history[at].end == End::Ok)?;
+        let call = subject.corrupted(&history[at].call).filter(|_| history[at].end == End::Ok)?;
         let mut history = history.to_vec();
         history[at].call = call;
         Some(history)
@@ -58,27 +58,37 @@ fn spoiled<S: Subject>(
 
 /// Tests all relations on generated histories of a subject.
 #[track_caller]
-fn holds<S: Subject>(subject: &S) {
+fn check_subject<S: Subject>(subject: &S) {
     let cases = std::env::var("FIREDRILL_CASES").ok().and_then(|n| n.parse().ok());
-    let (mut passed, mut failed, mut spoilt, mut undecided) = (0, 0, 0, 0);
+    let (mut passed, mut failed, mut corrupted_count, mut undecided) = (0, 0, 0, 0);
     let cases = cases.unwrap_or(CASES);
     for case in 0..cases {
-        let mut chance = Chance(case);
-        let base = valid(subject, &mut chance);
-        assert_ne!(subject.judge(&base), Verdict::Fail, "case {case}: valid:{}", told(&base));
-        if let Some(bad) = spoiled(subject, &mut chance, &base) {
-            assert_eq!(subject.judge(&bad), Verdict::Fail, "case {case}: spoiled:{}", told(&bad));
-            related(subject, &mut chance, case, &bad, &mut undecided);
-            spoilt += 1;
+        let mut rng = Rng(case);
+        let base = valid(subject, &mut rng);
+        assert_ne!(subject.judge(&base), Verdict::Fail, "case {case}: valid:{}", describe(&base));
+        if let Some(invalid) = corrupted(subject, &mut rng, &base) {
+            assert_eq!(
+                subject.judge(&invalid),
+                Verdict::Fail,
+                "case {case}: spoiled:{}",
+                describe(&invalid)
+            );
+            check_relations(subject, &mut rng, case, &invalid, &mut undecided);
+            corrupted_count += 1;
         }
-        for calls in subject.wrong() {
-            let bad = with(&base, &calls);
-            assert_eq!(subject.judge(&bad), Verdict::Fail, "case {case}: wrong:{}", told(&bad));
-            related(subject, &mut chance, case, &bad, &mut undecided);
+        for calls in subject.invalid_sequences() {
+            let invalid = with(&base, &calls);
+            assert_eq!(
+                subject.judge(&invalid),
+                Verdict::Fail,
+                "case {case}: wrong:{}",
+                describe(&invalid)
+            );
+            check_relations(subject, &mut rng, case, &invalid, &mut undecided);
         }
-        let other = exchanged(&mut chance, &base);
+        let other = swap_calls(&mut rng, &base);
         for history in [&base, &other] {
-            match related(subject, &mut chance, case, history, &mut undecided) {
+            match check_relations(subject, &mut rng, case, history, &mut undecided) {
                 Verdict::Pass => passed += 1,
                 Verdict::Fail => failed += 1,
                 Verdict::Inconclusive => {}
@@ -90,42 +100,42 @@ fn holds<S: Subject>(subject: &S) {
     assert!(undecided <= 1 + cases / 100, "{undecided} became inconclusive, or ceased to be");
     assert!(passed > cases / 2, "{passed} of {} passed", 2 * cases);
     assert!(failed > cases / 10 || !subject.is_exact(), "{failed} of {} failed", 2 * cases);
-    assert!(spoilt > cases / 2, "{spoilt} of {cases} were spoiled");
+    assert!(corrupted_count > cases / 2, "{corrupted_count} of {cases} were spoiled");
 }
 
-fn related<S: Subject>(
+fn check_relations<S: Subject>(
     subject: &S,
-    chance: &mut Chance,
+    rng: &mut Rng,
     case: u64,
     history: &[Event<S::Call>],
     undecided: &mut u64,
 ) -> Verdict {
     let verdict = subject.judge(history);
-    for (name, keeps, change) in relations::<S>() {
-        let relevant = match keeps {
-            Keeps::Verdict => true,
-            Keeps::Valid => verdict == Verdict::Pass,
-            Keeps::Invalid => verdict == Verdict::Fail,
+    for (name, preserves, change) in relations::<S>() {
+        let relevant = match preserves {
+            Preserves::Verdict => true,
+            Preserves::Valid => verdict == Verdict::Pass,
+            Preserves::Invalid => verdict == Verdict::Fail,
         };
-        let Some(other) = change(subject, chance, history).filter(|_| relevant) else { continue };
+        let Some(other) = change(subject, rng, history).filter(|_| relevant) else { continue };
         let after = subject.judge(&other);
         if after != verdict && [after, verdict].contains(&Verdict::Inconclusive) {
-            *undecided += u64::from(keeps != Keeps::Valid);
+            *undecided += u64::from(preserves != Preserves::Valid);
             continue;
         }
-        let holds = after == verdict || keeps == Keeps::Valid && after != Verdict::Fail;
+        let holds = after == verdict || preserves == Preserves::Valid && after != Verdict::Fail;
         assert!(
             holds,
             "case {case}: {name}: {verdict:?} became {after:?}:{}\nby{}",
-            told(history),
-            told(&other)
+            describe(history),
+            describe(&other)
         );
     }
     verdict
 }
 
 macro_rules! subjects {
-    ($($name:ident: $subject:expr;)*) => { $(#[test] fn $name() { holds(&$subject); })* };
+    ($($name:ident: $subject:expr;)*) => { $(#[test] fn $name() { check_subject(&$subject); })* };
 }
 
 subjects! {
@@ -141,12 +151,12 @@ subjects! {
     stacks: objects::Stack;
     priority_queues: objects::Priority;
     sets: objects::Set;
-    growing_sets: objects::Grown;
+    growing_sets: objects::GrowingSet;
     counters: objects::Counter;
     texts_by_key: objects::Store;
     several_registers: objects::Registers;
     lists: transactions::Lists;
-    lists_of_a_drill: transactions::DrilledLists;
+    lists_of_a_drill: transactions::DrillLists;
     registers_of_transactions: transactions::Registers { level: None };
     read_committed: transactions::Registers { level: Some(Level::ReadCommitted) };
     read_atomic: transactions::Registers { level: Some(Level::ReadAtomic) };

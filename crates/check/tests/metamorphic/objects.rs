@@ -10,7 +10,7 @@ use firedrill_check::check::objects::recorded::History;
 use firedrill_check::check::objects::{Answer, Op};
 use firedrill_check::check::{Budget, Verdict};
 
-use crate::history::{Chance, End, Event, Rename, Subject};
+use crate::history::{End, Event, Rename, Rng, Subject};
 
 const STEPS: u64 = 1_000_000;
 
@@ -55,7 +55,7 @@ fn container_reads(call: &ContainerCall) -> bool {
     matches!(call, ContainerCall::Peek(_) | ContainerCall::Take(Found::Nothing))
 }
 
-fn container_spoiled(call: &ContainerCall) -> Option<ContainerCall> {
+fn container_corrupted(call: &ContainerCall) -> Option<ContainerCall> {
     match call {
         ContainerCall::Put(_) => None,
         ContainerCall::Take(_) => Some(ContainerCall::Take(Found::Value(NEVER))),
@@ -82,8 +82,8 @@ impl Subject for Stack {
     type Call = ContainerCall;
     type State = Vec<i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Vec<i64>, n: i64) -> ContainerCall {
-        match chance.below(5) {
+    fn call(&self, rng: &mut Rng, state: &mut Vec<i64>, n: i64) -> ContainerCall {
+        match rng.below(5) {
             0 | 1 => {
                 state.push(n);
                 ContainerCall::Put(n)
@@ -98,11 +98,11 @@ impl Subject for Stack {
     fn reads(&self, call: &ContainerCall) -> bool {
         container_reads(call)
     }
-    fn only_asks(&self, call: &ContainerCall) -> bool {
+    fn is_read_only(&self, call: &ContainerCall) -> bool {
         matches!(call, ContainerCall::Peek(_))
     }
-    fn spoiled(&self, call: &ContainerCall) -> Option<ContainerCall> {
-        container_spoiled(call)
+    fn corrupted(&self, call: &ContainerCall) -> Option<ContainerCall> {
+        container_corrupted(call)
     }
     fn renamed(&self, call: &ContainerCall, _: Rename, value: Rename) -> Option<ContainerCall> {
         container_renamed(call, value)
@@ -119,8 +119,8 @@ impl Subject for Priority {
     type Call = ContainerCall;
     type State = BTreeSet<i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut BTreeSet<i64>, n: i64) -> ContainerCall {
-        match chance.below(5) {
+    fn call(&self, rng: &mut Rng, state: &mut BTreeSet<i64>, n: i64) -> ContainerCall {
+        match rng.below(5) {
             0 | 1 => {
                 // Unique values in random order.
                 let value = (n * 7919) % 100_003;
@@ -138,11 +138,11 @@ impl Subject for Priority {
     fn reads(&self, call: &ContainerCall) -> bool {
         container_reads(call)
     }
-    fn only_asks(&self, call: &ContainerCall) -> bool {
+    fn is_read_only(&self, call: &ContainerCall) -> bool {
         matches!(call, ContainerCall::Peek(_))
     }
-    fn spoiled(&self, call: &ContainerCall) -> Option<ContainerCall> {
-        container_spoiled(call)
+    fn corrupted(&self, call: &ContainerCall) -> Option<ContainerCall> {
+        container_corrupted(call)
     }
     fn renamed(&self, call: &ContainerCall, _: Rename, value: Rename) -> Option<ContainerCall> {
         container_renamed(call, value)
@@ -155,8 +155,8 @@ impl Subject for Priority {
     }
 }
 
-fn set_call(chance: &mut Chance, state: &mut BTreeSet<i64>, element: i64, kinds: u64) -> SetCall {
-    match chance.below(kinds) {
+fn set_call(rng: &mut Rng, state: &mut BTreeSet<i64>, element: i64, kinds: u64) -> SetCall {
+    match rng.below(kinds) {
         0 => SetCall::Add(element, Some(state.insert(element))),
         1 => SetCall::Contains(element, state.contains(&element)),
         _ => SetCall::Remove(element, Some(state.remove(&element))),
@@ -170,9 +170,9 @@ impl Subject for Set {
     type Call = SetCall;
     type State = BTreeSet<i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut BTreeSet<i64>, _: i64) -> SetCall {
-        let element = chance.below(3) as i64;
-        set_call(chance, state, element, 3)
+    fn call(&self, rng: &mut Rng, state: &mut BTreeSet<i64>, _: i64) -> SetCall {
+        let element = rng.below(3) as i64;
+        set_call(rng, state, element, 3)
     }
     fn judge(&self, history: &[Event<SetCall>]) -> Verdict {
         verdict(History::Set(ops(history, |call| match call {
@@ -187,10 +187,10 @@ impl Subject for Set {
             SetCall::Contains(..) | SetCall::Add(_, Some(false)) | SetCall::Remove(_, Some(false))
         )
     }
-    fn only_asks(&self, call: &SetCall) -> bool {
+    fn is_read_only(&self, call: &SetCall) -> bool {
         matches!(call, SetCall::Contains(..))
     }
-    fn spoiled(&self, call: &SetCall) -> Option<SetCall> {
+    fn corrupted(&self, call: &SetCall) -> Option<SetCall> {
         matches!(call, SetCall::Contains(..)).then_some(SetCall::Contains(NEVER, true))
     }
     fn renamed(&self, call: &SetCall, key: Rename, _: Rename) -> Option<SetCall> {
@@ -204,14 +204,14 @@ impl Subject for Set {
 }
 
 /// A set with insertions and reads of all elements.
-pub struct Grown;
+pub struct GrowingSet;
 
-impl Subject for Grown {
+impl Subject for GrowingSet {
     type Call = SetCall;
     type State = BTreeSet<i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut BTreeSet<i64>, n: i64) -> SetCall {
-        if chance.one_in(2) {
+    fn call(&self, rng: &mut Rng, state: &mut BTreeSet<i64>, n: i64) -> SetCall {
+        if rng.one_in(2) {
             return SetCall::All(state.iter().copied().collect());
         }
         state.insert(n);
@@ -226,7 +226,7 @@ impl Subject for Grown {
     fn reads(&self, call: &SetCall) -> bool {
         matches!(call, SetCall::All(_))
     }
-    fn spoiled(&self, call: &SetCall) -> Option<SetCall> {
+    fn corrupted(&self, call: &SetCall) -> Option<SetCall> {
         match call {
             SetCall::All(all) => Some(SetCall::All(all.iter().copied().chain([NEVER]).collect())),
             _ => None,
@@ -255,9 +255,9 @@ impl Subject for Counter {
     type Call = CounterCall;
     type State = i64;
 
-    fn call(&self, chance: &mut Chance, state: &mut i64, _: i64) -> CounterCall {
-        let by = chance.below(9) as i64 - 3;
-        match chance.below(4) {
+    fn call(&self, rng: &mut Rng, state: &mut i64, _: i64) -> CounterCall {
+        let by = rng.below(9) as i64 - 3;
+        match rng.below(4) {
             0 | 1 => CounterCall::Read(*state),
             2 => {
                 *state += by;
@@ -279,7 +279,7 @@ impl Subject for Counter {
     fn reads(&self, call: &CounterCall) -> bool {
         matches!(call, CounterCall::Read(_))
     }
-    fn spoiled(&self, call: &CounterCall) -> Option<CounterCall> {
+    fn corrupted(&self, call: &CounterCall) -> Option<CounterCall> {
         match call {
             CounterCall::Read(_) => Some(CounterCall::Read(NEVER)),
             CounterCall::AddAndGet(by, _) => Some(CounterCall::AddAndGet(*by, NEVER)),
@@ -315,10 +315,10 @@ impl Subject for Store {
     type Call = (i64, TextOp);
     type State = Texts;
 
-    fn call(&self, chance: &mut Chance, state: &mut Texts, n: i64) -> (i64, TextOp) {
-        let key = chance.below(2) as i64;
+    fn call(&self, rng: &mut Rng, state: &mut Texts, n: i64) -> (i64, TextOp) {
+        let key = rng.below(2) as i64;
         let values = state.entry(key).or_default();
-        let call = match chance.below(5) {
+        let call = match rng.below(5) {
             0 | 1 => TextOp::Get(values.clone()),
             2 => {
                 *values = vec![n];
@@ -349,7 +349,7 @@ impl Subject for Store {
     fn reads(&self, (_, call): &(i64, TextOp)) -> bool {
         matches!(call, TextOp::Get(_))
     }
-    fn spoiled(&self, (key, call): &(i64, TextOp)) -> Option<(i64, TextOp)> {
+    fn corrupted(&self, (key, call): &(i64, TextOp)) -> Option<(i64, TextOp)> {
         match call {
             TextOp::Get(segments) => {
                 Some((*key, TextOp::Get(segments.iter().copied().chain([NEVER]).collect())))
@@ -376,12 +376,12 @@ impl Subject for Registers {
     type Call = Vec<Access>;
     type State = BTreeMap<i64, i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, n: i64) -> Vec<Access> {
-        let only_reads = chance.one_in(3);
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, n: i64) -> Vec<Access> {
+        let only_reads = rng.one_in(3);
         let mut all = vec![];
-        for part in 0..=chance.below(3) as i64 {
-            let key = chance.below(3) as i64;
-            if only_reads || chance.one_in(2) {
+        for part in 0..=rng.below(3) as i64 {
+            let key = rng.below(3) as i64;
+            if only_reads || rng.one_in(2) {
                 all.push(Access::Read(key, state.get(&key).copied()));
             } else {
                 state.insert(key, 10 * n + part);
@@ -401,7 +401,7 @@ impl Subject for Registers {
     fn reads(&self, call: &Vec<Access>) -> bool {
         call.iter().all(|access| matches!(access, Access::Read(..)))
     }
-    fn spoiled(&self, call: &Vec<Access>) -> Option<Vec<Access>> {
+    fn corrupted(&self, call: &Vec<Access>) -> Option<Vec<Access>> {
         let at = call.iter().position(|access| matches!(access, Access::Read(..)))?;
         let mut call = call.clone();
         if let Access::Read(_, found) = &mut call[at] {

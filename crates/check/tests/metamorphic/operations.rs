@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, VecDeque};
 use firedrill_check::check::{self, Check, Linearizable, Spec, Total, Verdict};
 use firedrill_check::history::{Call, Message, Operation, Outcome, Record, Reply, Stage, Time};
 
-use crate::history::{Chance, End, Event, Rename, Subject};
+use crate::history::{End, Event, Rename, Rng, Subject};
 
-type Asked = (Call, Reply);
+type CallAndReply = (Call, Reply);
 
-fn record(model: &str, history: &[Event<Asked>]) -> Record {
-    let one = |(id, e): (usize, &Event<Asked>)| Operation {
+fn record(model: &str, history: &[Event<CallAndReply>]) -> Record {
+    let one = |(id, e): (usize, &Event<CallAndReply>)| Operation {
         id: id as u64,
         process: e.client,
         node: None,
@@ -29,7 +29,7 @@ fn record(model: &str, history: &[Event<Asked>]) -> Record {
 }
 
 /// Runs the check of this name.
-pub fn by_name(name: &str, history: &[Event<Asked>]) -> Verdict {
+pub fn by_name(name: &str, history: &[Event<CallAndReply>]) -> Verdict {
     let spec = match name {
         "queue" => Spec::Queue,
         _ => serde_json::from_value(name.into()).unwrap(),
@@ -37,11 +37,11 @@ pub fn by_name(name: &str, history: &[Event<Asked>]) -> Verdict {
     spec.build().check(&record(name, history)).verdict
 }
 
-fn key_of(chance: &mut Chance) -> u32 {
-    chance.below(2) as u32
+fn key_of(rng: &mut Rng) -> u32 {
+    rng.below(2) as u32
 }
 
-fn of(key: Rename, from: u32) -> u32 {
+fn rename_key(key: Rename, from: u32) -> u32 {
     u32::try_from(key(i64::from(from))).unwrap()
 }
 
@@ -61,27 +61,29 @@ fn message(sender: i64) -> Message {
 }
 
 /// Renames the keys and values of a call and its reply.
-fn renamed((call, reply): &Asked, key: Rename, value: Rename) -> Asked {
+fn renamed((call, reply): &CallAndReply, key: Rename, value: Rename) -> CallAndReply {
     let call = match *call {
-        Call::Read { key: k } => Call::Read { key: of(key, k) },
-        Call::Write { key: k, value: v } => Call::Write { key: of(key, k), value: value(v) },
+        Call::Read { key: k } => Call::Read { key: rename_key(key, k) },
+        Call::Write { key: k, value: v } => {
+            Call::Write { key: rename_key(key, k), value: value(v) }
+        }
         Call::Cas { key: k, from, to } => {
-            Call::Cas { key: of(key, k), from: value(from), to: value(to) }
+            Call::Cas { key: rename_key(key, k), from: value(from), to: value(to) }
         }
         Call::Insert { key: k, element } => {
-            Call::Insert { key: of(key, k), element: value(element) }
+            Call::Insert { key: rename_key(key, k), element: value(element) }
         }
-        Call::Elements { key: k } => Call::Elements { key: of(key, k) },
+        Call::Elements { key: k } => Call::Elements { key: rename_key(key, k) },
         Call::Enqueue { key: k, element } => {
-            Call::Enqueue { key: of(key, k), element: value(element) }
+            Call::Enqueue { key: rename_key(key, k), element: value(element) }
         }
-        Call::Dequeue { key: k } => Call::Dequeue { key: of(key, k) },
+        Call::Dequeue { key: k } => Call::Dequeue { key: rename_key(key, k) },
         Call::Append { key: k, message: m } => {
-            Call::Append { key: of(key, k), message: message(value(i64::from(m.sender))) }
+            Call::Append { key: rename_key(key, k), message: message(value(i64::from(m.sender))) }
         }
-        Call::ReadLog { key: k, from } => Call::ReadLog { key: of(key, k), from },
-        Call::Add { key: k, delta } => Call::Add { key: of(key, k), delta },
-        Call::Total { key: k } => Call::Total { key: of(key, k) },
+        Call::ReadLog { key: k, from } => Call::ReadLog { key: rename_key(key, k), from },
+        Call::Add { key: k, delta } => Call::Add { key: rename_key(key, k), delta },
+        Call::Total { key: k } => Call::Total { key: rename_key(key, k) },
         ref other => panic!("{other:?}"),
     };
     (call, found(reply, value))
@@ -90,7 +92,7 @@ fn renamed((call, reply): &Asked, key: Rename, value: Rename) -> Asked {
 /// A value that is never written.
 const NEVER: i64 = 77_777;
 
-fn spoiled((call, reply): &Asked) -> Option<Asked> {
+fn corrupted((call, reply): &CallAndReply) -> Option<CallAndReply> {
     let reply = match (call, reply) {
         (Call::Read { .. } | Call::Dequeue { .. } | Call::Total { .. }, _) => {
             Reply::Value(Some(NEVER))
@@ -110,15 +112,15 @@ pub struct Registers {
 }
 
 impl Subject for Registers {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = BTreeMap<u32, i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, n: i64) -> Asked {
-        let key = key_of(chance);
-        let own = state.get(&key).copied();
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, n: i64) -> CallAndReply {
+        let key = key_of(rng);
+        let current = state.get(&key).copied();
         let value = n % self.values;
-        match (chance.below(5), own) {
-            (0 | 1, _) => (Call::Read { key }, Reply::Value(own)),
+        match (rng.below(5), current) {
+            (0 | 1, _) => (Call::Read { key }, Reply::Value(current)),
             (2, Some(from)) => {
                 state.insert(key, value);
                 (Call::Cas { key, from, to: value }, Reply::Swapped(true))
@@ -131,7 +133,7 @@ impl Subject for Registers {
         }
     }
     /// Reads values that were overwritten.
-    fn wrong(&self) -> Vec<Vec<(Asked, End)>> {
+    fn invalid_sequences(&self) -> Vec<Vec<(CallAndReply, End)>> {
         let key = 40;
         let write = |value| ((Call::Write { key, value }, Reply::Done), End::Ok);
         let read = |found| ((Call::Read { key }, Reply::Value(found)), End::Ok);
@@ -140,16 +142,16 @@ impl Subject for Registers {
             vec![write(900_001), write(900_002), read(Some(900_001))],
         ]
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         Linearizable::default().check(&record("register", history)).verdict
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.0.is_read() || call.1 == Reply::Swapped(false)
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, value: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, value: Rename) -> Option<CallAndReply> {
         Some(renamed(call, key, value))
     }
 }
@@ -158,29 +160,29 @@ impl Subject for Registers {
 pub struct Lock;
 
 impl Subject for Lock {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = BTreeMap<u32, bool>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, _: i64) -> Asked {
-        let key = key_of(chance);
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, _: i64) -> CallAndReply {
+        let key = key_of(rng);
         let held = state.entry(key).or_default();
         let (from, to) = (i64::from(*held), i64::from(!*held));
         *held = !*held;
         (Call::Cas { key, from, to }, Reply::Swapped(true))
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         let check = Linearizable { initial: Some(0), ..Linearizable::default() };
         check.check(&record("register", history)).verdict
     }
-    fn reads(&self, _: &Asked) -> bool {
+    fn reads(&self, _: &CallAndReply) -> bool {
         false
     }
     /// Expects a value that the lock never had.
-    fn spoiled(&self, (call, reply): &Asked) -> Option<Asked> {
+    fn corrupted(&self, (call, reply): &CallAndReply) -> Option<CallAndReply> {
         let Call::Cas { key, .. } = *call else { return None };
         Some((Call::Cas { key, from: NEVER, to: 1 }, reply.clone()))
     }
-    fn renamed(&self, call: &Asked, key: Rename, _: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, _: Rename) -> Option<CallAndReply> {
         // The value 0 means that the lock is free, so values cannot be renamed.
         Some(renamed(call, key, &|same| same))
     }
@@ -188,28 +190,28 @@ impl Subject for Lock {
 
 type Queues = BTreeMap<u32, VecDeque<i64>>;
 
-fn queue_call(chance: &mut Chance, state: &mut Queues, n: i64) -> Asked {
-    let key = key_of(chance);
-    let own = state.entry(key).or_default();
-    if chance.one_in(2) {
-        own.push_back(n);
+fn queue_call(rng: &mut Rng, state: &mut Queues, n: i64) -> CallAndReply {
+    let key = key_of(rng);
+    let current = state.entry(key).or_default();
+    if rng.one_in(2) {
+        current.push_back(n);
         return (Call::Enqueue { key, element: n }, Reply::Done);
     }
-    (Call::Dequeue { key }, Reply::Value(own.pop_front()))
+    (Call::Dequeue { key }, Reply::Value(current.pop_front()))
 }
 
 /// A linearizable first-in-first-out queue.
 pub struct Fifo;
 
 impl Subject for Fifo {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = Queues;
 
-    fn call(&self, chance: &mut Chance, state: &mut Queues, n: i64) -> Asked {
-        queue_call(chance, state, n)
+    fn call(&self, rng: &mut Rng, state: &mut Queues, n: i64) -> CallAndReply {
+        queue_call(rng, state, n)
     }
     /// Dequeues elements in the wrong order or twice, or finds the queue empty although it is not.
-    fn wrong(&self) -> Vec<Vec<(Asked, End)>> {
+    fn invalid_sequences(&self) -> Vec<Vec<(CallAndReply, End)>> {
         let key = 40;
         let put = |element| ((Call::Enqueue { key, element }, Reply::Done), End::Ok);
         let take = |found| ((Call::Dequeue { key }, Reply::Value(found)), End::Ok);
@@ -219,19 +221,19 @@ impl Subject for Fifo {
             vec![put(900_001), take(None), take(Some(900_001))],
         ]
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         check::Fifo::default().check(&record("queue", history)).verdict
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.1 == Reply::Value(None)
     }
-    fn only_asks(&self, _: &Asked) -> bool {
+    fn is_read_only(&self, _: &CallAndReply) -> bool {
         false
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, value: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, value: Rename) -> Option<CallAndReply> {
         Some(renamed(call, key, value))
     }
 }
@@ -240,32 +242,37 @@ impl Subject for Fifo {
 pub struct Queue;
 
 impl Subject for Queue {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = Queues;
 
-    fn call(&self, chance: &mut Chance, state: &mut Queues, n: i64) -> Asked {
-        queue_call(chance, state, n)
+    fn call(&self, rng: &mut Rng, state: &mut Queues, n: i64) -> CallAndReply {
+        queue_call(rng, state, n)
     }
-    fn last(&self, state: &mut Queues) -> Vec<Asked> {
+    fn last(&self, state: &mut Queues) -> Vec<CallAndReply> {
         let one = |key, found| (Call::Dequeue { key }, Reply::Value(found));
-        let drained = |(key, own): (&u32, &mut VecDeque<i64>)| {
-            own.drain(..).map(Some).chain([None]).map(|found| one(*key, found)).collect::<Vec<_>>()
+        let drained = |(key, current): (&u32, &mut VecDeque<i64>)| {
+            current
+                .drain(..)
+                .map(Some)
+                .chain([None])
+                .map(|found| one(*key, found))
+                .collect::<Vec<_>>()
         };
         state.iter_mut().flat_map(drained).collect()
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         by_name("queue", history)
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.1 == Reply::Value(None)
     }
-    fn only_asks(&self, _: &Asked) -> bool {
+    fn is_read_only(&self, _: &CallAndReply) -> bool {
         false
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, value: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, value: Rename) -> Option<CallAndReply> {
         Some(renamed(call, key, value))
     }
 }
@@ -278,13 +285,13 @@ pub struct Bank;
 pub struct Accounts([i64; 3]);
 
 impl Subject for Bank {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = Accounts;
 
-    fn call(&self, chance: &mut Chance, state: &mut Accounts, _: i64) -> Asked {
-        let (from, to) = (chance.place(3), chance.place(3));
-        let amount = 1 + chance.below(3) as i64;
-        if chance.one_in(2) {
+    fn call(&self, rng: &mut Rng, state: &mut Accounts, _: i64) -> CallAndReply {
+        let (from, to) = (rng.index(3), rng.index(3));
+        let amount = 1 + rng.below(3) as i64;
+        if rng.one_in(2) {
             state.0[from] -= amount;
             state.0[to] += amount;
             return (Call::Transfer { from: from as u32, to: to as u32, amount }, Reply::Done);
@@ -292,18 +299,18 @@ impl Subject for Bank {
         let balances = Box::new((0..).zip(state.0.map(|gained| 100 + gained)).collect());
         (Call::Balances, Reply::Balances(balances))
     }
-    fn last(&self, state: &mut Accounts) -> Vec<Asked> {
+    fn last(&self, state: &mut Accounts) -> Vec<CallAndReply> {
         let balances = Box::new((0..).zip(state.0.map(|gained| 100 + gained)).collect());
         vec![(Call::Balances, Reply::Balances(balances))]
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         let bank = check::Bank { total: Total::Known(300), overdrafts: false };
         bank.check(&record("bank", history)).verdict
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.0.is_read()
     }
-    fn spoiled(&self, (call, reply): &Asked) -> Option<Asked> {
+    fn corrupted(&self, (call, reply): &CallAndReply) -> Option<CallAndReply> {
         let Reply::Balances(all) = reply else { return None };
         let mut all = all.clone();
         *all.values_mut().next()? += 1;
@@ -316,16 +323,21 @@ impl Subject for Bank {
     fn is_exact(&self) -> bool {
         false
     }
-    fn renamed(&self, (call, reply): &Asked, key: Rename, _: Rename) -> Option<Asked> {
+    fn renamed(
+        &self,
+        (call, reply): &CallAndReply,
+        key: Rename,
+        _: Rename,
+    ) -> Option<CallAndReply> {
         let call = match *call {
             Call::Transfer { from, to, amount } => {
-                Call::Transfer { from: of(key, from), to: of(key, to), amount }
+                Call::Transfer { from: rename_key(key, from), to: rename_key(key, to), amount }
             }
             ref other => other.clone(),
         };
         let reply = match reply {
             Reply::Balances(all) => {
-                let all = all.iter().map(|(k, v)| (of(key, *k), *v));
+                let all = all.iter().map(|(k, v)| (rename_key(key, *k), *v));
                 Reply::Balances(Box::new(all.collect()))
             }
             other => other.clone(),
@@ -338,29 +350,29 @@ impl Subject for Bank {
 pub struct Counter;
 
 impl Subject for Counter {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = BTreeMap<u32, i64>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, _: i64) -> Asked {
-        let key = key_of(chance);
-        let own = state.entry(key).or_default();
-        if chance.one_in(2) {
-            return (Call::Total { key }, Reply::Value(Some(*own)));
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, _: i64) -> CallAndReply {
+        let key = key_of(rng);
+        let current = state.entry(key).or_default();
+        if rng.one_in(2) {
+            return (Call::Total { key }, Reply::Value(Some(*current)));
         }
-        let delta = chance.below(9) as i64 - 3;
-        *own += delta;
+        let delta = rng.below(9) as i64 - 3;
+        *current += delta;
         (Call::Add { key, delta }, Reply::Done)
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         by_name("counter", history)
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.0.is_read()
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, _: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, _: Rename) -> Option<CallAndReply> {
         // Summands cannot be renamed.
         Some(renamed(call, key, &|same| same))
     }
@@ -370,34 +382,34 @@ impl Subject for Counter {
 pub struct Set;
 
 impl Subject for Set {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = BTreeMap<u32, Vec<i64>>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, n: i64) -> Asked {
-        let key = key_of(chance);
-        let own = state.entry(key).or_default();
-        if chance.one_in(2) {
-            return (Call::Elements { key }, Reply::Values(own.clone()));
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, n: i64) -> CallAndReply {
+        let key = key_of(rng);
+        let current = state.entry(key).or_default();
+        if rng.one_in(2) {
+            return (Call::Elements { key }, Reply::Values(current.clone()));
         }
-        own.push(n);
+        current.push(n);
         (Call::Insert { key, element: n }, Reply::Done)
     }
-    fn last(&self, state: &mut Self::State) -> Vec<Asked> {
-        let read = |(key, own): (&u32, &Vec<i64>)| {
-            (Call::Elements { key: *key }, Reply::Values(own.clone()))
+    fn last(&self, state: &mut Self::State) -> Vec<CallAndReply> {
+        let read = |(key, current): (&u32, &Vec<i64>)| {
+            (Call::Elements { key: *key }, Reply::Values(current.clone()))
         };
         state.iter().map(read).collect()
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         by_name("set", history)
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.0.is_read()
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, value: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, value: Rename) -> Option<CallAndReply> {
         Some(renamed(call, key, value))
     }
 }
@@ -406,34 +418,34 @@ impl Subject for Set {
 pub struct Log;
 
 impl Subject for Log {
-    type Call = Asked;
+    type Call = CallAndReply;
     type State = BTreeMap<u32, Vec<Message>>;
 
-    fn call(&self, chance: &mut Chance, state: &mut Self::State, n: i64) -> Asked {
-        let key = key_of(chance);
-        let own = state.entry(key).or_default();
-        if chance.one_in(2) {
-            return (Call::ReadLog { key, from: 0 }, Reply::Messages(own.as_slice().into()));
+    fn call(&self, rng: &mut Rng, state: &mut Self::State, n: i64) -> CallAndReply {
+        let key = key_of(rng);
+        let current = state.entry(key).or_default();
+        if rng.one_in(2) {
+            return (Call::ReadLog { key, from: 0 }, Reply::Messages(current.as_slice().into()));
         }
-        own.push(message(n));
-        (Call::Append { key, message: message(n) }, Reply::Offset(own.len() as u64 - 1))
+        current.push(message(n));
+        (Call::Append { key, message: message(n) }, Reply::Offset(current.len() as u64 - 1))
     }
-    fn last(&self, state: &mut Self::State) -> Vec<Asked> {
-        let read = |(key, own): (&u32, &Vec<Message>)| {
-            (Call::ReadLog { key: *key, from: 0 }, Reply::Messages(own.as_slice().into()))
+    fn last(&self, state: &mut Self::State) -> Vec<CallAndReply> {
+        let read = |(key, current): (&u32, &Vec<Message>)| {
+            (Call::ReadLog { key: *key, from: 0 }, Reply::Messages(current.as_slice().into()))
         };
         state.iter().map(read).collect()
     }
-    fn judge(&self, history: &[Event<Asked>]) -> Verdict {
+    fn judge(&self, history: &[Event<CallAndReply>]) -> Verdict {
         by_name("log", history)
     }
-    fn reads(&self, call: &Asked) -> bool {
+    fn reads(&self, call: &CallAndReply) -> bool {
         call.0.is_read()
     }
-    fn spoiled(&self, call: &Asked) -> Option<Asked> {
-        spoiled(call)
+    fn corrupted(&self, call: &CallAndReply) -> Option<CallAndReply> {
+        corrupted(call)
     }
-    fn renamed(&self, call: &Asked, key: Rename, value: Rename) -> Option<Asked> {
+    fn renamed(&self, call: &CallAndReply, key: Rename, value: Rename) -> Option<CallAndReply> {
         Some(renamed(call, key, value))
     }
 }

@@ -1,10 +1,10 @@
 //! The changes to a history, and their effect on its verdict.
 
-use crate::history::{Chance, End, Event, History, Rename, Subject};
+use crate::history::{End, Event, History, Rename, Rng, Subject};
 
 /// The effect of a change on a verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Keeps {
+pub enum Preserves {
     /// The verdict stays the same.
     Verdict,
     /// A valid history stays valid.
@@ -15,60 +15,60 @@ pub enum Keeps {
 
 /// A change to a history. Returns `None` if it does not apply.
 pub type Change<S> =
-    fn(&S, &mut Chance, &[Event<<S as Subject>::Call>]) -> Option<History<<S as Subject>::Call>>;
+    fn(&S, &mut Rng, &[Event<<S as Subject>::Call>]) -> Option<History<<S as Subject>::Call>>;
 
 /// Returns all changes.
-pub fn relations<S: Subject>() -> Vec<(&'static str, Keeps, Change<S>)> {
+pub fn relations<S: Subject>() -> Vec<(&'static str, Preserves, Change<S>)> {
     vec![
-        ("all instants later", Keeps::Verdict, |_, chance, h| {
-            let by = chance.below(1 << 40);
+        ("all instants later", Preserves::Verdict, |_, rng, h| {
+            let by = rng.below(1 << 40);
             Some(timed(h, |t| t + by))
         }),
-        ("time stretched", Keeps::Verdict, |_, chance, h| {
-            let by = 2 + chance.below(1000);
+        ("time stretched", Preserves::Verdict, |_, rng, h| {
+            let by = 2 + rng.below(1000);
             Some(timed(h, |t| t * by))
         }),
-        ("other clients", Keeps::Verdict, |_, chance, h| {
-            let by = chance.below(64) as u32;
+        ("other clients", Preserves::Verdict, |_, rng, h| {
+            let by = rng.below(64) as u32;
             Some(changed(h, |e| e.client = (e.client ^ by) + 100))
         }),
-        ("other keys", Keeps::Verdict, |s, chance, h| {
-            let by = chance.below(8) as i64;
+        ("other keys", Preserves::Verdict, |s, rng, h| {
+            let by = rng.below(8) as i64;
             renamed(s, h, &|key| key ^ by, &|value| value)
         }),
-        ("other values", Keeps::Verdict, |s, chance, h| {
-            let by = 1 + chance.below(1000) as i64;
-            match s.is_ordered() || chance.one_in(2) {
+        ("other values", Preserves::Verdict, |s, rng, h| {
+            let by = 1 + rng.below(1000) as i64;
+            match s.is_ordered() || rng.one_in(2) {
                 true => renamed(s, h, &|key| key, &|value| value * 3 + by),
                 // A bijection that does not preserve the order.
                 false => renamed(s, h, &|key| key, &|value| value ^ by),
             }
         }),
-        ("written down in another order", Keeps::Verdict, |_, chance, h| Some(shuffled(chance, h))),
-        ("longer intervals", Keeps::Valid, |_, chance, h| Some(widened(chance, h))),
-        ("shorter intervals", Keeps::Invalid, |_, chance, h| {
+        ("written down in another order", Preserves::Verdict, |_, rng, h| Some(shuffled(rng, h))),
+        ("longer intervals", Preserves::Valid, |_, rng, h| Some(widened(rng, h))),
+        ("shorter intervals", Preserves::Invalid, |_, rng, h| {
             Some(changed(h, |e| {
-                let (a, b) = (chance.below(e.to - e.from + 1), chance.below(e.to - e.from + 1));
+                let (a, b) = (rng.below(e.to - e.from + 1), rng.below(e.to - e.from + 1));
                 (e.from, e.to) = (e.from + a.min(b), e.from + a.max(b));
             }))
         }),
-        ("without what did not happen", Keeps::Valid, |_, chance, h| {
-            without(chance, h, |e| matches!(e.end, End::Fail | End::Unknown { happened: false }))
+        ("without an operation that did not happen", Preserves::Valid, |_, rng, h| {
+            without(rng, h, |e| matches!(e.end, End::Fail | End::Unknown { happened: false }))
         }),
-        ("without what failed", Keeps::Invalid, |_, chance, h| {
-            without(chance, h, |e| e.end == End::Fail)
+        ("without a failed operation", Preserves::Invalid, |_, rng, h| {
+            without(rng, h, |e| e.end == End::Fail)
         }),
-        ("without a read", Keeps::Valid, |s, chance, h| {
-            without(chance, h, |e| {
-                if e.end == End::Ok { s.reads(&e.call) } else { s.only_asks(&e.call) }
+        ("without a read", Preserves::Valid, |s, rng, h| {
+            without(rng, h, |e| {
+                if e.end == End::Ok { s.reads(&e.call) } else { s.is_read_only(&e.call) }
             })
         }),
-        ("without a read that nobody knows of", Keeps::Verdict, |s, chance, h| {
-            without(chance, h, |e| s.only_asks(&e.call) && matches!(e.end, End::Unknown { .. }))
+        ("without a read of unknown outcome", Preserves::Verdict, |s, rng, h| {
+            without(rng, h, |e| s.is_read_only(&e.call) && matches!(e.end, End::Unknown { .. }))
         }),
-        ("an outcome that nobody knows", Keeps::Valid, |_, chance, h| {
+        ("an unknown outcome", Preserves::Valid, |_, rng, h| {
             let mut h = h.to_vec();
-            let at = any(chance, &h, |e| e.end == End::Ok)?;
+            let at = any(rng, &h, |e| e.end == End::Ok)?;
             h[at].end = End::Unknown { happened: true };
             // A client stops after an unknown outcome.
             let (client, from) = (h[at].client, h[at].from);
@@ -77,11 +77,11 @@ pub fn relations<S: Subject>() -> Vec<(&'static str, Keeps, Change<S>)> {
                 .for_each(|e| e.client += 1000);
             Some(h)
         }),
-        ("again, later, of other keys", Keeps::Verdict, |s, _, h| {
+        ("again, later, of other keys", Preserves::Verdict, |s, _, h| {
             let end = h.iter().map(|e| e.to).max()? + 1;
-            again(s, h, end)
+            with_copy(s, h, end)
         }),
-        ("twice at once, of other keys", Keeps::Verdict, |s, _, h| again(s, h, 1)),
+        ("twice at once, of other keys", Preserves::Verdict, |s, _, h| with_copy(s, h, 1)),
     ]
 }
 
@@ -108,10 +108,10 @@ fn renamed<S: Subject>(
 }
 
 /// Shuffles the operations, but keeps those of a client in order. Without timestamps, that is the session order.
-fn shuffled<C: Clone>(chance: &mut Chance, history: &[Event<C>]) -> History<C> {
+fn shuffled<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
     let mut history = history.to_vec();
     for _ in 0..4 * history.len() {
-        let at = chance.place(history.len());
+        let at = rng.index(history.len());
         if at > 0 && history[at - 1].client != history[at].client {
             history.swap(at - 1, at);
         }
@@ -120,42 +120,43 @@ fn shuffled<C: Clone>(chance: &mut Chance, history: &[Event<C>]) -> History<C> {
 }
 
 /// Extends each interval into the idle time of its client.
-fn widened<C: Clone>(chance: &mut Chance, history: &[Event<C>]) -> History<C> {
+fn widened<C: Clone>(rng: &mut Rng, history: &[Event<C>]) -> History<C> {
     let mut all = history.to_vec();
     for at in 0..all.len() {
         let (client, from, to) = (all[at].client, all[at].from, all[at].to);
-        let own = || all.iter().enumerate().filter(|(i, e)| *i != at && e.client == client);
-        let before = own().filter(|(_, e)| e.to < from).map(|(_, e)| e.to + 1).max().unwrap_or(0);
-        let after = own().filter(|(_, e)| e.from > to).map(|(_, e)| e.from - 1).min();
+        let others = || all.iter().enumerate().filter(|(i, e)| *i != at && e.client == client);
+        let before =
+            others().filter(|(_, e)| e.to < from).map(|(_, e)| e.to + 1).max().unwrap_or(0);
+        let after = others().filter(|(_, e)| e.from > to).map(|(_, e)| e.from - 1).min();
         let after = after.unwrap_or(to + 10_000);
-        all[at].from = from - chance.below((from - before).min(10_000) + 1);
-        all[at].to = to + chance.below(after - to + 1);
+        all[at].from = from - rng.below((from - before).min(10_000) + 1);
+        all[at].to = to + rng.below(after - to + 1);
     }
     all
 }
 
 fn any<C>(
-    chance: &mut Chance,
+    rng: &mut Rng,
     history: &[Event<C>],
-    suits: impl Fn(&Event<C>) -> bool,
+    predicate: impl Fn(&Event<C>) -> bool,
 ) -> Option<usize> {
-    let all: Vec<usize> = (0..history.len()).filter(|at| suits(&history[*at])).collect();
-    (!all.is_empty()).then(|| all[chance.place(all.len())])
+    let all: Vec<usize> = (0..history.len()).filter(|at| predicate(&history[*at])).collect();
+    (!all.is_empty()).then(|| all[rng.index(all.len())])
 }
 
 fn without<C: Clone>(
-    chance: &mut Chance,
+    rng: &mut Rng,
     history: &[Event<C>],
-    suits: impl Fn(&Event<C>) -> bool,
+    predicate: impl Fn(&Event<C>) -> bool,
 ) -> Option<History<C>> {
-    let at = any(chance, history, suits)?;
+    let at = any(rng, history, predicate)?;
     let mut history = history.to_vec();
     history.remove(at);
     Some(history)
 }
 
 /// Adds a copy of the history that starts `later`, with other keys, values and clients.
-fn again<S: Subject>(
+fn with_copy<S: Subject>(
     subject: &S,
     history: &[Event<S::Call>],
     later: u64,

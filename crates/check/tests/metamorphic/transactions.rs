@@ -10,7 +10,7 @@ use firedrill_check::check::isolation::{
 use firedrill_check::history::transactions::{Action, Name, Outcome, Transaction, Transactions};
 use firedrill_check::history::{self, Reply};
 
-use crate::history::{Chance, End, Event, Rename, Subject};
+use crate::history::{End, Event, Rename, Rng, Subject};
 use crate::operations::by_name;
 
 /// A value that is never written.
@@ -26,13 +26,13 @@ pub enum Step {
 type Call = Vec<Step>;
 type State = BTreeMap<i64, Vec<i64>>;
 
-fn call(chance: &mut Chance, state: &mut State, n: i64, set: impl Fn(&mut Vec<i64>, i64)) -> Call {
-    let only_reads = chance.one_in(3);
+fn call(rng: &mut Rng, state: &mut State, n: i64, set: impl Fn(&mut Vec<i64>, i64)) -> Call {
+    let only_reads = rng.one_in(3);
     let mut all = vec![];
-    for part in 0..=chance.below(3) as i64 {
-        let key = chance.below(3) as i64;
+    for part in 0..=rng.below(3) as i64 {
+        let key = rng.below(3) as i64;
         let values = state.entry(key).or_default();
-        if only_reads || chance.one_in(2) {
+        if only_reads || rng.one_in(2) {
             all.push(Step::Read(key, values.clone()));
         } else {
             set(values, 10 * n + part);
@@ -43,7 +43,7 @@ fn call(chance: &mut Chance, state: &mut State, n: i64, set: impl Fn(&mut Vec<i6
 }
 
 /// Reads half of a transaction, with known and unknown outcome, and reads an old value after a new one.
-fn wrong() -> Vec<Vec<(Call, End)>> {
+fn invalid_sequences() -> Vec<Vec<(Call, End)>> {
     let (both, half) = (
         vec![Step::Set(40, 900_001), Step::Set(41, 900_002)],
         vec![Step::Read(40, vec![900_001]), Step::Read(41, vec![])],
@@ -69,7 +69,7 @@ fn renamed(call: &Call, key: Rename, value: Rename) -> Option<Call> {
     Some(call.iter().map(one).collect())
 }
 
-fn spoiled(call: &Call, change: impl Fn(&mut Vec<i64>)) -> Option<Call> {
+fn corrupted(call: &Call, change: impl Fn(&mut Vec<i64>)) -> Option<Call> {
     let at = call.iter().position(|step| matches!(step, Step::Read(..)))?;
     let mut call = call.clone();
     if let Step::Read(_, found) = &mut call[at] {
@@ -113,8 +113,8 @@ impl Subject for Lists {
     type Call = Call;
     type State = State;
 
-    fn call(&self, chance: &mut Chance, state: &mut State, n: i64) -> Call {
-        call(chance, state, n, Vec::push)
+    fn call(&self, rng: &mut Rng, state: &mut State, n: i64) -> Call {
+        call(rng, state, n, Vec::push)
     }
     fn last(&self, state: &mut State) -> Vec<Call> {
         vec![state.iter().map(|(key, values)| Step::Read(*key, values.clone())).collect()]
@@ -127,11 +127,11 @@ impl Subject for Lists {
     fn reads(&self, call: &Call) -> bool {
         reads(call)
     }
-    fn wrong(&self) -> Vec<Vec<(Call, End)>> {
-        wrong()
+    fn invalid_sequences(&self) -> Vec<Vec<(Call, End)>> {
+        invalid_sequences()
     }
-    fn spoiled(&self, call: &Call) -> Option<Call> {
-        spoiled(call, |found| found.push(NEVER))
+    fn corrupted(&self, call: &Call) -> Option<Call> {
+        corrupted(call, |found| found.push(NEVER))
     }
     fn renamed(&self, call: &Call, key: Rename, value: Rename) -> Option<Call> {
         renamed(call, key, value)
@@ -139,14 +139,14 @@ impl Subject for Lists {
 }
 
 /// The same lists as the operations of a drill.
-pub struct DrilledLists;
+pub struct DrillLists;
 
-impl Subject for DrilledLists {
+impl Subject for DrillLists {
     type Call = Call;
     type State = State;
 
-    fn call(&self, chance: &mut Chance, state: &mut State, n: i64) -> Call {
-        Lists.call(chance, state, n)
+    fn call(&self, rng: &mut Rng, state: &mut State, n: i64) -> Call {
+        Lists.call(rng, state, n)
     }
     fn last(&self, state: &mut State) -> Vec<Call> {
         Lists.last(state)
@@ -171,11 +171,11 @@ impl Subject for DrilledLists {
     fn reads(&self, call: &Call) -> bool {
         reads(call)
     }
-    fn wrong(&self) -> Vec<Vec<(Call, End)>> {
-        wrong()
+    fn invalid_sequences(&self) -> Vec<Vec<(Call, End)>> {
+        invalid_sequences()
     }
-    fn spoiled(&self, call: &Call) -> Option<Call> {
-        Lists.spoiled(call)
+    fn corrupted(&self, call: &Call) -> Option<Call> {
+        Lists.corrupted(call)
     }
     fn renamed(&self, call: &Call, key: Rename, value: Rename) -> Option<Call> {
         renamed(call, key, value)
@@ -191,8 +191,8 @@ impl Subject for Registers {
     type Call = Call;
     type State = State;
 
-    fn call(&self, chance: &mut Chance, state: &mut State, n: i64) -> Call {
-        call(chance, state, n, |values, value| *values = vec![value])
+    fn call(&self, rng: &mut Rng, state: &mut State, n: i64) -> Call {
+        call(rng, state, n, |values, value| *values = vec![value])
     }
     fn last(&self, state: &mut State) -> Vec<Call> {
         vec![state.iter().map(|(key, values)| Step::Read(*key, values.clone())).collect()]
@@ -210,11 +210,11 @@ impl Subject for Registers {
     fn reads(&self, call: &Call) -> bool {
         reads(call)
     }
-    fn wrong(&self) -> Vec<Vec<(Call, End)>> {
-        wrong()
+    fn invalid_sequences(&self) -> Vec<Vec<(Call, End)>> {
+        invalid_sequences()
     }
-    fn spoiled(&self, call: &Call) -> Option<Call> {
-        spoiled(call, |found| *found = vec![NEVER])
+    fn corrupted(&self, call: &Call) -> Option<Call> {
+        corrupted(call, |found| *found = vec![NEVER])
     }
     fn renamed(&self, call: &Call, key: Rename, value: Rename) -> Option<Call> {
         renamed(call, key, value)

@@ -3,35 +3,39 @@
 use firedrill_check::check::objects;
 use firedrill_check::history::{foreign, transactions};
 
-use crate::reading::{Came, Way, read};
+use crate::reading::{ReadResult, Reader, read};
 
 /// A format, the way to read it, and texts with their expected errors.
-struct Table(&'static str, Way, &'static [(&'static str, &'static str)]);
+struct Table(&'static str, Reader, &'static [(&'static str, &'static str)]);
 
 const TABLES: &[Table] = &[
-    Table("JSON lines", Way::Operations(Some(foreign::Format::JsonLines)), JSON_LINES),
-    Table("Jepsen's EDN", Way::Operations(Some(foreign::Format::Jepsen)), JEPSEN),
-    Table("calls of a queue", Way::Operations(Some(foreign::Format::Calls)), CALLS),
+    Table("JSON lines", Reader::Operations(Some(foreign::Format::JsonLines)), JSON_LINES),
+    Table("Jepsen's EDN", Reader::Operations(Some(foreign::Format::Jepsen)), JEPSEN),
+    Table("calls of a queue", Reader::Operations(Some(foreign::Format::Calls)), CALLS),
     Table(
         "transactions, JSON lines",
-        Way::Transactions(Some(transactions::Format::JsonLines)),
+        Reader::Transactions(Some(transactions::Format::JsonLines)),
         TXN_JSON_LINES,
     ),
     Table(
         "transactions, Jepsen's EDN",
-        Way::Transactions(Some(transactions::Format::Jepsen)),
+        Reader::Transactions(Some(transactions::Format::Jepsen)),
         TXN_JEPSEN,
     ),
-    Table("sessions", Way::Transactions(Some(transactions::Format::Sessions)), SESSIONS),
-    Table("transactions as calls", Way::Transactions(Some(transactions::Format::Calls)), TXN_CALLS),
-    Table("calls of an object", Way::Object(Some(objects::Format::Calls)), OBJECT_CALLS),
-    Table("intervals", Way::Object(Some(objects::Format::Intervals)), INTERVALS),
-    Table("texts by key", Way::Object(Some(objects::Format::Store)), STORE),
-    Table("an object's EDN", Way::Object(Some(objects::Format::Jepsen)), OBJECT_JEPSEN),
-    Table("registers, guessed", Way::Operations(None), GUESSED),
-    Table("transactions, guessed", Way::Transactions(None), TXN_GUESSED),
-    Table("an object, guessed", Way::Object(None), OBJECT_GUESSED),
-    Table("a drill", Way::Record, DRILL),
+    Table("sessions", Reader::Transactions(Some(transactions::Format::Sessions)), SESSIONS),
+    Table(
+        "transactions as calls",
+        Reader::Transactions(Some(transactions::Format::Calls)),
+        TXN_CALLS,
+    ),
+    Table("calls of an object", Reader::Object(Some(objects::Format::Calls)), OBJECT_CALLS),
+    Table("intervals", Reader::Object(Some(objects::Format::Intervals)), INTERVALS),
+    Table("texts by key", Reader::Object(Some(objects::Format::Store)), STORE),
+    Table("an object's EDN", Reader::Object(Some(objects::Format::Jepsen)), OBJECT_JEPSEN),
+    Table("registers, guessed", Reader::Operations(None), GUESSED),
+    Table("transactions, guessed", Reader::Transactions(None), TXN_GUESSED),
+    Table("an object, guessed", Reader::Object(None), OBJECT_GUESSED),
+    Table("a drill", Reader::Record, DRILL),
 ];
 
 #[test]
@@ -39,25 +43,30 @@ fn invalid_histories_are_rejected_with_their_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history");
     let begin = format!("{}:", path.display());
-    let mut wrong = vec![];
-    for Table(format, way, cases) in TABLES {
+    let mut mismatches = vec![];
+    for Table(format, reader, cases) in TABLES {
         for (text, expected) in *cases {
             // The history of a drill starts with its header.
-            let head =
-                if matches!(way, Way::Record) && !text.starts_with('!') { HEADER } else { "" };
-            std::fs::write(&path, format!("{head}{}", text.trim_start_matches('!'))).unwrap();
-            let told = match read(*way, &path) {
-                Came::Read(_) => "it is read".to_string(),
-                Came::Wrong { told, .. } | Came::Unreadable(told) => told.replacen(&begin, "", 1),
+            let head = if matches!(reader, Reader::Record) && !text.starts_with('!') {
+                HEADER
+            } else {
+                ""
             };
-            if told != *expected {
-                wrong.push(format!(
-                    "{format}: {text:?}\n  told     {told:?}\n  expected {expected:?}"
+            std::fs::write(&path, format!("{head}{}", text.trim_start_matches('!'))).unwrap();
+            let message = match read(*reader, &path) {
+                ReadResult::Read(_) => "it is read".to_string(),
+                ReadResult::Invalid { message, .. } | ReadResult::Unreadable(message) => {
+                    message.replacen(&begin, "", 1)
+                }
+            };
+            if message != *expected {
+                mismatches.push(format!(
+                    "{format}: {text:?}\n  told     {message:?}\n  expected {expected:?}"
                 ));
             }
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 const JSON_LINES: &[(&str, &str)] = &[

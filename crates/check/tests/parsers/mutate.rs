@@ -1,12 +1,12 @@
 //! Mutates valid texts, at random or systematically.
 
 use crate::contradictions::HEADER;
-use crate::reading::Way;
+use crate::reading::Reader;
 
 /// A small random number generator (splitmix64).
-pub struct Chance(pub u64);
+pub struct Rng(pub u64);
 
-impl Chance {
+impl Rng {
     pub fn below(&mut self, n: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -14,7 +14,7 @@ impl Chance {
         z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         ((z ^ (z >> 31)) % n.max(1) as u64) as usize
     }
-    pub fn of<'a, T>(&mut self, all: &'a [T]) -> &'a T {
+    pub fn choose<'a, T>(&mut self, all: &'a [T]) -> &'a T {
         &all[self.below(all.len())]
     }
 }
@@ -78,7 +78,7 @@ const BOUNDS: &[&str] = &[
 ];
 
 /// Words with a meaning in some format.
-const WORDS: &[&str] = &[
+const KEYWORDS: &[&str] = &[
     "nil",
     "null",
     "true",
@@ -190,36 +190,36 @@ fn lines(text: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Makes one to four changes. Some insert parts of `other`.
-pub fn mutated(chance: &mut Chance, text: &[u8], other: &[u8]) -> Vec<u8> {
+pub fn mutated(rng: &mut Rng, text: &[u8], other: &[u8]) -> Vec<u8> {
     let mut text = text.to_vec();
-    for _ in 0..=chance.below(4) {
-        text = match chance.below(16) {
-            0..=3 => by_lines(chance, &text, other),
-            4 | 5 => by_bytes(chance, text),
-            6 => whole(chance, text),
-            _ => by_parts(chance, &text, other),
+    for _ in 0..=rng.below(4) {
+        text = match rng.below(16) {
+            0..=3 => by_lines(rng, &text, other),
+            4 | 5 => by_bytes(rng, text),
+            6 => whole(rng, text),
+            _ => by_parts(rng, &text, other),
         };
     }
     text
 }
 
-fn by_lines(chance: &mut Chance, text: &[u8], other: &[u8]) -> Vec<u8> {
+fn by_lines(rng: &mut Rng, text: &[u8], other: &[u8]) -> Vec<u8> {
     let mut all = lines(text);
     if all.is_empty() {
         return other.to_vec();
     }
-    let (a, b) = (chance.below(all.len()), chance.below(all.len()));
-    match chance.below(5) {
+    let (a, b) = (rng.below(all.len()), rng.below(all.len()));
+    match rng.below(5) {
         0 => drop(all.remove(a)),
         1 => all.insert(b, all[a].clone()),
         2 => all.swap(a, b),
-        3 => all.insert(a, chance.of(&lines(other)).clone()),
+        3 => all.insert(a, rng.choose(&lines(other)).clone()),
         _ => all.truncate(a),
     }
     all.concat()
 }
 
-fn by_parts(chance: &mut Chance, text: &[u8], other: &[u8]) -> Vec<u8> {
+fn by_parts(rng: &mut Rng, text: &[u8], other: &[u8]) -> Vec<u8> {
     let all = parts(text);
     if all.is_empty() {
         return other.to_vec();
@@ -228,42 +228,42 @@ fn by_parts(chance: &mut Chance, text: &[u8], other: &[u8]) -> Vec<u8> {
         .iter()
         .filter(|(from, _)| text[*from].is_ascii_digit() || text[*from] == b'-')
         .collect();
-    let place = match numbers.is_empty() || chance.below(2) == 0 {
-        true => *chance.of(&all),
-        false => **chance.of(&numbers),
+    let place = match numbers.is_empty() || rng.below(2) == 0 {
+        true => *rng.choose(&all),
+        false => **rng.choose(&numbers),
     };
-    let other_place = *chance.of(&all);
+    let other_place = *rng.choose(&all);
     let put = |(from, to): (usize, usize), part: &[u8]| [&text[..from], part, &text[to..]].concat();
     let part = |(from, to): (usize, usize)| &text[from..to];
-    match chance.below(9) {
+    match rng.below(9) {
         0 => put(place, b""),
         1 => put((place.0, place.0), &[part(other_place), b" "].concat()),
         2 => put(place, part(other_place)),
-        3..=5 => put(place, chance.of(NUMBERS).as_bytes()),
-        6 => put(place, chance.of(WORDS).as_bytes()),
+        3..=5 => put(place, rng.choose(NUMBERS).as_bytes()),
+        6 => put(place, rng.choose(KEYWORDS).as_bytes()),
         7 => {
-            let theirs = parts(other);
-            let (from, to) = *chance.of(&theirs);
+            let other_parts = parts(other);
+            let (from, to) = *rng.choose(&other_parts);
             put(place, &other[from..to])
         }
-        _ => put((place.1, place.1), chance.of(WORDS).as_bytes()),
+        _ => put((place.1, place.1), rng.choose(KEYWORDS).as_bytes()),
     }
 }
 
-fn by_bytes(chance: &mut Chance, mut text: Vec<u8>) -> Vec<u8> {
-    let at = chance.below(text.len());
-    match chance.below(5) {
-        0 if !text.is_empty() => text[at] ^= 1 << chance.below(8),
+fn by_bytes(rng: &mut Rng, mut text: Vec<u8>) -> Vec<u8> {
+    let at = rng.below(text.len());
+    match rng.below(5) {
+        0 if !text.is_empty() => text[at] ^= 1 << rng.below(8),
         1 if !text.is_empty() => drop(text.remove(at)),
         2 => text.truncate(at),
-        3 => drop(text.splice(at..at, chance.of(NO_UTF8).iter().copied())),
-        _ => text.insert(at, chance.below(256) as u8),
+        3 => drop(text.splice(at..at, rng.choose(NO_UTF8).iter().copied())),
+        _ => text.insert(at, rng.below(256) as u8),
     }
     text
 }
 
-fn whole(chance: &mut Chance, text: Vec<u8>) -> Vec<u8> {
-    match chance.below(5) {
+fn whole(rng: &mut Rng, text: Vec<u8>) -> Vec<u8> {
+    match rng.below(5) {
         0 => [b"\xef\xbb\xbf".as_slice(), &text].concat(),
         1 => lines(&text).join(b"\r".as_slice()),
         2 => text
@@ -271,11 +271,11 @@ fn whole(chance: &mut Chance, text: Vec<u8>) -> Vec<u8> {
             .flat_map(|b| if *b == b'\n' { vec![b'\r', b'\n'] } else { vec![*b] })
             .collect(),
         3 => {
-            let at = chance.below(text.len());
-            let many = chance.of(DEEP).repeat(1 + chance.below(2000));
+            let at = rng.below(text.len());
+            let many = rng.choose(DEEP).repeat(1 + rng.below(2000));
             [&text[..at], many.as_bytes(), &text[at..]].concat()
         }
-        _ => text.repeat(1 + chance.below(4)),
+        _ => text.repeat(1 + rng.below(4)),
     }
 }
 
@@ -300,7 +300,7 @@ pub fn shapes(text: &'static [u8]) -> impl Iterator<Item = Vec<u8>> {
 
 /// Generates long histories in pairs: one in normal order, and one in an order for which a quadratic parser would
 /// take far longer.
-pub fn long() -> impl Iterator<Item = (&'static str, Way, Vec<u8>)> {
+pub fn long() -> impl Iterator<Item = (&'static str, Reader, Vec<u8>)> {
     const MANY: u32 = 80_000;
     let invoke = |id: u32| {
         format!(
@@ -313,10 +313,10 @@ pub fn long() -> impl Iterator<Item = (&'static str, Way, Vec<u8>)> {
     let ended = |key: u32| event("invoke", key) + &event("ok", key);
     let open = (0..MANY).map(|key| event("invoke", key));
     let open: String = open.chain((0..MANY).rev().map(|key| event("ok", key))).collect();
-    let jepsen = Way::Transactions(None);
+    let jepsen = Reader::Transactions(None);
     [
-        ("numbers that ascend", Way::Record, drill((0..MANY).map(invoke).collect())),
-        ("numbers that descend", Way::Record, drill((0..MANY).rev().map(invoke).collect())),
+        ("numbers that ascend", Reader::Record, drill((0..MANY).map(invoke).collect())),
+        ("numbers that descend", Reader::Record, drill((0..MANY).rev().map(invoke).collect())),
         ("one process, one by one", jepsen, (0..MANY).map(ended).collect::<String>().into_bytes()),
         ("one process, all at once", jepsen, open.into_bytes()),
     ]

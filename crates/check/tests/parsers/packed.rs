@@ -6,8 +6,8 @@ use std::path::Path;
 use firedrill_check::check::objects;
 use firedrill_check::history::{foreign, transactions};
 
-use crate::mutate::Chance;
-use crate::reading::{Came, Way, read};
+use crate::mutate::Rng;
+use crate::reading::{ReadResult, Reader, read};
 use crate::seeds::SEEDS;
 
 fn gzip(text: &[u8]) -> Vec<u8> {
@@ -30,13 +30,13 @@ const PACKERS: &[Packer] = &[
 ];
 
 /// Whether a text starts with the signature of a compressed format.
-pub fn is(text: &[u8]) -> bool {
+pub fn is_compressed(text: &[u8]) -> bool {
     text.starts_with(b"\x1f\x8b") || text.starts_with(b"\x28\xb5\x2f\xfd")
 }
 
-fn came(way: Way, path: &Path, text: &[u8]) -> Came {
+fn read_bytes(reader: Reader, path: &Path, text: &[u8]) -> ReadResult {
     std::fs::write(path, text).unwrap();
-    read(way, path)
+    read(reader, path)
 }
 
 #[test]
@@ -46,9 +46,14 @@ fn truncated_compressed_history_is_rejected() {
     for seed in SEEDS.iter().step_by(3) {
         for packer in PACKERS {
             let packed = packer(seed.text.as_bytes());
-            assert!(matches!(came(seed.way, &path, &packed), Came::Read(_)), "{}", seed.name);
+            assert!(
+                matches!(read_bytes(seed.reader, &path, &packed), ReadResult::Read(_)),
+                "{}",
+                seed.name
+            );
             for end in (1..packed.len()).rev().step_by(7) {
-                let read = matches!(came(seed.way, &path, &packed[..end]), Came::Read(_));
+                let read =
+                    matches!(read_bytes(seed.reader, &path, &packed[..end]), ReadResult::Read(_));
                 assert!(!read, "{}, {end} bytes of {}", seed.name, packed.len());
             }
         }
@@ -60,32 +65,34 @@ fn damaged_compressed_history_does_not_panic() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history");
     for n in 0..400 {
-        let mut chance = Chance(n);
-        let seed = chance.of(SEEDS);
-        let mut packed = chance.of(PACKERS)(seed.text.as_bytes());
-        for _ in 0..=chance.below(3) {
-            let at = chance.below(packed.len());
-            packed[at] ^= 1 << chance.below(8);
+        let mut rng = Rng(n);
+        let seed = rng.choose(SEEDS);
+        let mut packed = rng.choose(PACKERS)(seed.text.as_bytes());
+        for _ in 0..=rng.below(3) {
+            let at = rng.below(packed.len());
+            packed[at] ^= 1 << rng.below(8);
         }
-        if let Came::Wrong { told, .. } | Came::Unreadable(told) = came(seed.way, &path, &packed) {
-            assert!(!told.chars().any(char::is_control), "case {n}: {told:?}");
+        if let ReadResult::Invalid { message, .. } | ReadResult::Unreadable(message) =
+            read_bytes(seed.reader, &path, &packed)
+        {
+            assert!(!message.chars().any(char::is_control), "case {n}: {message:?}");
         }
     }
 }
 
 /// Creates files that decompress to 1.5 GiB, by repeating a compressed part.
-pub fn bombs() -> impl Iterator<Item = (&'static str, Way, Vec<u8>)> {
-    let ways = [
-        ("registers, JSON lines", Way::Operations(Some(foreign::Format::JsonLines))),
-        ("calls", Way::Operations(Some(foreign::Format::Calls))),
-        ("EDN", Way::Operations(Some(foreign::Format::Jepsen))),
-        ("transactions", Way::Transactions(Some(transactions::Format::JsonLines))),
-        ("intervals", Way::Object(Some(objects::Format::Intervals))),
-        ("texts by key", Way::Object(Some(objects::Format::Store))),
-        ("a drill", Way::Record),
+pub fn bombs() -> impl Iterator<Item = (&'static str, Reader, Vec<u8>)> {
+    let readers = [
+        ("registers, JSON lines", Reader::Operations(Some(foreign::Format::JsonLines))),
+        ("calls", Reader::Operations(Some(foreign::Format::Calls))),
+        ("EDN", Reader::Operations(Some(foreign::Format::Jepsen))),
+        ("transactions", Reader::Transactions(Some(transactions::Format::JsonLines))),
+        ("intervals", Reader::Object(Some(objects::Format::Intervals))),
+        ("texts by key", Reader::Object(Some(objects::Format::Store))),
+        ("a drill", Reader::Record),
     ];
-    ways.into_iter().enumerate().map(|(n, (name, way))| {
+    readers.into_iter().enumerate().map(|(n, (name, reader))| {
         let part = PACKERS[n % PACKERS.len()](&vec![b' '; 1 << 24]);
-        (name, way, part.repeat(96))
+        (name, reader, part.repeat(96))
     })
 }

@@ -18,7 +18,7 @@ const STEPS: u64 = 5_000;
 
 /// How to read a text. `None`: detect the format.
 #[derive(Debug, Clone, Copy)]
-pub enum Way {
+pub enum Reader {
     Operations(Option<foreign::Format>),
     Transactions(Option<transactions::Format>),
     Object(Option<objects::Format>),
@@ -27,66 +27,66 @@ pub enum Way {
     Record,
 }
 
-impl Way {
-    pub fn guessed(self) -> Way {
+impl Reader {
+    pub fn guessed(self) -> Reader {
         match self {
-            Way::Operations(_) => Way::Operations(None),
-            Way::Transactions(_) => Way::Transactions(None),
-            Way::Object(_) => Way::Object(None),
-            Way::Logs(_) => Way::Logs(None),
-            Way::Record => Way::Record,
+            Reader::Operations(_) => Reader::Operations(None),
+            Reader::Transactions(_) => Reader::Transactions(None),
+            Reader::Object(_) => Reader::Object(None),
+            Reader::Logs(_) => Reader::Logs(None),
+            Reader::Record => Reader::Record,
         }
     }
 }
 
 /// The result of reading a text.
-pub enum Came {
+pub enum ReadResult {
     /// The text is a valid history. Contains the findings of all applicable checks.
     Read(Vec<Finding>),
     /// This line is invalid.
-    Wrong { line: usize, told: String },
+    Invalid { line: usize, message: String },
     /// The file could not be read.
     Unreadable(String),
 }
 
-fn refused(e: ForeignError) -> Came {
-    let told = e.to_string();
+fn from_error(e: ForeignError) -> ReadResult {
+    let message = e.to_string();
     match e {
-        ForeignError::Text { line, .. } => Came::Wrong { line, told },
-        ForeignError::File { .. } => Came::Unreadable(told),
+        ForeignError::Text { line, .. } => ReadResult::Invalid { line, message },
+        ForeignError::File { .. } => ReadResult::Unreadable(message),
     }
 }
 
 /// Reads a file and judges its history.
-pub fn read(way: Way, path: &Path) -> Came {
+pub fn read(reader: Reader, path: &Path) -> ReadResult {
     let open = || Source::open(path);
-    let read = match way {
-        Way::Operations(format) => open()
+    let read = match reader {
+        Reader::Operations(format) => open()
             .and_then(|source| source.operations(format))
             .map(|read| operations(read.operations)),
-        Way::Transactions(format) => {
-            open().and_then(|source| source.transactions(format)).map(|read| isolated(&read))
+        Reader::Transactions(format) => {
+            open().and_then(|source| source.transactions(format)).map(|read| check_isolation(&read))
         }
-        Way::Object(format) => open()
+        Reader::Object(format) => open()
             .and_then(|source| source.read_by(|text| objects::read(text, format, None)))
             .map(|read| vec![objects::finding(&read, Budget::of_steps(STEPS))]),
-        Way::Logs(format) => open()
+        Reader::Logs(format) => open()
             .and_then(|source| source.read_by(|text| messages::read::read(text, format)))
             .map(|read| vec![messages::finding(&read)]),
-        Way::Record => return record(path),
+        Reader::Record => return record(path),
     };
-    read.map_or_else(refused, Came::Read)
+    read.map_or_else(from_error, ReadResult::Read)
 }
 
 /// Reads the record of a drill and judges it.
-fn record(path: &Path) -> Came {
+fn record(path: &Path) -> ReadResult {
     match file::read(path) {
-        Ok(record) => Came::Read(drilled(&record)),
+        Ok(record) => ReadResult::Read(check_drill(&record)),
         Err(e) => {
-            let told = e.to_string();
+            let message = e.to_string();
             match e {
-                file::HistoryError::Format { line, .. } => Came::Wrong { line, told },
-                file::HistoryError::Io { .. } => Came::Unreadable(told),
+                file::HistoryError::Format { line, .. } => ReadResult::Invalid { line, message },
+                file::HistoryError::Io { .. } => ReadResult::Unreadable(message),
             }
         }
     }
@@ -107,29 +107,30 @@ fn operations(operations: Vec<Operation>) -> Vec<Finding> {
     checks.iter().map(|check| check.check(&record)).collect()
 }
 
-fn isolated(read: &transactions::Transactions) -> Vec<Finding> {
+fn check_isolation(read: &transactions::Transactions) -> Vec<Finding> {
     let strict = Options { thin_air: false, ..Options::model(Model::StrongSerializable) };
     let models = [Workload::ListAppend, Workload::RwRegister]
         .map(|w| IsolationRequirement::Models(w, strict.clone()));
     let levels = [Level::ReadCommitted, Level::ReadAtomic, Level::Causal, Level::SnapshotIsolation];
     let levels = levels.map(|level| IsolationRequirement::Level(level, Budget::default()));
     let all = models.into_iter().chain(levels).chain([IsolationRequirement::NoLongFork]);
-    all.map(|wanted| isolation::finding(read, &wanted)).collect()
+    all.map(|requirement| isolation::finding(read, &requirement)).collect()
 }
 
-fn drilled(record: &Record) -> Vec<Finding> {
+fn check_drill(record: &Record) -> Vec<Finding> {
     const CHECKS: &str = r#"["linearizable", "counter", "set", {"queue": {}}, "log", "bank", "list-append", "convergence",
         {"lost-writes": {}}, {"recovery": {"within": "5s"}}, {"redundancy": {"within": "5s"}},
         {"availability": {"at_least": "99%"}}, {"latency": {"p99": "1s"}}, {"node-deaths": {"max": 0}}]"#;
     let specs: Vec<Spec> = serde_json::from_str(CHECKS).unwrap();
     let all: Vec<_> = specs.iter().map(|spec| (spec.clone(), Some(1))).collect();
-    let judged = judge(record, &all);
+    let judgement = judge(record, &all);
     // Checks that do not support the model are not run by `judge`, but must not panic either.
     for spec in specs.iter().filter(|spec| spec.fits(&record.header.workload.model).is_err()) {
         spec.build().check(record);
     }
-    let own = judged.cases.into_iter().map(|case| (case.name, case.finding));
-    own.filter(|(name, _)| name == &record.header.workload.model || name == "linearizable")
+    let findings = judgement.cases.into_iter().map(|case| (case.name, case.finding));
+    findings
+        .filter(|(name, _)| name == &record.header.workload.model || name == "linearizable")
         .map(|(_, finding)| finding)
         .collect()
 }

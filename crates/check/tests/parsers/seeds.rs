@@ -3,7 +3,7 @@
 use firedrill_check::check::{messages, objects};
 use firedrill_check::history::{foreign, transactions};
 
-use crate::reading::Way;
+use crate::reading::Reader;
 
 /// What the parser can detect if the text is truncated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,29 +18,29 @@ pub enum Cut {
 
 pub struct Seed {
     pub name: &'static str,
-    pub way: Way,
+    pub reader: Reader,
     pub cut: Cut,
     pub text: &'static str,
 }
 
-const fn seed(name: &'static str, way: Way, cut: Cut, text: &'static str) -> Seed {
-    Seed { name, way, cut, text }
+const fn seed(name: &'static str, reader: Reader, cut: Cut, text: &'static str) -> Seed {
+    Seed { name, reader, cut, text }
 }
 
-const JSONL: Way = Way::Operations(Some(foreign::Format::JsonLines));
-const JEPSEN: Way = Way::Operations(Some(foreign::Format::Jepsen));
-const CALLS: Way = Way::Operations(Some(foreign::Format::Calls));
-const TXN_JSONL: Way = Way::Transactions(Some(transactions::Format::JsonLines));
-const TXN_JEPSEN: Way = Way::Transactions(Some(transactions::Format::Jepsen));
-const TXN_SESSIONS: Way = Way::Transactions(Some(transactions::Format::Sessions));
-const TXN_CALLS: Way = Way::Transactions(Some(transactions::Format::Calls));
-const OBJECT_CALLS: Way = Way::Object(Some(objects::Format::Calls));
-const INTERVALS: Way = Way::Object(Some(objects::Format::Intervals));
-const STORE: Way = Way::Object(Some(objects::Format::Store));
-const OBJECT_JEPSEN: Way = Way::Object(Some(objects::Format::Jepsen));
+const JSONL: Reader = Reader::Operations(Some(foreign::Format::JsonLines));
+const JEPSEN: Reader = Reader::Operations(Some(foreign::Format::Jepsen));
+const CALLS: Reader = Reader::Operations(Some(foreign::Format::Calls));
+const TXN_JSONL: Reader = Reader::Transactions(Some(transactions::Format::JsonLines));
+const TXN_JEPSEN: Reader = Reader::Transactions(Some(transactions::Format::Jepsen));
+const TXN_SESSIONS: Reader = Reader::Transactions(Some(transactions::Format::Sessions));
+const TXN_CALLS: Reader = Reader::Transactions(Some(transactions::Format::Calls));
+const OBJECT_CALLS: Reader = Reader::Object(Some(objects::Format::Calls));
+const INTERVALS: Reader = Reader::Object(Some(objects::Format::Intervals));
+const STORE: Reader = Reader::Object(Some(objects::Format::Store));
+const OBJECT_JEPSEN: Reader = Reader::Object(Some(objects::Format::Jepsen));
 
-const LOGS_JSONL: Way = Way::Logs(Some(messages::read::Format::JsonLines));
-const LOGS_JEPSEN: Way = Way::Logs(Some(messages::read::Format::Jepsen));
+const LOGS_JSONL: Reader = Reader::Logs(Some(messages::read::Format::JsonLines));
+const LOGS_JEPSEN: Reader = Reader::Logs(Some(messages::read::Format::Jepsen));
 
 pub const SEEDS: &[Seed] = &[
     seed("logs, JSON lines", LOGS_JSONL, Cut::Lines, LOGS_LINES),
@@ -94,13 +94,13 @@ pub const SEEDS: &[Seed] = &[
     seed("counter, EDN lines", OBJECT_JEPSEN, Cut::Lines, COUNTER_EDN),
     seed("several registers, an EDN vector", OBJECT_JEPSEN, Cut::Bracket, SEVERAL_EDN),
     seed("several registers, maps", OBJECT_JEPSEN, Cut::Lines, MAPS_EDN),
-    seed("a drill of registers", Way::Record, Cut::Free, REGISTER_DRILL),
-    seed("a drill of a bank", Way::Record, Cut::Free, BANK_DRILL),
-    seed("a drill of logs", Way::Record, Cut::Free, LOG_DRILL),
-    seed("a drill of a counter", Way::Record, Cut::Free, COUNTER_DRILL),
-    seed("a drill of a set", Way::Record, Cut::Free, SET_DRILL),
-    seed("a drill of a queue", Way::Record, Cut::Free, QUEUE_DRILL),
-    seed("a drill of lists", Way::Record, Cut::Free, LISTS_DRILL),
+    seed("a drill of registers", Reader::Record, Cut::Free, REGISTER_DRILL),
+    seed("a drill of a bank", Reader::Record, Cut::Free, BANK_DRILL),
+    seed("a drill of logs", Reader::Record, Cut::Free, LOG_DRILL),
+    seed("a drill of a counter", Reader::Record, Cut::Free, COUNTER_DRILL),
+    seed("a drill of a set", Reader::Record, Cut::Free, SET_DRILL),
+    seed("a drill of a queue", Reader::Record, Cut::Free, QUEUE_DRILL),
+    seed("a drill of lists", Reader::Record, Cut::Free, LISTS_DRILL),
 ];
 
 const REGISTERS_JSONL: &str = r#"{"c":0,"k":0,"f":"w","v":1,"t0":10,"t1":20,"s":"ok"}

@@ -7,32 +7,12 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::{Corruption, DiskError};
 use crate::raft::LogEntry;
-
-/// The data folder cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum JournalError {
-    /// An I/O error.
-    #[error("{path}: {source}", path = path.display())]
-    Io { path: PathBuf, source: std::io::Error },
-    /// A record before the end of the file is invalid.
-    #[error(
-        "{path}: corrupt record at byte {offset}: {why}; \
-         restore the folder, or start this node with an empty one",
-        path = path.display()
-    )]
-    Corrupt { path: PathBuf, offset: u64, why: String },
-    /// Another process uses the folder.
-    #[error(
-        "{path}: in use by another process; give each node a folder of its own",
-        path = path.display()
-    )]
-    Locked { path: PathBuf },
-}
 
 /// A record of the log file.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -54,24 +34,24 @@ impl Record {
         Ok(line)
     }
 
-    fn parse(line: &[u8]) -> Result<Record, String> {
+    fn parse(line: &[u8]) -> Result<Record, Corruption> {
         let (sum, json) = match line.get(8) {
             Some(b' ') => (&line[..8], &line[9..]),
-            _ => return Err("no checksum".into()),
+            _ => return Err(Corruption::NoChecksum),
         };
         let expected = std::str::from_utf8(sum).ok().and_then(|s| u32::from_str_radix(s, 16).ok());
         let found = crc32(json);
         if expected != Some(found) {
-            let sum = String::from_utf8_lossy(sum).into_owned();
-            return Err(format!("checksum {sum}, the bytes have {found:08x}"));
+            let stored = String::from_utf8_lossy(sum).into_owned();
+            return Err(Corruption::ChecksumMismatch { stored, computed: found });
         }
-        serde_json::from_slice(json).map_err(|e| e.to_string())
+        serde_json::from_slice(json).map_err(Corruption::InvalidRecord)
     }
 }
 
 /// Reads the file and removes an incomplete last line. Returns the valid entries, and the file ready for appending.
-pub(super) fn open(path: &Path) -> Result<(Vec<LogEntry>, File), JournalError> {
-    let io = |source| JournalError::Io { path: path.to_path_buf(), source };
+pub(super) fn open(path: &Path) -> Result<(Vec<LogEntry>, File), DiskError> {
+    let io = |source| DiskError::Io { path: path.to_path_buf(), source };
     let file = File::options().read(true).append(true).create(true).open(path).map_err(io)?;
     let mut input = BufReader::new(&file);
     let (mut entries, mut line, mut offset) = (vec![], vec![], 0_u64);
@@ -81,7 +61,7 @@ pub(super) fn open(path: &Path) -> Result<(Vec<LogEntry>, File), JournalError> {
         if line.last() != Some(&b'\n') {
             break; // the end, or a line that a crash truncated
         }
-        let corrupt = |why| JournalError::Corrupt { path: path.to_path_buf(), offset, why };
+        let corrupt = |cause| DiskError::Corrupt { path: path.to_path_buf(), offset, cause };
         let record = Record::parse(&line[..line.len() - 1]).map_err(corrupt)?;
         replay(&mut entries, record).map_err(corrupt)?;
         offset += length;
@@ -94,12 +74,12 @@ pub(super) fn open(path: &Path) -> Result<(Vec<LogEntry>, File), JournalError> {
     Ok((entries, file))
 }
 
-fn replay(entries: &mut Vec<LogEntry>, record: Record) -> Result<(), String> {
+fn replay(entries: &mut Vec<LogEntry>, record: Record) -> Result<(), Corruption> {
     match record {
         Record::Entry(entry) if entry.log_id.index == entries.len() as u64 => entries.push(entry),
         Record::Entry(entry) => {
             let (index, expected) = (entry.log_id.index, entries.len());
-            return Err(format!("entry {index} where entry {expected} belongs"));
+            return Err(Corruption::UnexpectedIndex { index, expected });
         }
         Record::Truncate(index) => entries.truncate(usize::try_from(index).unwrap_or(usize::MAX)),
     }
@@ -133,6 +113,8 @@ const fn table() -> [u32; 256] {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use openraft::{CommittedLeaderId, EntryPayload, LogId};
 
     use super::*;
@@ -142,7 +124,7 @@ mod tests {
         LogEntry { log_id, payload: EntryPayload::Blank }
     }
 
-    fn written(records: &[Record]) -> (tempfile::TempDir, PathBuf, Vec<u8>) {
+    fn write_log(records: &[Record]) -> (tempfile::TempDir, PathBuf, Vec<u8>) {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("log");
         let bytes: Vec<u8> = records.iter().flat_map(|r| r.line().unwrap()).collect();
@@ -160,14 +142,14 @@ mod tests {
         let records = [entry(0), entry(1), entry(2)].map(Record::Entry);
         let mut records = records.to_vec();
         records.extend([Record::Truncate(1), Record::Entry(entry(1))]);
-        let (_folder, path, _) = written(&records);
+        let (_folder, path, _) = write_log(&records);
         assert_eq!(open(&path).unwrap().0, [entry(0), entry(1)]);
     }
 
     #[test]
     fn torn_last_record_is_removed() {
         let records = [Record::Entry(entry(0)), Record::Entry(entry(1))];
-        let (_folder, path, bytes) = written(&records);
+        let (_folder, path, bytes) = write_log(&records);
         let first = records[0].line().unwrap().len();
         for torn in first..bytes.len() {
             std::fs::write(&path, &bytes[..torn]).unwrap();
@@ -179,7 +161,7 @@ mod tests {
     #[test]
     fn corruption_is_an_error_with_file_and_offset() {
         let records = [0, 1, 2].map(|index| Record::Entry(entry(index)));
-        let (_folder, path, mut bytes) = written(&records);
+        let (_folder, path, mut bytes) = write_log(&records);
         let second = records[0].line().unwrap().len();
         bytes[second + 20] ^= 1;
         std::fs::write(&path, &bytes).unwrap();
@@ -190,7 +172,7 @@ mod tests {
 
     #[test]
     fn missing_log_entry_is_corruption() {
-        let (_folder, path, _) = written(&[Record::Entry(entry(0)), Record::Entry(entry(2))]);
+        let (_folder, path, _) = write_log(&[Record::Entry(entry(0)), Record::Entry(entry(2))]);
         let error = open(&path).unwrap_err().to_string();
         assert!(error.contains("entry 2 where entry 1 belongs"), "{error}");
     }

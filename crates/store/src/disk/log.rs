@@ -5,21 +5,23 @@ use std::fs::{File, TryLockError};
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, RwLock, mpsc};
+use std::sync::{Arc, mpsc};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{
     AnyError, EntryPayload, LogState, OptionalSend, RaftLogReader, RaftTypeConfig, StorageIOError,
 };
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::oneshot;
 
+use crate::error::{BackendError, DiskError};
 use crate::raft::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 
-use super::journal::{self, JournalError, Record};
-use super::writer::{self, Done, Job, Writer};
+use super::journal::{self, Record};
+use super::writer::{self, Completion, Job, Writer};
 
 /// The maximum number of entries in a replication call.
-const REACH: u64 = 100;
+const MAX_ENTRIES_PER_CALL: u64 = 100;
 
 /// The log of a node. Clones share it.
 #[derive(Clone)]
@@ -30,7 +32,7 @@ struct Shared {
     vote: Mutex<Option<Vote>>,
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
-    lazy: bool,
+    defers_sync: bool,
     diverged: AtomicBool,
     _lock: File,
 }
@@ -38,25 +40,25 @@ struct Shared {
 impl DiskLog {
     /// Opens the folder, creates it if necessary, and locks it against other processes. `lazy` switches on the bug
     /// `lost-fsync`.
-    pub(crate) fn open(folder: &Path, me: u64, lazy: bool) -> Result<DiskLog, JournalError> {
-        let io = |source| JournalError::Io { path: folder.to_path_buf(), source };
+    pub(crate) fn open(folder: &Path, me: u64, defers_sync: bool) -> Result<DiskLog, DiskError> {
+        let io = |source| DiskError::Io { path: folder.to_path_buf(), source };
         std::fs::create_dir_all(folder).map_err(io)?;
         let lock = File::create(folder.join("lock")).map_err(io)?;
-        lock.try_lock().map_err(|refused| match refused {
-            TryLockError::WouldBlock => JournalError::Locked { path: folder.to_path_buf() },
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => DiskError::Locked { path: folder.to_path_buf() },
             TryLockError::Error(source) => io(source),
         })?;
         let (entries, file) = journal::open(&folder.join("log"))?;
         File::open(folder).and_then(|folder| folder.sync_all()).map_err(io)?;
         let path = folder.join("vote");
         let vote = super::vote::read(&path)?.map(|vote| step_down(vote, me));
-        let (jobs, thread) = writer::start(Writer { file, vote: path, lazy }).map_err(io)?;
+        let (jobs, thread) = writer::start(Writer { file, vote: path, defers_sync }).map_err(io)?;
         Ok(DiskLog(Arc::new(Shared {
             entries: RwLock::new(entries),
             vote: Mutex::new(vote),
             jobs: Mutex::new(Some(jobs)),
             thread: Mutex::new(Some(thread)),
-            lazy,
+            defers_sync,
             diverged: AtomicBool::new(false),
             _lock: lock,
         })))
@@ -64,8 +66,8 @@ impl DiskLog {
 
     /// Writes all pending data and stops the writer thread. Later writes fail.
     pub(crate) fn close(&self) {
-        drop(self.0.jobs.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).take());
-        let mut thread = self.0.thread.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        drop(self.0.jobs.lock().take());
+        let mut thread = self.0.thread.lock();
         if thread.take().is_some_and(|thread| thread.join().is_err()) {
             tracing::error!("the disk thread panicked");
         }
@@ -77,31 +79,31 @@ impl DiskLog {
     }
 
     fn send(&self, job: Job) -> Result<(), AnyError> {
-        let jobs = self.0.jobs.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let jobs = self.0.jobs.lock();
         let sent = jobs.as_ref().is_some_and(|jobs| jobs.send(job).is_ok());
-        if sent { Ok(()) } else { Err(AnyError::error("the disk thread has stopped")) }
+        if sent { Ok(()) } else { Err(AnyError::error(BackendError::WriterStopped)) }
     }
 
-    async fn durable(&self, job: impl FnOnce(Done) -> Job) -> Result<(), AnyError> {
+    async fn write_durably(&self, job: impl FnOnce(Completion) -> Job) -> Result<(), AnyError> {
         let (reply, done) = oneshot::channel();
-        self.send(job(Done::Reply(reply)))?;
+        self.send(job(Completion::Reply(reply)))?;
         match done.await {
             Ok(result) => result.map_err(|e| AnyError::new(&e)),
-            Err(_) => Err(AnyError::error("the disk thread has stopped")),
+            Err(_) => Err(AnyError::error(BackendError::WriterStopped)),
         }
     }
 
     fn slice<R: RangeBounds<u64>>(&self, range: &R) -> Vec<LogEntry> {
-        let entries = self.0.entries.read().unwrap_or_else(|poisoned| poisoned.into_inner());
-        let place = |index: u64| usize::try_from(index).unwrap_or(usize::MAX).min(entries.len());
+        let entries = self.0.entries.read();
+        let clamp = |index: u64| usize::try_from(index).unwrap_or(usize::MAX).min(entries.len());
         let from = match range.start_bound() {
-            Bound::Included(from) => place(*from),
-            Bound::Excluded(before) => place(before.saturating_add(1)),
+            Bound::Included(from) => clamp(*from),
+            Bound::Excluded(before) => clamp(before.saturating_add(1)),
             Bound::Unbounded => 0,
         };
         let to = match range.end_bound() {
-            Bound::Included(last) => place(last.saturating_add(1)),
-            Bound::Excluded(to) => place(*to),
+            Bound::Included(last) => clamp(last.saturating_add(1)),
+            Bound::Excluded(to) => clamp(*to),
             Bound::Unbounded => entries.len(),
         };
         entries.get(from..to).unwrap_or_default().to_vec()
@@ -132,7 +134,7 @@ impl RaftLogReader<TypeConfig> for DiskLog {
     ) -> Result<Vec<LogEntry>, StorageError> {
         // Limits the entries of a call, so that a follower far behind can catch up within the time limit of each
         // call.
-        Ok(self.slice(&(start..end.min(start.saturating_add(REACH)))))
+        Ok(self.slice(&(start..end.min(start.saturating_add(MAX_ENTRIES_PER_CALL)))))
     }
 }
 
@@ -140,7 +142,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     type LogReader = DiskLog;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        let entries = self.0.entries.read().unwrap_or_else(|poisoned| poisoned.into_inner());
+        let entries = self.0.entries.read();
         let last_log_id = entries.last().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: None, last_log_id })
     }
@@ -150,26 +152,26 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.durable(|done| Job::Vote { vote: *vote, done })
+        self.write_durably(|done| Job::Vote { vote: *vote, done })
             .await
             .map_err(|e| StorageError::from(StorageIOError::write_vote(e)))?;
-        *self.0.vote.lock().unwrap_or_else(|poisoned| poisoned.into_inner()) = Some(*vote);
+        *self.0.vote.lock() = Some(*vote);
         Ok(())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(*self.0.vote.lock().unwrap_or_else(|poisoned| poisoned.into_inner()))
+        Ok(*self.0.vote.lock())
     }
 
     /// Saves nothing. With the bug `lost-fsync`, a new leader may lack entries that this node has applied. The
     /// consensus library would panic then, so it is stopped.
     async fn save_committed(&mut self, last: Option<LogId>) -> Result<(), StorageError> {
         let is_here = |id: LogId| self.slice(&(id.index..=id.index)).iter().any(|e| e.log_id == id);
-        if !self.0.lazy || last.is_none_or(is_here) {
+        if !self.0.defers_sync || last.is_none_or(is_here) {
             return Ok(());
         }
         self.0.diverged.store(true, Ordering::SeqCst);
-        Err(StorageIOError::write_logs(AnyError::error("the leader lacks applied entries")).into())
+        Err(StorageIOError::write_logs(AnyError::error(BackendError::Diverged)).into())
     }
 
     async fn append<I>(
@@ -191,8 +193,9 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
                 added.push(entry);
             }
         }
-        self.0.entries.write().unwrap_or_else(|poisoned| poisoned.into_inner()).extend(added);
-        self.send(Job::Append { lines, done: Done::Flushed(callback), urgent }).map_err(failed)
+        self.0.entries.write().extend(added);
+        self.send(Job::Append { lines, done: Completion::Flushed(callback), urgent })
+            .map_err(failed)
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
@@ -200,13 +203,13 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
         let line = Record::Truncate(log_id.index).line();
         let lines = line.map_err(|e| failed(AnyError::new(&e)))?;
         let length = usize::try_from(log_id.index).unwrap_or(usize::MAX);
-        self.0.entries.write().unwrap_or_else(|poisoned| poisoned.into_inner()).truncate(length);
-        self.durable(|done| Job::Append { lines, done, urgent: false }).await.map_err(failed)
+        self.0.entries.write().truncate(length);
+        self.write_durably(|done| Job::Append { lines, done, urgent: false }).await.map_err(failed)
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let why = AnyError::error(format!("this log is never purged (asked up to {log_id})"));
-        Err(StorageIOError::write_logs(why).into())
+        let error = AnyError::error(BackendError::PurgeUnsupported(log_id));
+        Err(StorageIOError::write_logs(error).into())
     }
 }
 
@@ -225,19 +228,23 @@ mod tests {
     }
 
     /// Returns the entries in the file while the process is running, which are those that would survive a SIGKILL.
-    fn left(folder: &Path) -> Vec<LogEntry> {
+    fn entries_on_disk(folder: &Path) -> Vec<LogEntry> {
         journal::open(&folder.join("log")).unwrap().0
     }
 
     #[tokio::test]
     async fn acknowledged_entries_are_on_disk_unless_the_bug_is_on() {
-        for (lazy, expected) in [(false, vec![blank(0), blank(1)]), (true, vec![])] {
+        for (defers_sync, expected) in [(false, vec![blank(0), blank(1)]), (true, vec![])] {
             let folder = tempfile::tempdir().unwrap();
-            let mut log = DiskLog::open(folder.path(), 0, lazy).unwrap();
+            let mut log = DiskLog::open(folder.path(), 0, defers_sync).unwrap();
             log.blocking_append([blank(0), blank(1)]).await.unwrap();
-            assert_eq!(left(folder.path()), expected, "lazy: {lazy}");
+            assert_eq!(entries_on_disk(folder.path()), expected, "lazy: {defers_sync}");
             log.close();
-            assert_eq!(left(folder.path()), [blank(0), blank(1)], "a clean end writes everything");
+            assert_eq!(
+                entries_on_disk(folder.path()),
+                [blank(0), blank(1)],
+                "a clean end writes everything"
+            );
         }
     }
 
@@ -249,7 +256,7 @@ mod tests {
         let first = LogEntry { log_id: id(0), payload: EntryPayload::Membership(membership) };
         log.blocking_append([first.clone()]).await.unwrap();
         log.blocking_append([blank(1)]).await.unwrap();
-        assert_eq!(left(folder.path()), [first]);
+        assert_eq!(entries_on_disk(folder.path()), [first]);
     }
 
     #[tokio::test]

@@ -8,5 +8,4 @@ mod log;
 mod vote;
 mod writer;
 
-pub(crate) use journal::JournalError;
 pub(crate) use log::DiskLog;

@@ -4,20 +4,19 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
+use crate::error::{Corruption, DiskError};
 use crate::raft::Vote;
 
-use super::JournalError;
-
 /// Reads the saved vote. Returns `None` if there is none.
-pub(super) fn read(path: &Path) -> Result<Option<Vote>, JournalError> {
+pub(super) fn read(path: &Path) -> Result<Option<Vote>, DiskError> {
     match std::fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|e| JournalError::Corrupt {
+        Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|e| DiskError::Corrupt {
             path: path.to_path_buf(),
             offset: 0,
-            why: format!("not a vote: {e}"),
+            cause: Corruption::InvalidVote(e),
         }),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(JournalError::Io { path: path.to_path_buf(), source }),
+        Err(source) => Err(DiskError::Io { path: path.to_path_buf(), source }),
     }
 }
 

@@ -14,28 +14,28 @@ use crate::raft::{TypeConfig, Vote};
 use super::vote;
 
 /// How long the bug `lost-fsync` keeps entries in memory.
-const LAZY: Duration = Duration::from_secs(1);
+const DEFERRED_SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Data to write to disk.
 pub(super) enum Job {
     /// Lines for the log file.
-    Append { lines: Vec<u8>, done: Done, urgent: bool },
+    Append { lines: Vec<u8>, done: Completion, urgent: bool },
     /// A vote.
-    Vote { vote: Vote, done: Done },
+    Vote { vote: Vote, done: Completion },
 }
 
 /// The receiver of the result.
-pub(super) enum Done {
+pub(super) enum Completion {
     Flushed(LogFlushed<TypeConfig>),
     Reply(oneshot::Sender<std::io::Result<()>>),
 }
 
-impl Done {
-    fn tell(self, result: std::io::Result<()>) {
+impl Completion {
+    fn complete(self, result: std::io::Result<()>) {
         match self {
-            Done::Flushed(callback) => callback.log_io_completed(result),
+            Completion::Flushed(callback) => callback.log_io_completed(result),
             // The receiver may be gone if the node is shutting down.
-            Done::Reply(sender) => drop(sender.send(result)),
+            Completion::Reply(sender) => drop(sender.send(result)),
         }
     }
 }
@@ -45,7 +45,7 @@ pub(super) struct Writer {
     pub(super) file: File,
     pub(super) vote: PathBuf,
     /// Whether the bug `lost-fsync` is on.
-    pub(super) lazy: bool,
+    pub(super) defers_sync: bool,
 }
 
 /// Starts the thread. When the sender is dropped, the thread writes all remaining data and ends.
@@ -53,20 +53,21 @@ pub(super) fn start(
     writer: Writer,
 ) -> std::io::Result<(mpsc::Sender<Job>, std::thread::JoinHandle<()>)> {
     let (sender, jobs) = mpsc::channel();
-    let thread =
-        std::thread::Builder::new().name("disk".into()).spawn(move || match writer.lazy {
-            true => writer.run_lazily(&jobs),
+    let thread = std::thread::Builder::new().name("disk".into()).spawn(move || {
+        match writer.defers_sync {
+            true => writer.run_deferred(&jobs),
             false => writer.run(&jobs),
-        })?;
+        }
+    })?;
     Ok((sender, thread))
 }
 
 impl Writer {
     fn run(mut self, jobs: &mpsc::Receiver<Job>) {
-        let mut broken = None;
+        let mut failure = None;
         while let Ok(first) = jobs.recv() {
             let (mut lines, mut waiting, mut next) = (vec![], vec![], Some(first));
-            let mut ballot = None;
+            let mut pending_vote = None;
             while let Some(job) = next.take() {
                 match job {
                     Job::Append { lines: more, done, .. } => {
@@ -75,40 +76,40 @@ impl Writer {
                         next = jobs.try_recv().ok();
                     }
                     // Keep jobs in order: write the lines that precede the vote first.
-                    Job::Vote { vote, done } => ballot = Some((vote, done)),
+                    Job::Vote { vote, done } => pending_vote = Some((vote, done)),
                 }
             }
-            let result = self.flush(&mut lines, &mut broken);
-            waiting.into_iter().for_each(|done| done.tell(copy(&result)));
-            if let Some((vote, done)) = ballot {
-                done.tell(result.and_then(|()| vote::write(&self.vote, &vote)));
+            let result = self.flush(&mut lines, &mut failure);
+            waiting.into_iter().for_each(|done| done.complete(clone_result(&result)));
+            if let Some((vote, done)) = pending_vote {
+                done.complete(result.and_then(|()| vote::write(&self.vote, &vote)));
             }
         }
     }
 
     /// The bug `lost-fsync`: reports success while the data is only in memory.
-    fn run_lazily(mut self, jobs: &mpsc::Receiver<Job>) {
-        let (mut lines, mut broken, mut flushed) = (vec![], None, Instant::now());
+    fn run_deferred(mut self, jobs: &mpsc::Receiver<Job>) {
+        let (mut lines, mut failure, mut flushed) = (vec![], None, Instant::now());
         loop {
-            let wait = LAZY.saturating_sub(flushed.elapsed());
+            let wait = DEFERRED_SYNC_INTERVAL.saturating_sub(flushed.elapsed());
             match jobs.recv_timeout(wait) {
                 Ok(Job::Append { lines: more, done, urgent }) => {
                     lines.extend_from_slice(&more);
                     let result = match urgent {
-                        true => self.flush(&mut lines, &mut broken),
+                        true => self.flush(&mut lines, &mut failure),
                         false => Ok(()),
                     };
-                    done.tell(result);
+                    done.complete(result);
                 }
-                Ok(Job::Vote { vote, done }) => done.tell(vote::write(&self.vote, &vote)),
+                Ok(Job::Vote { vote, done }) => done.complete(vote::write(&self.vote, &vote)),
                 Err(mpsc::RecvTimeoutError::Timeout) => {
-                    if let Err(error) = self.flush(&mut lines, &mut broken) {
+                    if let Err(error) = self.flush(&mut lines, &mut failure) {
                         tracing::error!(%error, "the log cannot be written");
                     }
                     flushed = Instant::now();
                 }
                 Err(mpsc::RecvTimeoutError::Disconnected) => {
-                    if let Err(error) = self.flush(&mut lines, &mut broken) {
+                    if let Err(error) = self.flush(&mut lines, &mut failure) {
                         tracing::error!(%error, "the log cannot be written");
                     }
                     return;
@@ -122,22 +123,22 @@ impl Writer {
     fn flush(
         &mut self,
         lines: &mut Vec<u8>,
-        broken: &mut Option<ErrorKind>,
+        failure: &mut Option<ErrorKind>,
     ) -> std::io::Result<()> {
-        if let Some(kind) = *broken {
+        if let Some(kind) = *failure {
             return Err(kind.into());
         }
         if lines.is_empty() {
             return Ok(());
         }
         let result = self.file.write_all(lines).and_then(|()| self.file.sync_data());
-        *broken = result.as_ref().err().map(Error::kind);
+        *failure = result.as_ref().err().map(Error::kind);
         lines.clear();
         result
     }
 }
 
-fn copy(result: &std::io::Result<()>) -> std::io::Result<()> {
+fn clone_result(result: &std::io::Result<()>) -> std::io::Result<()> {
     match result {
         Ok(()) => Ok(()),
         Err(e) => Err(Error::new(e.kind(), e.to_string())),

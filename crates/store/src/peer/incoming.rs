@@ -18,37 +18,41 @@ use super::wire::{self, Answer, Request};
 
 /// A connection without a call for this long is closed, because its other end may have disappeared without closing
 /// it.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Answers calls until `stop` is cancelled.
 pub(crate) async fn serve(
     listener: TcpListener,
     raft: Raft,
-    pulse: Arc<ElectionTimer>,
+    timer: Arc<ElectionTimer>,
     stop: CancellationToken,
 ) {
     accept::serve(listener, "peer", stop, |stream| {
-        let (raft, pulse) = (raft.clone(), pulse.clone());
-        async move { converse(stream, &raft, &pulse).await }
+        let (raft, timer) = (raft.clone(), timer.clone());
+        async move { handle_connection(stream, &raft, &timer).await }
     })
     .await;
 }
 
-async fn converse(stream: TcpStream, raft: &Raft, pulse: &ElectionTimer) -> std::io::Result<()> {
+async fn handle_connection(
+    stream: TcpStream,
+    raft: &Raft,
+    timer: &ElectionTimer,
+) -> std::io::Result<()> {
     stream.set_nodelay(true)?;
     let mut connection = Framed::new(stream, wire::codec());
-    while let Ok(Some(frame)) = tokio::time::timeout(IDLE, connection.next()).await {
+    while let Ok(Some(frame)) = tokio::time::timeout(IDLE_TIMEOUT, connection.next()).await {
         let request = wire::decode(&frame?)?;
         // While entries of the current leader wait for this node's disk, they still show that the leader is alive.
-        let leads =
+        let is_from_leader =
             matches!(&request, Request::Append(call) if call.vote >= raft.metrics().borrow().vote);
-        let mut answer = pin!(answer(request, raft, pulse));
+        let mut answer = pin!(answer(request, raft, timer));
         let answer = loop {
-            match tokio::time::timeout(pulse.sign_of_life(), &mut answer).await {
+            match tokio::time::timeout(timer.keepalive_interval(), &mut answer).await {
                 Ok(answer) => break answer,
                 Err(_) => {
-                    if leads {
-                        pulse.heard();
+                    if is_from_leader {
+                        timer.record_contact();
                     }
                     connection.send(wire::encode(&Answer::Working)?).await?;
                 }
@@ -59,23 +63,23 @@ async fn converse(stream: TcpStream, raft: &Raft, pulse: &ElectionTimer) -> std:
     Ok(())
 }
 
-async fn answer(request: Request, raft: &Raft, pulse: &ElectionTimer) -> Answer {
+async fn answer(request: Request, raft: &Raft, timer: &ElectionTimer) -> Answer {
     match request {
         Request::Append(call) => {
             let answer = raft.append_entries(call).await;
             match &answer {
                 Err(_) | Ok(AppendEntriesResponse::HigherVote(_)) => {}
-                Ok(_) => pulse.heard(),
+                Ok(_) => timer.record_contact(),
             }
             Answer::Append(answer)
         }
         Request::Vote(call) => {
             let answer = raft.vote(call).await;
             if matches!(&answer, Ok(response) if response.vote_granted) {
-                pulse.heard();
+                timer.record_contact();
             }
             Answer::Vote(answer)
         }
-        Request::Poll(question) => Answer::Poll(pulse.welcomes(raft, &question)),
+        Request::Poll(poll) => Answer::Poll(timer.grants_pre_vote(raft, &poll)),
     }
 }

@@ -4,8 +4,8 @@
 //! So if a call fails, times out or is dropped, its connection is closed.
 
 use std::io::{Error, ErrorKind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{SinkExt, StreamExt};
@@ -16,11 +16,13 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, BasicNode};
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_util::bytes::Bytes;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
+use crate::error::BackendError;
 use crate::raft::TypeConfig;
 
 use super::wire::{self, Answer, Poll, Request};
@@ -43,19 +45,23 @@ pub(crate) struct Links {
 pub(crate) struct Link {
     address: Arc<str>,
     /// How long a call waits for a sign of life.
-    silence: Duration,
+    keepalive_timeout: Duration,
     idle: Arc<Mutex<Vec<Connection>>>,
     /// When the peer sent something last.
-    heard: Arc<Mutex<Option<Instant>>>,
+    last_contact: Arc<Mutex<Option<Instant>>>,
     mute: Arc<AtomicBool>,
 }
 
 impl Links {
     /// Creates links to the members at these addresses, in order of their IDs. A call fails if the peer gives no sign
     /// of life for `silence`.
-    pub(crate) fn new<'a>(addresses: impl Iterator<Item = &'a str>, silence: Duration) -> Links {
+    pub(crate) fn new<'a>(
+        addresses: impl Iterator<Item = &'a str>,
+        keepalive_timeout: Duration,
+    ) -> Links {
         let mute = Arc::new(AtomicBool::new(false));
-        let links = addresses.map(|address| Link::new(address, silence, mute.clone())).collect();
+        let links =
+            addresses.map(|address| Link::new(address, keepalive_timeout, mute.clone())).collect();
         Links { links: Arc::new(links), mute }
     }
 
@@ -68,13 +74,13 @@ impl Links {
 
     /// Returns the link to a member, if that exists.
     fn to(&self, peer: u64) -> Option<&Link> {
-        usize::try_from(peer).ok().and_then(|place| self.links.get(place))
+        usize::try_from(peer).ok().and_then(|index| self.links.get(index))
     }
 
     /// Returns the number of other members that have sent something within `limit`.
-    pub(crate) fn heard(&self, me: u64, limit: Duration) -> usize {
+    pub(crate) fn count_reachable(&self, me: u64, limit: Duration) -> usize {
         self.others(me)
-            .filter(|link| link.last_heard().is_some_and(|at| at.elapsed() < limit))
+            .filter(|link| link.last_contact.lock().is_some_and(|at| at.elapsed() < limit))
             .count()
     }
 
@@ -85,12 +91,12 @@ impl Links {
 }
 
 impl Link {
-    fn new(address: &str, silence: Duration, mute: Arc<AtomicBool>) -> Link {
+    fn new(address: &str, keepalive_timeout: Duration, mute: Arc<AtomicBool>) -> Link {
         Link {
             address: Arc::from(address),
-            silence,
+            keepalive_timeout,
             idle: Arc::default(),
-            heard: Arc::default(),
+            last_contact: Arc::default(),
             mute,
         }
     }
@@ -101,59 +107,54 @@ impl Link {
     }
 
     async fn attempt(&self, frame: Bytes) -> std::io::Result<Answer> {
-        if let Some(known) = self.take() {
-            match self.exchange(known, frame.clone()).await {
+        if let Some(pooled) = self.take() {
+            match self.exchange(pooled, frame.clone()).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) if error.kind() == ErrorKind::TimedOut => return Err(error),
                 // The peer closed this connection while it was idle, so the other idle connections are probably
                 // closed, too. A retry is safe, because all calls are idempotent.
-                Err(_) => self.idle().clear(),
+                Err(_) => self.idle.lock().clear(),
             }
         }
-        let stream = self.alive(TcpStream::connect(&*self.address)).await?;
+        let stream = self.with_keepalive_timeout(TcpStream::connect(&*self.address)).await?;
         stream.set_nodelay(true)?;
         self.exchange(Framed::new(stream, wire::codec()), frame).await
     }
 
     async fn exchange(&self, mut connection: Connection, frame: Bytes) -> std::io::Result<Answer> {
-        self.alive(connection.send(frame)).await?;
+        self.with_keepalive_timeout(connection.send(frame)).await?;
         loop {
             let next =
                 async { connection.next().await.unwrap_or(Err(ErrorKind::UnexpectedEof.into())) };
-            let frame = self.alive(next).await?;
-            *self.last_heard() = Some(Instant::now());
+            let frame = self.with_keepalive_timeout(next).await?;
+            *self.last_contact.lock() = Some(Instant::now());
             match wire::decode(&frame)? {
                 Answer::Working => {}
                 answer => {
-                    self.idle().push(connection);
+                    self.idle.lock().push(connection);
                     return Ok(answer);
                 }
             }
         }
     }
 
-    async fn alive<T>(&self, step: impl Future<Output = std::io::Result<T>>) -> std::io::Result<T> {
-        let step = tokio::time::timeout(self.silence, step).await;
+    async fn with_keepalive_timeout<T>(
+        &self,
+        step: impl Future<Output = std::io::Result<T>>,
+    ) -> std::io::Result<T> {
+        let step = tokio::time::timeout(self.keepalive_timeout, step).await;
         step.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
     }
 
-    fn last_heard(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        self.heard.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
-    }
-
     fn take(&self) -> Option<Connection> {
-        self.idle().pop()
-    }
-
-    fn idle(&self) -> std::sync::MutexGuard<'_, Vec<Connection>> {
-        self.idle.lock().unwrap_or_else(|poisoned| poisoned.into_inner())
+        self.idle.lock().pop()
     }
 }
 
 /// Asks a peer whether it would vote for this node. Returns `None` if there is no answer in time.
-pub(crate) async fn poll(link: &Link, question: Poll, limit: Duration) -> Option<bool> {
-    match link.call(&Request::Poll(question), limit).await {
-        Ok(Answer::Poll(welcome)) => Some(welcome),
+pub(crate) async fn poll(link: &Link, request: Poll, limit: Duration) -> Option<bool> {
+    match link.call(&Request::Poll(request), limit).await {
+        Ok(Answer::Poll(granted)) => Some(granted),
         Ok(_) | Err(_) => None,
     }
 }
@@ -164,16 +165,16 @@ fn unreachable<E: std::error::Error>(error: &Error) -> CallError<E> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
-fn off_topic() -> Error {
-    Error::new(ErrorKind::InvalidData, "the answer to another question")
+fn mismatched_response() -> Error {
+    Error::new(ErrorKind::InvalidData, BackendError::MismatchedResponse)
 }
 
 impl RaftNetworkFactory<TypeConfig> for Links {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _node: &BasicNode) -> Link {
-        let nowhere = || Link::new("no such member", Duration::ZERO, self.mute.clone());
-        self.to(target).cloned().unwrap_or_else(nowhere)
+        let unknown_member = || Link::new("no such member", Duration::ZERO, self.mute.clone());
+        self.to(target).cloned().unwrap_or_else(unknown_member)
     }
 }
 
@@ -184,7 +185,7 @@ impl RaftNetwork<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError> {
         if self.mute.load(Ordering::Relaxed) {
-            return Err(unreachable(&Error::other("no majority answers this leader")));
+            return Err(unreachable(&Error::other(BackendError::NoQuorum)));
         }
         let entries = rpc.entries.len() as u64;
         // Time out before the library does, so that it receives the reason.
@@ -192,7 +193,7 @@ impl RaftNetwork<TypeConfig> for Link {
         match self.call(&Request::Append(rpc), limit).await {
             Ok(Answer::Append(Ok(response))) => Ok(response),
             Ok(Answer::Append(Err(error))) => Err(unreachable(&Error::other(error))),
-            Ok(_) => Err(unreachable(&off_topic())),
+            Ok(_) => Err(unreachable(&mismatched_response())),
             // The link may be slow, and fewer entries may arrive in time.
             Err(error) if error.kind() == ErrorKind::TimedOut && entries > 1 => {
                 Err(PayloadTooLarge::new_entries_hint((entries / 4).max(1)).into())
@@ -209,7 +210,7 @@ impl RaftNetwork<TypeConfig> for Link {
         match self.call(&Request::Vote(rpc), option.hard_ttl()).await {
             Ok(Answer::Vote(Ok(response))) => Ok(response),
             Ok(Answer::Vote(Err(error))) => Err(unreachable(&Error::other(error))),
-            Ok(_) => Err(unreachable(&off_topic())),
+            Ok(_) => Err(unreachable(&mismatched_response())),
             Err(error) => Err(unreachable(&error)),
         }
     }
@@ -219,8 +220,8 @@ impl RaftNetwork<TypeConfig> for Link {
         _rpc: InstallSnapshotRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<InstallSnapshotError>> {
-        let why = AnyError::error("this store takes no snapshots");
-        Err(RPCError::Unreachable(Unreachable::new(&why)))
+        let error = AnyError::error(BackendError::SnapshotsUnsupported);
+        Err(RPCError::Unreachable(Unreachable::new(&error)))
     }
 
     fn backoff(&self) -> Backoff {

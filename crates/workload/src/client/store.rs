@@ -156,7 +156,8 @@ impl Driver for StoreDriver {
             self.cluster.nodes.iter().find(|name| *name == node)?;
             let client = u64::from(self.run) << 32 | u64::from(DRIVER);
             let call = call.clone();
-            let request = Request::Ask { client, seq: 0, call, local: true, timeout_ms: None };
+            let request =
+                Request::Operation { client, seq: 0, call, local: true, timeout_ms: None };
             let response =
                 timeout(self.timeout, self.cluster.request_once::<Response>(node, &request)).await;
             Some(match response {
@@ -280,7 +281,7 @@ impl Client for StoreClient {
         let call = call.clone();
         let read = call.is_read();
         let request =
-            |client, seq| Request::Ask { client, seq, call, local: false, timeout_ms: None };
+            |client, seq| Request::Operation { client, seq, call, local: false, timeout_ms: None };
         self.send(read, request).boxed()
     }
 

@@ -22,7 +22,7 @@ pub enum Step {
 
 pub enum Outcome {
     /// There was no injection or heal from which to measure, or it was not proven.
-    NoOrigin,
+    NoProvenChange,
     /// The alert was firing before the fault.
     AlreadyFiring,
     /// The alert had become active this long before the fault.
@@ -34,7 +34,7 @@ pub enum Outcome {
     /// It happened after this time, with this resolution.
     After(Duration, Duration),
     /// It did not happen within this time.
-    Not(Duration),
+    TimedOut(Duration),
 }
 
 /// The state of an alert over time, from one source.
@@ -64,7 +64,7 @@ fn is_firing(sample: &Sample) -> Option<bool> {
 
 impl<'a> States<'a> {
     /// `is_polled`: the samples are answers of Prometheus, not notifications.
-    pub fn of(record: &'a Record, name: &str, is_polled: bool) -> States<'a> {
+    pub fn from_record(record: &'a Record, name: &str, is_polled: bool) -> States<'a> {
         let ages = Detail::Age.of(name);
         let ages = record.samples.iter().filter(|sample| sample.probe == ages);
         let active_since = ages.filter_map(|s| Some((s.at, s.returned - s.duration()?))).collect();
@@ -93,18 +93,23 @@ impl<'a> States<'a> {
     /// Returns why Prometheus did not answer at some time in this interval.
     fn gap(&self, from: Time, to: Time) -> Option<String> {
         let overlapping = self.samples.iter().filter(|s| s.returned >= from && s.at <= to);
-        let why = overlapping.clone().find_map(|sample| match &sample.value {
-            SampleValue::Unknown(why) => Some(why.clone()),
+        let reason = overlapping.clone().find_map(|sample| match &sample.value {
+            SampleValue::Unknown(reason) => Some(reason.clone()),
             _ => None,
         });
         let last = self.samples.last()?.returned;
-        why.or_else(|| (last + TOLERANCE < to).then(|| format!("no answer after {last}")))
+        reason.or_else(|| (last + TOLERANCE < to).then(|| format!("no answer after {last}")))
     }
 }
 
 impl<'a> Window<'a> {
     /// Returns the window of a step. `None`: it has no proven origin.
-    pub fn of(record: &Record, fault: &'a FaultSpan, step: Step, limit: Duration) -> Option<Self> {
+    pub fn for_step(
+        record: &Record,
+        fault: &'a FaultSpan,
+        step: Step,
+        limit: Duration,
+    ) -> Option<Self> {
         let change = if step == Step::Resolves { &fault.healed } else { &fault.injected };
         let change = change.as_ref().filter(|change| change.unproven.is_none())?;
         let last = record.samples.iter().map(|sample| sample.returned).max().unwrap_or_default();
@@ -115,9 +120,9 @@ impl<'a> Window<'a> {
     }
 
     /// Measures when the alert fired or arrived. `polled`: the answers of Prometheus, which may be the same states.
-    pub fn fired(&self, states: &States, polled: &States) -> (Code, Outcome) {
+    pub fn measure_firing(&self, states: &States, polled: &States) -> (Code, Outcome) {
         let (issued, origin) = (self.change.issued, self.change.effective);
-        if let Some(unknown) = self.unanswered(states) {
+        if let Some(unknown) = self.without_samples(states) {
             return unknown;
         }
         if states.last_before(issued).and_then(is_firing) == Some(true) {
@@ -144,13 +149,13 @@ impl<'a> Window<'a> {
         if let Some(lead) = states.firing(issued, self.end).find_map(lead) {
             return (Code::AlertAlreadyFiring, Outcome::ActiveBefore(lead));
         }
-        self.unless_unknown(result, polled, origin)
+        self.inconclusive_if_gap(result, polled, origin)
     }
 
     /// Measures when the last instance of the alert was resolved.
-    pub fn resolved(&self, states: &States, polled: &States) -> (Code, Outcome) {
+    pub fn measure_resolution(&self, states: &States, polled: &States) -> (Code, Outcome) {
         let origin = self.change.issued;
-        if let Some(unknown) = self.unanswered(states) {
+        if let Some(unknown) = self.without_samples(states) {
             return unknown;
         }
         let injected = self.fault.injected.as_ref().map_or(origin, |change| change.issued);
@@ -164,57 +169,57 @@ impl<'a> Window<'a> {
             None => self.missing(self.end.since(origin)),
             Some(resolved) => match states.gap(last.at, resolved.at).filter(|_| states.is_polled) {
                 // After a restart, Prometheus lists no alert until it has evaluated its rules again.
-                Some(why) => return (Code::AlertUnknown, Outcome::Unknown(why)),
+                Some(reason) => return (Code::AlertUnknown, Outcome::Unknown(reason)),
                 None => self.compare(states, resolved, origin),
             },
         };
         match before {
             Some(_) if result.0 != Code::Ok => (Code::AlertAlreadyFiring, Outcome::AlreadyFiring),
-            _ => self.unless_unknown(result, polled, origin),
+            _ => self.inconclusive_if_gap(result, polled, origin),
         }
     }
 
     /// Returns the result if Prometheus never answered in the window.
-    fn unanswered(&self, states: &States) -> Option<(Code, Outcome)> {
+    fn without_samples(&self, states: &States) -> Option<(Code, Outcome)> {
         let mut after = states.between(self.change.issued, self.end);
         if !states.is_polled || after.any(|sample| is_firing(sample).is_some()) {
             return None;
         }
-        let why = states.gap(self.change.issued, self.end).unwrap_or("no sample".into());
-        Some((Code::AlertUnknown, Outcome::Unknown(why)))
+        let reason = states.gap(self.change.issued, self.end).unwrap_or("no sample".into());
+        Some((Code::AlertUnknown, Outcome::Unknown(reason)))
     }
 
     fn missing(&self, waited: Duration) -> (Code, Outcome) {
         let code = if waited > self.limit { Code::AlertMissing } else { Code::TooShort };
-        (code, Outcome::Not(waited))
+        (code, Outcome::TimedOut(waited))
     }
 
     /// Compares the time of the first sample with the new state with the limit.
     fn compare(&self, states: &States, sample: &Sample, origin: Time) -> (Code, Outcome) {
-        let took = sample.returned.since(origin);
-        let least = match states.is_polled {
+        let elapsed = sample.returned.since(origin);
+        let lower_bound = match states.is_polled {
             true => {
                 states.last_before(sample.returned).map_or(Duration::ZERO, |s| s.at.since(origin))
             }
-            false => took,
+            false => elapsed,
         };
-        let code = match (least <= self.limit, took <= self.limit) {
+        let code = match (lower_bound <= self.limit, elapsed <= self.limit) {
             (_, true) => Code::Ok,
             (true, false) => Code::TooUncertain,
             (false, false) => Code::AlertTooSlow,
         };
-        (code, Outcome::After(took, took.saturating_sub(least)))
+        (code, Outcome::After(elapsed, elapsed.saturating_sub(lower_bound)))
     }
 
-    fn unless_unknown(
+    fn inconclusive_if_gap(
         &self,
         result: (Code, Outcome),
         polled: &States,
         origin: Time,
     ) -> (Code, Outcome) {
         match polled.gap(origin, self.end.min(origin + self.limit)) {
-            Some(why) if result.0.verdict() != Verdict::Pass => {
-                (Code::AlertUnknown, Outcome::Unknown(why))
+            Some(reason) if result.0.verdict() != Verdict::Pass => {
+                (Code::AlertUnknown, Outcome::Unknown(reason))
             }
             _ => result,
         }

@@ -1,7 +1,7 @@
 //! Tests of the check `alert`, with a fault from 3 s to 5 s, and the alert's state each 100 ms until 9 s.
 
 use super::*;
-use crate::check::invented::{kill, ms, record};
+use crate::check::fixtures::{kill, ms, record};
 use crate::history::LoadSpan;
 use crate::quantity::Span;
 
@@ -17,9 +17,9 @@ fn drill(from: u64, to: u64) -> Record {
     record
 }
 
-fn push(record: &mut Record, stream: usize, at: u64, took: u64, value: SampleValue) {
+fn push(record: &mut Record, stream: usize, at: u64, elapsed: u64, value: SampleValue) {
     let probe = alert().samples()[stream].clone();
-    let returned = ms((at + took) as f64);
+    let returned = ms((at + elapsed) as f64);
     record.samples.push(Sample { probe, at: ms(at as f64), returned, value });
 }
 
@@ -65,7 +65,7 @@ fn unknown_state_is_never_a_pass() {
 #[test]
 fn other_alerts_are_errors_only_if_they_are_new() {
     let only = || Alert(spec::Alert { no_other_alerts: true, ..alert() });
-    let of = |names: fn(u64) -> &'static str| {
+    let code_with = |names: fn(u64) -> &'static str| {
         let mut record = drill(3500, 5500);
         let at = |s: &Sample| s.at.0 / 1_000_000;
         for sample in record.samples.iter_mut().filter(|s| s.value == SampleValue::Holds) {
@@ -74,9 +74,9 @@ fn other_alerts_are_errors_only_if_they_are_new() {
         only().check(&record).code
     };
     assert_eq!(only().check(&drill(3500, 5500)).code, Code::Ok);
-    assert_eq!(of(|_| "Watchdog"), Code::Ok, "it fires all the time");
+    assert_eq!(code_with(|_| "Watchdog"), Code::Ok, "it fires all the time");
     assert_eq!(
-        of(|at| if at < 4000 { "Watchdog" } else { "DiskFull, Watchdog" }),
+        code_with(|at| if at < 4000 { "Watchdog" } else { "DiskFull, Watchdog" }),
         Code::OtherAlert
     );
 }

@@ -1,6 +1,6 @@
 //! Tests that no check of data passes a drill without evidence.
 
-use crate::check::invented::{add, done, kill, ms, put, record, unknown, value, whole};
+use crate::check::fixtures::{add, done, kill, ms, put, record, unknown, value, whole};
 use crate::check::{Code, Spec, Verdict};
 use crate::history::{Call, Message, Outcome, Record, Reply, Stage, Step};
 

@@ -7,7 +7,7 @@ use super::cycle::{Cycle, Edge, Transaction, cycle};
 use super::html::html;
 use super::timeline::{Fault, Operation, Timeline, text, timeline};
 use super::{Explanation, Limits, oracle, svg};
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::objects::{Object, Op};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -112,7 +112,7 @@ pub fn search(graph: &Graph, input: SearchInput<'_>) -> Found {
     let cyclic_components = graph.cyclic_components(&component);
     drop(component);
     let mut local = vec![NO_TXN; if cyclic_components.is_empty() { 0 } else { graph.len() }];
-    let mut budget = budget.usually(BUDGET);
+    let mut budget = budget.with_default_steps(BUDGET);
     for members in &cyclic_components {
         let part = graph.part(members, &mut local);
         let (mut known, mut other) = (Anomalies::default(), None);

@@ -6,22 +6,22 @@ use super::reason::{ExcessSwaps, Reason, Stale, found_value};
 use super::shrink::shrink;
 use super::{Register, RegisterResult, text};
 use crate::check::explanation::Explanation;
-use crate::check::names::Scene;
+use crate::check::names::NamedRecord;
 use crate::check::objects::proof;
-use crate::check::view::possible;
+use crate::check::operations::may_take_effect;
 use crate::check::{Budget, Code, Finding, describe};
 use crate::history::{Call, Key, Operation, Record, Time};
 
 /// The finding for a register that is not linearizable; the search found no linearization up to the return of
 /// operation `at`.
 pub fn finding(
-    scene: Scene,
+    named: NamedRecord,
     key: Key,
     result: &RegisterResult,
     at: usize,
     budget: Budget,
 ) -> Finding {
-    let Scene { record, names } = scene;
+    let NamedRecord { record, names } = named;
     let register = &result.register;
     let subset = proof(register, at, budget);
     let found = find_reason(record, key, &subset, register)
@@ -35,7 +35,7 @@ pub fn finding(
         Err(why) => {
             return Finding::new(Code::Unproven, text::defect(key, why, names))
                 .about(format!("k{key}"))
-                .with_operations(scene, subset.operations.iter().copied());
+                .with_operations(named, subset.operations.iter().copied());
         }
     };
     let fault = describe::during(record, blamed);
@@ -44,11 +44,11 @@ pub fn finding(
         .about(format!("k{key}"))
         .during(fault)
         .with_evidence([text::unexplained(subset.operations.len(), result.operations)])
-        .with_operations(scene, subset.operations.iter().copied())
-        .with_evidence(failed.map(|o| describe::failed_write(scene, o)))
+        .with_operations(named, subset.operations.iter().copied())
+        .with_evidence(failed.map(|o| describe::failed_write(named, o)))
         .with_evidence(assumed_swap(&subset).map(|o| text::assumed_swap(o, names)))
         .with_evidence(refutation.map(String::from))
-        .with_explanations(budget.draws().then(|| explanation(scene, &subset)).flatten())
+        .with_explanations(budget.draws().then(|| explanation(named, &subset)).flatten())
 }
 
 /// Returns a compare-and-set whose effect the proof assumes, because the operations before it were left out.
@@ -60,9 +60,9 @@ fn assumed_swap<'a>(subset: &Register<'a>) -> Option<&'a Operation> {
     both.find(is_assumed).map(|(_, o)| *o)
 }
 
-fn explanation(scene: Scene, subset: &Register) -> Option<Explanation> {
+fn explanation(named: NamedRecord, subset: &Register) -> Option<Explanation> {
     let calls: Vec<Action> = subset.ops.iter().map(|op| op.call).collect();
-    describe::drawn(scene, &Cell, &calls, &subset.operations)
+    describe::explain(named, &Cell, &calls, &subset.operations)
 }
 
 /// A small subset of the register's operations that has no linearization by itself.
@@ -151,7 +151,7 @@ fn failed_write<'a>(record: &'a Record, key: Key, found: &Operation) -> Option<&
         _ => false,
     });
     let first = writes.next()?;
-    std::iter::once(first).chain(writes).all(|o| !possible(o)).then_some(first)
+    std::iter::once(first).chain(writes).all(|o| !may_take_effect(o)).then_some(first)
 }
 
 /// Finds a read that returns a value although a later one was acknowledged before it. The order of the two values

@@ -10,7 +10,7 @@ use foldhash::fast::RandomState;
 use super::model::{Action, Op, Value};
 use super::numbers::Numbers;
 use super::zones::accesses_any;
-use crate::check::view::is_counted;
+use crate::check::operations::is_client_operation;
 use crate::history::{Call, Key, Operation, Outcome, Record, Reply};
 use crate::parallel;
 
@@ -107,7 +107,9 @@ const CHUNK_LEN: usize = 1 << 10;
 pub(super) fn gather(record: &Record) -> Vec<(Key, Accesses)> {
     let parts = parallel::parts(record.operations.len(), |part| {
         let mut registers: HashMap<Key, Accesses, RandomState> = HashMap::default();
-        for (at, o) in part.clone().zip(&record.operations[part]).filter(|(_, o)| is_counted(o)) {
+        for (at, o) in
+            part.clone().zip(&record.operations[part]).filter(|(_, o)| is_client_operation(o))
+        {
             if let Some((key, access)) = Access::from_operation(at, o) {
                 registers.entry(key).or_default().add(access);
             }
@@ -210,7 +212,8 @@ impl<'a> Register<'a> {
     /// The operations on one register with this initial value.
     pub fn from_record(record: &'a Record, key: Key, initial: Option<i64>) -> Register<'a> {
         let mut accesses = Accesses::default();
-        for (at, o) in record.operations.iter().enumerate().filter(|(_, o)| is_counted(o)) {
+        for (at, o) in record.operations.iter().enumerate().filter(|(_, o)| is_client_operation(o))
+        {
             let access = Access::from_operation(at, o).filter(|(access_key, _)| *access_key == key);
             access.into_iter().for_each(|(_, access)| accesses.add(access));
         }

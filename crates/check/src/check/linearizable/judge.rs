@@ -65,7 +65,7 @@ pub(super) fn search(mut ops: Vec<Op>, budget: &mut Budget) -> Answer {
     for op in ops.iter_mut().filter(|_| !budget.proves()) {
         op.call = op.call.renumbered(number);
     }
-    let mut search_budget = budget.remembering(budget.bytes(MEMORY));
+    let mut search_budget = budget.with_memory_limit(budget.bytes(MEMORY));
     let answer = objects::search(&Cell, &ops, &mut search_budget);
     budget.steps = search_budget.steps;
     answer

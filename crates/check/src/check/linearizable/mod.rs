@@ -44,9 +44,9 @@ use gather::{Accesses, Register, gather};
 use judge::judge;
 
 use super::linearized::Linearized;
-use super::names::Scene;
+use super::names::NamedRecord;
 use super::objects::{Answer, drilled};
-use super::view::{counted, reply};
+use super::operations::{client_operations, reply};
 use super::{Budget, Check, Code, Fifo, Finding, Names};
 use crate::history::{Key, Record, Reply};
 use crate::parallel;
@@ -73,7 +73,7 @@ impl Default for Linearizable {
 impl Linearizable {
     /// Checks registers that are unset at first, within this budget.
     pub fn within(budget: Budget) -> Linearizable {
-        Linearizable { budget: budget.usually(STEPS), initial: None }
+        Linearizable { budget: budget.with_default_steps(STEPS), initial: None }
     }
 }
 
@@ -90,7 +90,7 @@ impl Check for Linearizable {
         match record.header.workload.model.as_str() {
             "counter" | "set" | "log" => drilled::finding(record, self.budget),
             "queue" => Fifo { budget: self.budget }.check_named(record, names),
-            _ => self.registers(Scene { record, names }),
+            _ => self.registers(NamedRecord { record, names }),
         }
     }
 }
@@ -107,13 +107,13 @@ struct RegisterResult<'a> {
 }
 
 impl Linearizable {
-    fn registers(&self, scene: Scene) -> Finding {
-        let Scene { record, names } = scene;
+    fn registers(&self, named: NamedRecord) -> Finding {
+        let NamedRecord { record, names } = named;
         let (mut n, mut registers, mut broken, mut undecided) = (0, 0, 0, 0);
         let (mut first_broken, mut first_undecided, mut first_unproven) = (None, None, None);
         // Judges at most one register per processor at a time, because a search takes much memory.
         let by_key = gather(record);
-        let budget = self.budget.shared_by(parallel::at_a_time().min(by_key.len()));
+        let budget = self.budget.shared_by(parallel::worker_count().min(by_key.len()));
         for (key, result) in parallel::each(by_key, |(key, all)| {
             (key, self.judge_register(record, key, all, budget))
         }) {
@@ -137,14 +137,14 @@ impl Linearizable {
         }
         let finding = match (first_broken, first_undecided) {
             (Some((key, result, at)), _) => {
-                let mut finding = explain::finding(scene, key, &result, at, budget);
+                let mut finding = explain::finding(named, key, &result, at, budget);
                 if broken > 1 {
                     finding.summary += &text::more_broken(broken - 1, names);
                 }
                 finding
             }
             (None, Some((key, result, at))) => {
-                let mut finding = undecided_finding(scene, key, &result, at, budget);
+                let mut finding = undecided_finding(named, key, &result, at, budget);
                 if registers > 1 {
                     finding.summary += &text::others(registers - undecided, registers);
                 }
@@ -172,7 +172,7 @@ impl Linearizable {
     /// Whether any reply reveals the value of a register. If registers have an initial value, an empty reply does
     /// not.
     fn is_observed(&self, record: &Record) -> bool {
-        counted(record).any(|o| match reply(o) {
+        client_operations(record).any(|o| match reply(o) {
             Some(Reply::Value(None)) => self.initial.is_none(),
             Some(Reply::Value(Some(_)) | Reply::Swapped(_)) => true,
             _ => false,
@@ -211,14 +211,14 @@ impl Linearizable {
 
 /// The finding for an undecided register: how far it is known to be linearizable.
 fn undecided_finding(
-    scene: Scene,
+    named: NamedRecord,
     key: Key,
     result: &RegisterResult,
     at: usize,
     budget: Budget,
 ) -> Finding {
-    let reached = budget.reached(&result.left);
-    let finding = Finding::new(Code::LimitReached, text::undecided(key, &reached, scene.names))
+    let reached = budget.exceeded_limit(&result.left);
+    let finding = Finding::new(Code::LimitReached, text::undecided(key, &reached, named.names))
         .about(format!("k{key}"));
     let register = &result.register;
     let Some((op, o)) = register.ops.get(at).zip(register.operations.get(at)) else {
@@ -229,7 +229,7 @@ fn undecided_finding(
     let before = returned.filter(|(i, t)| t.is_some() && (*t, *i) < end).count();
     finding
         .with_evidence([text::known(before, register.ops.len())])
-        .with_operations(scene, [*o])
+        .with_operations(named, [*o])
         .with_evidence([text::EASIER_HINT.to_string()])
 }
 

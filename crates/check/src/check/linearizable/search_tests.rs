@@ -7,7 +7,7 @@ use super::model::{Action, Cell, Op};
 use super::tests::oracle;
 use super::zones;
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::objects::{Answer, alone, proof};
 
 /// The history up to `end`. An operation that returned later is of unknown outcome; if it only observes, it is left
@@ -44,7 +44,7 @@ fn assert_proven(ops: &[Op], expected: Answer) {
     if let Some(order) = zones::order(ops) {
         assert!(proof::holds(&Cell, ops, &order), "{order:?} of {ops:?}");
     }
-    let answer = judge(ops.to_vec(), &mut budget().proving());
+    let answer = judge(ops.to_vec(), &mut budget().with_proofs());
     assert_eq!(answer == Answer::Yes, expected == Answer::Yes, "{ops:?}");
 }
 

@@ -42,7 +42,7 @@ pub(super) fn shrink<'a>(register: Register<'a>, budget: Budget) -> Register<'a>
         let (operations, ops) = (vec![register.operations[alone]], vec![register.ops[alone]]);
         return Register { operations, ops };
     }
-    let (deadline, budget) = (budget.proof_by(TIME_LIMIT), budget.up_to(10_000_000));
+    let (deadline, budget) = (budget.proof_deadline(TIME_LIMIT), budget.up_to(10_000_000));
     let mut shrinker = Shrinker { left: register, deadline, budget };
     if let Zones::Broken(culprits) = zones::judge(&shrinker.left.ops) {
         let mut others = vec![true; shrinker.left.ops.len()];

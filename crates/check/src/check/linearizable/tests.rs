@@ -6,7 +6,7 @@ use super::judge::search;
 use super::model::{Action, Cell, Op};
 use super::*;
 use crate::check::Verdict;
-use crate::check::invented::{add, cases, done, ms, record, unknown, value};
+use crate::check::fixtures::{add, cases, done, ms, record, unknown, value};
 use crate::check::objects::{alone, proof};
 use crate::history::{Call, Outcome, Reply, Stage, Time};
 
@@ -262,7 +262,7 @@ fn stale_read_names_the_missed_write() {
         add(&mut r, 2, READ, ms(t + 3.0), ms(t + 4.0), value(Some(i64::from(i))));
     }
     add(&mut r, 3, READ, ms(1995.0), ms(1996.0), value(Some(198)));
-    r.faults.push(crate::check::invented::kill(0, ms(1994.0), ms(3000.0)));
+    r.faults.push(crate::check::fixtures::kill(0, ms(1994.0), ms(3000.0)));
     let finding = run(&r);
     assert_eq!((finding.code, finding.fault), (Code::StaleRead, Some(0)));
     assert_eq!(finding.object.as_deref(), Some("k0"));

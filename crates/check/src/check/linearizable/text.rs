@@ -108,7 +108,7 @@ pub fn more_broken(registers: usize, names: &Names) -> String {
 
 /// Says which limit the search on a register reached.
 pub fn undecided(key: Key, reached: &Limit, names: &Names) -> String {
-    format!("gave up on {} k{key} {}", names.register(), reached.words("states"))
+    format!("gave up on {} k{key} {}", names.register(), reached.describe("states"))
 }
 
 /// Counts the registers that are linearizable, although another one is undecided.

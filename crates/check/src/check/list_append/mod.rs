@@ -2,10 +2,10 @@
 
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use super::isolation::{self, Evidence, Model, Options, Report, Workload};
-use super::view::{counted, possible, reply, settled};
+use super::operations::{client_operations, latest_effect, may_take_effect, reply};
 use super::{Budget, Check, Code, Finding, describe};
 use crate::history::transactions::{self, Action, Name, Transaction, Transactions};
 use crate::history::{Call, Key, Operation, Record, Reply, Step};
@@ -23,78 +23,79 @@ impl Check for ListAppend {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let txns = Txns::of(record);
-        if txns.taken == 0 {
-            return Finding::new(Code::NoOperations, words::NO_TRANSACTION);
+        let txns = DrillTransactions::from_record(record);
+        if txns.possible_count == 0 {
+            return Finding::new(Code::NoOperations, text::NO_TRANSACTION);
         }
         if !txns.reads {
-            return Finding::new(Code::NoReads, words::NO_READ);
+            return Finding::new(Code::NoReads, text::NO_READ);
         }
-        let report = txns.judged(self.budget);
+        let report = txns.analyze(self.budget);
         let first = report.evidence.first();
         let last = first.and_then(|first| txns.operations(first).max_by_key(|o| o.invoked));
         let fault = last.and_then(|o| describe::during(record, o));
         let code = first.map_or_else(|| report.code(), |first| first.anomaly.code());
-        let mut finding = Finding::new(code, words::summary(&txns, &report, fault)).during(fault);
+        let mut finding = Finding::new(code, text::summary(&txns, &report, fault)).during(fault);
         if let Some(first) = first {
-            finding.concern(txns.operations(first));
+            finding.add_operations(txns.operations(first));
             finding.object = first.key().map(|key| txns.history.key(key).to_string());
         }
-        let lines = report.evidence.iter().take(SHOWN).flat_map(|anomaly| {
+        let lines = report.evidence.iter().take(MAX_ANOMALIES).flat_map(|anomaly| {
             let operations = describe::operations(record, txns.operations(anomaly));
-            words::evidence(&txns.history, anomaly).into_iter().chain(operations)
+            text::evidence(&txns.history, anomaly).into_iter().chain(operations)
         });
-        let drawn =
+        let explanations =
             report.evidence.iter().filter_map(|evidence| evidence.explanation(&txns.history));
         finding
-            .with_explanations(drawn.take(SHOWN))
+            .with_explanations(explanations.take(MAX_ANOMALIES))
             .with_evidence(lines)
-            .with_figure("transactions", txns.taken as f64)
+            .with_figure("transactions", txns.possible_count as f64)
             .with_figure("anomalies", report.evidence.len() as f64)
     }
 }
 
 /// The maximum number of anomalies shown.
-const SHOWN: usize = 4;
+const MAX_ANOMALIES: usize = 4;
 
 /// The transactions of a drill in the form that the isolation check needs.
-struct Txns<'a> {
+struct DrillTransactions<'a> {
     history: Transactions,
     /// The operation of each transaction.
     operations: Vec<&'a Operation>,
     /// The number of transactions that took effect or may have.
-    taken: usize,
+    possible_count: usize,
     /// Whether any successful transaction read something.
     reads: bool,
 }
 
-impl<'a> Txns<'a> {
-    fn of(record: &'a Record) -> Txns<'a> {
+impl<'a> DrillTransactions<'a> {
+    fn from_record(record: &'a Record) -> DrillTransactions<'a> {
         let history = Transactions::new(true);
-        let mut all = Txns { history, operations: vec![], taken: 0, reads: false };
-        for o in counted(record) {
+        let mut txns =
+            DrillTransactions { history, operations: vec![], possible_count: 0, reads: false };
+        for o in client_operations(record) {
             let Call::Txn { steps } = &o.call else { continue };
-            let saw = if let Some(Reply::Txn(saw)) = reply(o) { &**saw } else { &[] };
+            let results = if let Some(Reply::Txn(results)) = reply(o) { &**results } else { &[] };
             for (at, step) in steps.iter().enumerate() {
-                all.push(step, saw.get(at).and_then(Option::as_deref));
+                txns.push(step, results.get(at).and_then(Option::as_deref));
             }
-            let outcome = match (possible(o), o.outcome.is_ok()) {
+            let outcome = match (may_take_effect(o), o.outcome.is_ok()) {
                 (false, _) => transactions::Outcome::Fail,
                 (true, true) => transactions::Outcome::Ok,
                 (true, false) => transactions::Outcome::Info,
             };
-            let returned = o.outcome.is_ok().then(|| settled(o).0);
-            all.history.add(Transaction::new(o.process, o.invoked.0, returned, outcome));
-            all.taken += usize::from(possible(o));
-            all.operations.push(o);
+            let returned = o.outcome.is_ok().then(|| latest_effect(o).0);
+            txns.history.add(Transaction::new(o.process, o.invoked.0, returned, outcome));
+            txns.possible_count += usize::from(may_take_effect(o));
+            txns.operations.push(o);
         }
-        all
+        txns
     }
 
-    fn push(&mut self, step: &Step, saw: Option<&[i64]>) {
+    fn push(&mut self, step: &Step, results: Option<&[i64]>) {
         let (Step::Append { key, .. } | Step::Read { key }) = step;
         let key = self.key(*key);
-        let action = match (step, saw) {
+        let action = match (step, results) {
             (Step::Append { value, .. }, _) => Action::Append(*value),
             (Step::Read { .. }, Some(values)) => Action::List(values),
             (Step::Read { .. }, None) => Action::Asked,
@@ -108,7 +109,7 @@ impl<'a> Txns<'a> {
         self.history.intern(Name::Text(format!("k{key}").into()))
     }
 
-    fn judged(&self, budget: Budget) -> Report {
+    fn analyze(&self, budget: Budget) -> Report {
         let strict = Options { budget, ..Options::model(Model::StrongSerializable) };
         isolation::check(&self.history, Workload::ListAppend, &strict)
     }

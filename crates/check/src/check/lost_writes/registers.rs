@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::Loss;
-use crate::check::view::{NEVER, counted, possible, reply, settled};
+use crate::check::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use crate::history::{Call, Key, Operation, Outcome, Record, Reply, Stage, Time};
 
 #[derive(Default)]
@@ -39,35 +39,35 @@ struct Observation<'a> {
 /// Returns the acknowledged register writes that are lost.
 pub(super) fn loss(record: &Record) -> Loss<'_> {
     let mut loss = Loss::default();
-    let registers = gather(record);
+    let registers = group_by_key(record);
     let written = registers.iter().filter(|(_, register)| register.is_written());
     let observed: Vec<_> =
         written.map(|(key, register)| (key, register, register.observations())).collect();
     let any_stale = observed.iter().flat_map(|(.., all)| all).any(|o| o.stale);
-    let mut judged = HashSet::new();
+    let mut observed_writes = HashSet::new();
     for (key, register, observations) in observed {
         loss.acknowledged += register.acknowledged.len();
-        judged.extend(register.found());
+        observed_writes.extend(register.found());
         if !register.reads.iter().any(|(o, _)| o.stage == Stage::Final) {
             loss.unread.push(*key);
         }
         let counts = |o: &&Observation| !any_stale || o.read.stage == Stage::Final;
         for (read, lost) in register.lost(observations.iter().filter(counts)) {
-            judged.extend(lost.iter().map(|o| o.id));
+            observed_writes.extend(lost.iter().map(|o| o.id));
             loss.add(read, lost);
         }
     }
     if !loss.lost.is_empty() {
         // Writes that were overwritten before any read may be lost, too.
-        loss.unnamed.1 = loss.acknowledged.saturating_sub(judged.len());
+        loss.unidentified.1 = loss.acknowledged.saturating_sub(observed_writes.len());
     }
-    loss.judged = Some(judged.len());
+    loss.observed_writes = Some(observed_writes.len());
     loss
 }
 
-fn gather(record: &Record) -> BTreeMap<Key, Register<'_>> {
+fn group_by_key(record: &Record) -> BTreeMap<Key, Register<'_>> {
     let mut registers: BTreeMap<Key, Register> = BTreeMap::new();
-    let mut operations: Vec<_> = counted(record).collect();
+    let mut operations: Vec<_> = client_operations(record).collect();
     operations.sort_by_key(|o| (o.invoked, o.id));
     for o in operations {
         match (&o.call, reply(o)) {
@@ -95,7 +95,7 @@ impl<'a> Register<'a> {
         // A write reported as failed counts only if a read finds its value. It may have taken effect at any time.
         let ended = match operation.outcome {
             Outcome::Fail(_) => NEVER,
-            _ => settled(operation),
+            _ => latest_effect(operation),
         };
         let ended = writes.last().map_or(ended, |last| last.ended.max(ended));
         writes.push(Write { operation, ended });
@@ -106,14 +106,14 @@ impl<'a> Register<'a> {
 
     /// Whether any write took effect or may have.
     fn is_written(&self) -> bool {
-        self.writes.values().flatten().any(|write| possible(write.operation))
+        self.writes.values().flatten().any(|write| may_take_effect(write.operation))
     }
 
     /// Returns the last write that a read of this value may have found.
     fn source(&self, read: &Operation, value: i64) -> Option<Write<'a>> {
         let writes = self.writes.get(&value)?;
-        let begun = writes.partition_point(|w| w.operation.invoked <= settled(read));
-        writes[..begun].last().copied()
+        let invoked = writes.partition_point(|w| w.operation.invoked <= latest_effect(read));
+        writes[..invoked].last().copied()
     }
 
     /// Returns the conclusion from each read, by time of invocation.
@@ -128,12 +128,13 @@ impl<'a> Register<'a> {
                 (None, None) => None,
                 // The value is not from this record, so only the last acknowledged write is known to be overwritten.
                 (None, Some(_)) => match read.stage {
-                    Stage::Final => self.last_begun(read.invoked),
+                    Stage::Final => self.before_last_acknowledged(read.invoked),
                     _ => Some(NEVER),
                 },
             };
             let later = found_later.range(..read.invoked).next_back();
-            let stale = later.is_some_and(|(_, begun)| since.is_none_or(|since| *begun > since));
+            let stale =
+                later.is_some_and(|(_, invoked)| since.is_none_or(|since| *invoked > since));
             let since = since.max(later.map(|(ended, _)| *ended));
             observations.push(Observation { read, since, stale });
             if let Some(source) = source.filter(|source| source.ended < NEVER) {
@@ -145,8 +146,8 @@ impl<'a> Register<'a> {
     }
 
     /// Returns a time after which only the last acknowledged write started.
-    fn last_begun(&self, before: Time) -> Option<Time> {
-        let acknowledged = self.acknowledged.iter().filter(|o| settled(o) < before);
+    fn before_last_acknowledged(&self, before: Time) -> Option<Time> {
+        let acknowledged = self.acknowledged.iter().filter(|o| latest_effect(o) < before);
         let last = acknowledged.max_by_key(|o| o.invoked)?;
         last.invoked.0.checked_sub(1).map(Time)
     }
@@ -160,17 +161,17 @@ impl<'a> Register<'a> {
         'a: 'o,
     {
         let mut acknowledged = self.acknowledged.clone();
-        acknowledged.sort_by_key(|o| settled(o));
+        acknowledged.sort_by_key(|o| latest_effect(o));
         let mut acknowledged = acknowledged.into_iter().peekable();
-        let mut there: BTreeMap<(Time, u64), &Operation> = BTreeMap::new();
+        let mut present: BTreeMap<(Time, u64), &Operation> = BTreeMap::new();
         let mut lost = vec![];
         for Observation { read, since, .. } in observations {
-            while let Some(o) = acknowledged.next_if(|o| settled(o) < read.invoked) {
-                there.insert((o.invoked, o.id), o);
+            while let Some(o) = acknowledged.next_if(|o| latest_effect(o) < read.invoked) {
+                present.insert((o.invoked, o.id), o);
             }
             let missing = match since {
-                Some(since) => there.split_off(&(*since, u64::MAX)),
-                None => std::mem::take(&mut there),
+                Some(since) => present.split_off(&(*since, u64::MAX)),
+                None => std::mem::take(&mut present),
             };
             if !missing.is_empty() {
                 lost.push((*read, missing.into_values().collect()));
@@ -183,7 +184,7 @@ impl<'a> Register<'a> {
     fn found(&self) -> impl Iterator<Item = u64> {
         self.reads.iter().filter_map(|(read, value)| {
             let write = self.source(read, (*value)?)?.operation;
-            (write.outcome.is_ok() && settled(write) < read.invoked).then_some(write.id)
+            (write.outcome.is_ok() && latest_effect(write) < read.invoked).then_some(write.id)
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::history::foreign::Wrong;
+use crate::history::foreign::LineError;
 
 /// Why a history of logs cannot be read.
 #[derive(Debug, Error)]
@@ -60,8 +60,8 @@ pub(super) enum ReadError {
 
 impl ReadError {
     /// Adds the line to the error.
-    pub(super) fn at_line(self, line: usize) -> Wrong {
-        Wrong { line, why: self.to_string() }
+    pub(super) fn at_line(self, line: usize) -> LineError {
+        LineError { line, why: self.to_string() }
     }
 }
 

@@ -9,7 +9,7 @@ use std::hash::Hash;
 use super::node::{Key, Node, bytes, key};
 use super::space::{Progress, Space};
 use super::{Answer, Object};
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
 /// The kept nodes may use 1/`MEMORY_DIVISOR` of the memory budget.
 const MEMORY_DIVISOR: usize = 4;
@@ -38,7 +38,7 @@ pub(super) struct BreadthFirst<S> {
 /// Size of a trail entry for each node, in bytes.
 const TRAIL_ENTRY_BYTES: usize = size_of::<(u32, u32)>();
 
-type Possible<S> = HashMap<Key<S>, Vec<Used>, foldhash::fast::FixedState>;
+type Possible<S> = HashMap<Key<S>, Vec<UsedCounts>, foldhash::fast::FixedState>;
 
 /// The nodes that need a decision at the same return.
 struct Level<S> {

@@ -13,7 +13,7 @@ use super::failed::Values;
 use super::finding::{Place, Places, judge_objects, text};
 use super::models::{Counter, CounterCall, LogCall, SetCall};
 use super::recorded::{Failed, History, Recorded, Source};
-use crate::check::view::{is_counted, possible, reply, settled};
+use crate::check::operations::{is_client_operation, latest_effect, may_take_effect, reply};
 use crate::check::{Budget, Code, Finding, describe};
 use crate::history::{Call, Key, Message, Operation, Record, Reply};
 
@@ -72,9 +72,9 @@ fn split_by_key<C: Values>(
 ) -> BTreeMap<Key, ObjectHistory<History>> {
     let mut objects: BTreeMap<Key, ObjectHistory<Vec<Op<C>>>> = BTreeMap::new();
     for (at, o) in record.operations.iter().enumerate() {
-        let Some((key, call)) = call(o).filter(|_| is_counted(o)) else { continue };
-        if possible(o) {
-            let returned = o.outcome.is_ok().then(|| settled(o).0);
+        let Some((key, call)) = call(o).filter(|_| is_client_operation(o)) else { continue };
+        if may_take_effect(o) {
+            let returned = o.outcome.is_ok().then(|| latest_effect(o).0);
             let (places, _, ops) = objects.entry(key).or_default();
             places.push(at);
             ops.push(Op { call, invoked: o.invoked.0, returned });
@@ -144,7 +144,7 @@ impl Messages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::invented::{add, ms, record, unknown};
+    use crate::check::fixtures::{add, ms, record, unknown};
     use crate::check::{Check, Linearizable, Verdict};
     use crate::history::Outcome;
 

@@ -57,7 +57,7 @@ pub fn find<O: Object>(
     let (mut left, explained) = prefix(ops, at);
     // An observation of unknown outcome reveals nothing.
     left.retain(|(_, op)| op.returned.is_some() || !object.observes(&op.call));
-    let (deadline, budget) = (budget.proof_by(TIME_LIMIT), budget.trusting());
+    let (deadline, budget) = (budget.proof_deadline(TIME_LIMIT), budget.without_proofs());
     let mut shrinker = Shrinker { object, left, judge, deadline, budget };
     let is_minimal = shrinker.shrink();
     Evidence { culprits: shrinker.left, explained, is_minimal }

@@ -51,8 +51,8 @@ pub fn finding(recorded: &[Recorded], budget: Budget) -> Finding {
 
 /// Like [`finding`], with custom references to operations.
 pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> Finding {
-    let budget = budget.usually(STEPS);
-    let object_budget = budget.shared_by(parallel::at_a_time().min(recorded.len()));
+    let budget = budget.with_default_steps(STEPS);
+    let object_budget = budget.shared_by(parallel::worker_count().min(recorded.len()));
     let operations: usize = recorded.iter().map(|one| one.sources.len()).sum();
     let (mut broken, mut undecided, mut unproven) = (vec![], None, None);
     let results = parallel::each(recorded.iter().collect(), |one: &Recorded| {
@@ -77,7 +77,7 @@ pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> 
             finding
         }
         (None, Some((one, at, left))) => {
-            let (reached, place) = (budget.reached(&left), (places.one)(one, at));
+            let (reached, place) = (budget.exceeded_limit(&left), (places.one)(one, at));
             let summary = text::undecided(one, &reached, &place);
             Finding { object: one.key.clone(), ..Finding::new(Code::LimitReached, summary) }
         }

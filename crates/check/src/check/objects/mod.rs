@@ -145,7 +145,7 @@ pub enum Answer {
     No(usize),
     /// The budget ran out while the search looked for a place for this operation.
     GaveUp(usize),
-    /// There seems to be one, but the requested proof ([`Budget::proving`]) is missing, for this reason.
+    /// There seems to be one, but the requested proof ([`Budget::with_proofs`]) is missing, for this reason.
     Unproven(&'static str),
 }
 
@@ -203,7 +203,7 @@ pub fn by_parts<C: Clone + Send + Sync, K: Ord>(
         parts.entry(part(&op.call)).or_default().push(at);
     }
     let parts: Vec<Vec<usize>> = parts.into_values().collect();
-    let part_budget = budget.shared_by(parts.len().min(parallel::at_a_time()));
+    let part_budget = budget.shared_by(parts.len().min(parallel::worker_count()));
     let results = parallel::each(parts, |places| {
         let (all, mut left) =
             (places.iter().map(|at| ops[*at].clone()).collect::<Vec<_>>(), part_budget);

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use std::rc::Rc;
 
 use crate::check::mask::Mask;
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
 /// A state with its hash, shared by all nodes in this state.
 pub(super) struct HashedState<S>(Rc<(u64, S)>);
@@ -43,7 +43,7 @@ pub(super) struct Node<S> {
     /// The operations in flight that have taken effect, by slot.
     pub done: Mask,
     pub state: HashedState<S>,
-    pub used: Used,
+    pub used: UsedCounts,
     pub last: Last<S>,
     /// The path to this node, if paths are recorded.
     pub trail: u32,

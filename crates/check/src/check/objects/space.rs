@@ -6,7 +6,7 @@ use super::node::{HashedState, Node};
 use super::prepared::{ANY, Event, InFlight, NONE, Prepared};
 use super::{Answer, Object, Op};
 use crate::check::mask::Mask;
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
 /// Result of a call to a search.
 pub(super) enum Progress {
@@ -33,7 +33,7 @@ impl<'a, O: Object> Space<'a, O> {
     /// The initial node of every search.
     pub fn first(&self) -> Node<O::State> {
         let (done, state) = (Mask::default(), HashedState::new(self.object.first()));
-        Node { event: 0, done, state, used: Used::default(), last: None, trail: 0 }
+        Node { event: 0, done, state, used: UsedCounts::default(), last: None, trail: 0 }
     }
 
     /// The order in which operations take effect along a complete path.

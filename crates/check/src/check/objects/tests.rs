@@ -9,7 +9,7 @@ use samples::Rising;
 use super::models::*;
 use super::search::{alone, search};
 use super::*;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 
 pub(super) fn all() -> Budget {
     Budget::of_steps(STEPS)
@@ -77,7 +77,7 @@ where
     let truth = oracle::judge(object, &ops);
     prop_assert_eq!(search(object, &ops, &mut all()), truth, "{:?}", &ops);
     prop_assert_eq!(alone(object, &ops), [truth; 2], "{:?}", &ops);
-    prop_assert_eq!(search(object, &ops, &mut all().proving()), truth, "{:?}", ops);
+    prop_assert_eq!(search(object, &ops, &mut all().with_proofs()), truth, "{:?}", ops);
     Ok(())
 }
 
@@ -102,7 +102,7 @@ proptest! {
         let ops = history(&Set { is_read }, &raw, false);
         let truth = oracle::judge(&Set { is_read }, &ops);
         prop_assert_eq!(judge_set(&ops, &mut all()), truth, "{:?}", ops);
-        prop_assert_eq!(judge_set(&ops, &mut all().proving()), truth, "{:?}", ops);
+        prop_assert_eq!(judge_set(&ops, &mut all().with_proofs()), truth, "{:?}", ops);
     }
     #[test]
     fn grow_only_sets(raw in proptest::collection::vec(raw(0.8, 12, 14), 1..8)) {
@@ -162,7 +162,7 @@ proptest! {
         let ops = history(&registers, &raw, false);
         let truth = oracle::judge(&registers, &ops);
         prop_assert_eq!(judge_registers(&registers, &ops, &mut all()), truth, "{:?}", ops);
-        prop_assert_eq!(judge_registers(&registers, &ops, &mut all().proving()), truth, "{:?}", ops);
+        prop_assert_eq!(judge_registers(&registers, &ops, &mut all().with_proofs()), truth, "{:?}", ops);
     }
     #[test]
     fn texts(raw in some()) { agrees(&Text, &raw)?; }

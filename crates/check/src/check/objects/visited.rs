@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::node::{self, Node, bytes, key};
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
-type Nodes<S> = HashMap<(u32, node::Key<S>), Vec<Used>, foldhash::fast::FixedState>;
+type Nodes<S> = HashMap<(u32, node::Key<S>), Vec<UsedCounts>, foldhash::fast::FixedState>;
 
 /// The visited nodes.
 pub(super) struct Visited<S> {
@@ -31,7 +31,7 @@ impl<S: Clone + Eq + Hash> Visited<S> {
     pub fn check_and_insert(&mut self, node: &Node<S>, bytes_of_state: usize) -> bool {
         let key = (node.event, key(node));
         let is_dominated =
-            |visited: &Vec<Used>| visited.iter().any(|used| used.is_within(&node.used));
+            |visited: &Vec<UsedCounts>| visited.iter().any(|used| used.is_within(&node.used));
         if [&self.young, &self.old].iter().any(|s| s.get(&key).is_some_and(is_dominated)) {
             return true;
         }
@@ -54,7 +54,8 @@ mod tests {
     use crate::check::mask::Mask;
 
     fn node(used: &[(u32, u32)]) -> Node<u8> {
-        let (done, state, mut usage) = (Mask::default(), HashedState::new(7), Used::default());
+        let (done, state, mut usage) =
+            (Mask::default(), HashedState::new(7), UsedCounts::default());
         used.iter().for_each(|(class, n)| (0..*n).for_each(|_| usage.take(*class)));
         Node { event: 1, done, state, used: usage, last: None, trail: 0 }
     }

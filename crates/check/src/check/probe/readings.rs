@@ -7,7 +7,7 @@ use crate::check::spec;
 use crate::history::{Record, Sample, SampleValue, Time, Timing};
 
 /// A resolution that is fine enough for any fault and limit. It allows for the default interval on a busy machine.
-pub const FINE: Duration = Duration::from_secs(2);
+pub const FINE_RESOLUTION: Duration = Duration::from_secs(2);
 
 /// The result of a probe at one time.
 #[derive(Debug, Clone, Copy)]
@@ -28,19 +28,19 @@ pub struct Readings<'a> {
     samples: Vec<&'a Sample>,
     pub timing: Timing,
     /// When the observation began to count.
-    pub began: Time,
+    pub started_at: Time,
     /// When it ended.
-    pub ended: Time,
+    pub ended_at: Time,
 }
 
 impl<'a> Readings<'a> {
-    pub fn of(spec: &'a spec::Probe, record: &'a Record) -> Readings<'a> {
+    pub fn from_record(spec: &'a spec::Probe, record: &'a Record) -> Readings<'a> {
         let samples: Vec<_> = record.samples.iter().filter(|s| s.probe == spec.name).collect();
         let first = samples.first().map_or(Time::ZERO, |sample| sample.at);
         let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
-        let began = record.load.map_or(first, |load| load.began);
-        let ended = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        Readings { spec, samples, timing: Timing::of(record, &spec.name), began, ended }
+        let started_at = record.load.map_or(first, |load| load.began);
+        let ended_at = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
+        Readings { spec, samples, timing: Timing::of(record, &spec.name), started_at, ended_at }
     }
 
     /// Returns the readings in order of time.

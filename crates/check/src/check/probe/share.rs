@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::readings::{FINE, Reading, Readings};
+use super::readings::{FINE_RESOLUTION, Reading, Readings};
 use crate::check::spec::{self, When};
 use crate::check::timeline::Timeline;
 use crate::check::{Code, Finding};
@@ -31,7 +31,7 @@ pub struct Share<'a> {
 
 /// How long the probe was in each state.
 #[derive(Default)]
-struct Times {
+struct StateDurations {
     all: Duration,
     bad: Duration,
     /// Between a good and a bad reading.
@@ -45,9 +45,9 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     let allowed = 1.0 - spec.holds.map_or(1.0, |ratio| ratio.fraction());
     let lag = readings.timing.lag;
     // Further observation for other checks must not dilute an outage.
-    let end_of_phase = record.end_of_plan().filter(|_| allowed > 0.0).unwrap_or(readings.ended);
-    let phase = Timeline::of_record(record).spans(when, readings.began, end_of_phase);
-    let windows = windows(&phase, when, lag, end_of_phase, readings.ended);
+    let end_of_phase = record.end_of_plan().filter(|_| allowed > 0.0).unwrap_or(readings.ended_at);
+    let phase = Timeline::from_record(record).spans(when, readings.started_at, end_of_phase);
+    let windows = windows(&phase, when, lag, end_of_phase, readings.ended_at);
     let all = readings.all();
     // A sample that is still in flight when a fault begins may show that fault.
     let excludes_faults = matches!(when, When::Steady | When::Recovered);
@@ -57,7 +57,7 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
             .any(|(from, to)| (from..to).contains(&at) && (returned <= to || !excludes_faults))
     };
     let inside: Vec<_> = all.iter().copied().filter(shows_phase).collect();
-    let times = Times::of(&all, &windows, readings);
+    let times = StateDurations::measure(&all, &windows, readings);
     let resolution = readings.timing.resolution(times.longest_gap);
     let bad = inside.iter().rev().filter(|reading| reading.is_good == Some(false));
     let worst = bad.max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value))).copied();
@@ -82,7 +82,7 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     };
     let mut unobserved = None;
     if code == Code::Ok && matches!(when, When::All | When::Faulted) {
-        let doubt = |fault| Some((doubt(fault, &all, readings, resolution)?, Some(fault)));
+        let doubt = |fault| Some((sampling_doubt(fault, &all, readings, resolution)?, Some(fault)));
         (code, unobserved) = record.faults.iter().find_map(doubt).unwrap_or((code, None));
     }
     let figures = inside.iter().flat_map(|reading| reading.samples).filter_map(|s| match s.value {
@@ -106,7 +106,7 @@ fn windows(
     when: When,
     lag: Duration,
     end_of_phase: Time,
-    ended: Time,
+    ended_at: Time,
 ) -> Vec<(Time, Time)> {
     let mut windows: Vec<(Time, Time)> = vec![];
     for &(from, to) in phase {
@@ -117,13 +117,13 @@ fn windows(
             When::Recovered => (from + lag, to),
         };
         let from = from.max(windows.last().map_or(from, |(_, to)| *to));
-        windows.extend(Some((from, to.min(ended))).filter(|(from, to)| from < to));
+        windows.extend(Some((from, to.min(ended_at))).filter(|(from, to)| from < to));
     }
     windows
 }
 
 /// Returns why good readings do not show that the probe was good during a fault.
-fn doubt(
+fn sampling_doubt(
     fault: &FaultSpan,
     all: &[Reading],
     readings: &Readings,
@@ -131,23 +131,23 @@ fn doubt(
 ) -> Option<Code> {
     let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.effective);
     let lag = readings.timing.lag;
-    if !lag.is_zero() && readings.ended < to + lag {
+    if !lag.is_zero() && readings.ended_at < to + lag {
         return Some(Code::TooShort);
     }
     let is_sampled = all.iter().any(|reading| reading.returned >= from && reading.at <= to + lag);
-    (!is_sampled || resolution > to.since(from).max(FINE)).then_some(Code::TooUncertain)
+    (!is_sampled || resolution > to.since(from).max(FINE_RESOLUTION)).then_some(Code::TooUncertain)
 }
 
-impl Times {
-    fn of(all: &[Reading], windows: &[(Time, Time)], readings: &Readings) -> Times {
+impl StateDurations {
+    fn measure(all: &[Reading], windows: &[(Time, Time)], readings: &Readings) -> StateDurations {
         let all_windows = windows.iter().map(|(from, to)| to.since(*from)).sum();
-        let mut times = Times { all: all_windows, ..Times::default() };
+        let mut times = StateDurations { all: all_windows, ..StateDurations::default() };
         let overlaps = |from: Time, to: Time| {
             windows.iter().map(move |(start, end)| to.min(*end).since(from.max(*start)))
         };
         // Before the first reading and after the last one, the state may have been good.
-        let mut previous = (readings.began, Some(true));
-        let last = (readings.ended, readings.ended, Some(true));
+        let mut previous = (readings.started_at, Some(true));
+        let last = (readings.ended_at, readings.ended_at, Some(true));
         for (at, returned, is_good) in
             all.iter().map(|r| (r.at, r.returned, r.is_good)).chain([last])
         {

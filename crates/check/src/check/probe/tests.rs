@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::*;
 use crate::check::Code;
-use crate::check::invented::{kill, ms, record};
+use crate::check::fixtures::{kill, ms, record};
 use crate::check::spec::{Since, When};
 use crate::history::{Sample, SampleValue, Time, Timing};
 use crate::quantity::{Level, Ratio, Span};
@@ -48,21 +48,21 @@ fn within(seconds: u64, from: Since) -> spec::Probe {
 #[test]
 fn each_sample_of_the_phase_must_meet_the_limit() {
     let record = raised(3500, 4500);
-    let of = |when| spec::Probe { when: Some(when), ..below() };
+    let variant = |when| spec::Probe { when: Some(when), ..below() };
     assert_eq!(code(below(), &record), Code::ProbeFailed);
-    assert_eq!(code(of(When::Faulted), &record), Code::ProbeFailed);
-    assert_eq!(code(of(When::Recovered), &record), Code::Ok);
-    assert_eq!(code(of(When::Steady), &record), Code::Ok);
+    assert_eq!(code(variant(When::Faulted), &record), Code::ProbeFailed);
+    assert_eq!(code(variant(When::Recovered), &record), Code::Ok);
+    assert_eq!(code(variant(When::Steady), &record), Code::Ok);
     let finding = Probe(below()).check(&record);
     assert_eq!((finding.fault, finding.figures["probe_max"]), (Some(0), 0.3));
 }
 
 #[test]
 fn some_samples_may_miss_the_limit_if_allowed() {
-    let of = |share| spec::Probe { holds: Some(Ratio::new(share)), ..below() };
+    let variant = |share| spec::Probe { holds: Some(Ratio::new(share)), ..below() };
     // 10 of 90 samples are bad.
-    assert_eq!(code(of(0.85), &raised(3500, 4500)), Code::Ok);
-    assert_eq!(code(of(0.95), &raised(3500, 4500)), Code::ProbeFailed);
+    assert_eq!(code(variant(0.85), &raised(3500, 4500)), Code::Ok);
+    assert_eq!(code(variant(0.95), &raised(3500, 4500)), Code::ProbeFailed);
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn limit_within_the_resolution_is_inconclusive() {
 #[test]
 fn interrupted_drill_does_not_fail_a_share_of_the_time() {
     let mut record = raised(3000, 5000);
-    crate::check::invented::whole(&mut record, 9000.0);
+    crate::check::fixtures::whole(&mut record, 9000.0);
     assert_eq!(code(holds(0.9), &record), Code::ProbeFailed);
     record.end.as_mut().unwrap().aborted = Some("interrupted".into());
     assert_eq!(code(holds(0.9), &record), Code::Aborted);
@@ -201,10 +201,10 @@ fn interrupted_drill_does_not_fail_a_share_of_the_time() {
 
 #[test]
 fn missing_data_after_a_return_is_no_pass() {
-    let blind = |at| {
+    let without_data = |at| {
         if at < 5500 { SampleValue::Number(0.0) } else { SampleValue::Unknown("no data".into()) }
     };
-    assert_eq!(code(within(2, Since::Heal), &drill(blind)), Code::ProbeWithoutData);
+    assert_eq!(code(within(2, Since::Heal), &drill(without_data)), Code::ProbeWithoutData);
 }
 
 /// Sets the lag, its minimum and the scrape interval, in ms.
@@ -216,18 +216,18 @@ fn lagging(mut record: Record, times: [u64; 3]) -> Record {
 
 #[test]
 fn phases_are_judged_with_the_lag() {
-    let of = |when, from, to, lag| {
+    let variant = |when, from, to, lag| {
         code(spec::Probe { when: Some(when), ..below() }, &lagging(raised(from, to), [lag, 0, 0]))
     };
-    assert_eq!(of(When::Recovered, 3500, 6900, 2000), Code::Ok);
-    assert_eq!(of(When::Recovered, 3500, 7500, 2000), Code::ProbeFailed);
+    assert_eq!(variant(When::Recovered, 3500, 6900, 2000), Code::Ok);
+    assert_eq!(variant(When::Recovered, 3500, 7500, 2000), Code::ProbeFailed);
     assert_eq!(
-        of(When::Faulted, 5500, 6500, 2000),
+        variant(When::Faulted, 5500, 6500, 2000),
         Code::ProbeFailed,
         "the fault shows after its heal"
     );
     for when in [When::Faulted, When::Recovered, When::All] {
-        assert_eq!(of(when, 0, 0, 5000), Code::TooShort, "{when:?}");
+        assert_eq!(variant(when, 0, 0, 5000), Code::TooShort, "{when:?}");
     }
 }
 

@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::check::load::Load;
-use crate::check::service::{Return, Rule};
+use crate::check::service::{Rule, ServiceReturn};
 use crate::history::{Operation, Stage, Time};
 
 /// A kind is rare if its operations are further apart than this on average.
-const RARE: Duration = Duration::from_millis(500);
+const RARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The minimum number of operations in the window of a kind.
 const WINDOW_OPERATIONS: usize = 10;
@@ -25,7 +25,7 @@ const STEADY_OPERATIONS: usize = 100;
 pub struct Kinds<'a> {
     all: Vec<Kind<'a>>,
     rule: Rule,
-    ended: Time,
+    ended_at: Time,
 }
 
 struct Kind<'a> {
@@ -42,16 +42,16 @@ struct Kind<'a> {
 #[derive(Clone, Copy)]
 pub struct Status {
     /// The result, as far as failures show it.
-    pub found: Return,
+    pub found: ServiceReturn,
     /// The kind that still failed when the load as a whole was back.
     pub lagging: Option<u32>,
     /// The kind with the longest time without evidence.
-    pub unseen: Option<Unseen>,
+    pub evidence_gap: Option<EvidenceGap>,
 }
 
 /// A time in which a kind may have been down, although the operations do not show it.
 #[derive(Clone, Copy)]
-pub struct Unseen {
+pub struct EvidenceGap {
     /// The kind.
     pub kind: u32,
     /// The length of this time.
@@ -65,14 +65,16 @@ pub struct Unseen {
 impl Status {
     /// Returns the time by which service was certainly back, without the resolution of the whole load.
     pub fn latest(&self) -> Option<Time> {
-        let Return::Back { at, .. } = self.found else { return None };
-        self.unseen.map_or(Some(at), |unseen| unseen.has_succeeded.then(|| at + unseen.length))
+        let ServiceReturn::Back { at, .. } = self.found else { return None };
+        self.evidence_gap.map_or(Some(at), |evidence_gap| {
+            evidence_gap.has_succeeded.then(|| at + evidence_gap.length)
+        })
     }
 }
 
 impl<'a> Kinds<'a> {
     /// Groups the operations. Includes those before the steady state, so that the rarest kind is known.
-    pub fn of(load: &Load<'a>, rule: Rule) -> Kinds<'a> {
+    pub fn from_load(load: &Load<'a>, rule: Rule) -> Kinds<'a> {
         let mut groups: BTreeMap<u32, Vec<&Operation>> = BTreeMap::new();
         for operation in load.record.operations.iter().filter(|o| o.stage == Stage::Load) {
             groups.entry(operation.call.kind()).or_default().push(operation);
@@ -86,13 +88,13 @@ impl<'a> Kinds<'a> {
             let interval = Duration::from_secs_f64(seconds / gaps as f64);
             Kind { number, steady: steady(load, &operations), operations, interval }
         });
-        Kinds { all: all.collect(), rule, ended: load.ended }
+        Kinds { all: all.collect(), rule, ended_at: load.ended_at }
     }
 
     /// Applies the kinds to the result for the whole load until `bound`. `deadline`: the limit of the check.
-    pub fn refine(&self, found: Return, bound: Time, deadline: Time) -> Status {
-        let mut status = Status { found, lagging: None, unseen: None };
-        let Return::Back { at: from, .. } = found else { return status };
+    pub fn refine(&self, found: ServiceReturn, bound: Time, deadline: Time) -> Status {
+        let mut status = Status { found, lagging: None, evidence_gap: None };
+        let ServiceReturn::Back { at: from, .. } = found else { return status };
         let mut at = from;
         let down = |kind: &Kind| kind.last_down(&self.between(kind, from, bound), &self.rule);
         let last = self.all.iter().filter_map(|kind| Some((down(kind)?, kind)));
@@ -101,13 +103,13 @@ impl<'a> Kinds<'a> {
             let success = kind.first_success(last_bad);
             let Some((invoked, returned)) = success.filter(|s| s.0 + self.rule.window <= bound)
             else {
-                return Status { found: Return::NotBack { last_bad }, ..status };
+                return Status { found: ServiceReturn::NotBack { last_bad }, ..status };
             };
             at = invoked;
-            status.found = Return::Back { at, resolution: returned.since(last_bad) };
+            status.found = ServiceReturn::Back { at, resolution: returned.since(last_bad) };
         }
-        let unseen = self.all.iter().filter_map(|kind| {
-            let is_rare = kind.interval > RARE;
+        let evidence_gap = self.all.iter().filter_map(|kind| {
+            let is_rare = kind.interval > RARE_INTERVAL;
             // Among few operations, a single failure may be all that shows a long outage.
             let failure = match is_rare && kind.is_reliable(&self.rule) {
                 true => self.between(kind, from, bound).into_iter().rfind(|o| !o.outcome.is_ok()),
@@ -115,20 +117,23 @@ impl<'a> Kinds<'a> {
             };
             let since = failure.map(|o| o.invoked).or_else(|| down(kind)).unwrap_or(from);
             let success = kind.first_success(since).map(|(_, returned)| returned);
-            let until = success.unwrap_or(self.ended);
+            let until = success.unwrap_or(self.ended_at);
             let length = until.since(at).max(if is_rare { kind.interval } else { Duration::ZERO });
             let (has_succeeded, has_failed) = (success.is_some(), failure.is_some());
             let matters = is_rare || !has_succeeded || until > deadline;
-            matters.then_some(Unseen { kind: kind.number, length, has_succeeded, has_failed })
+            matters.then_some(EvidenceGap { kind: kind.number, length, has_succeeded, has_failed })
         });
-        Status { unseen: unseen.max_by_key(|own| (!own.has_succeeded, own.length)), ..status }
+        Status {
+            evidence_gap: evidence_gap.max_by_key(|gap| (!gap.has_succeeded, gap.length)),
+            ..status
+        }
     }
 
     /// Returns the operations of a kind from `from` to `bound`, without those that the next fault may have caused to
     /// fail.
     fn between(&self, kind: &Kind<'a>, from: Time, bound: Time) -> Vec<&'a Operation> {
         let is_settled = |o: &&Operation| {
-            o.outcome.is_ok() || bound >= self.ended || o.returned.is_some_and(|at| at <= bound)
+            o.outcome.is_ok() || bound >= self.ended_at || o.returned.is_some_and(|at| at <= bound)
         };
         let operations = kind.since(from).iter().copied().take_while(|o| o.invoked < bound);
         operations.filter(is_settled).collect()
@@ -138,7 +143,7 @@ impl<'a> Kinds<'a> {
 /// Returns the success ratio of these operations in the steady state, less two standard errors.
 fn steady(load: &Load, operations: &[&Operation]) -> f64 {
     let is_steady = |o: &&&Operation| {
-        o.invoked >= load.began && o.returned.is_some_and(|at| at <= load.first_fault)
+        o.invoked >= load.started_at && o.returned.is_some_and(|at| at <= load.first_fault)
     };
     let steady = || operations.iter().filter(is_steady);
     let (all, ok) = (steady().count(), steady().filter(|o| o.outcome.is_ok()).count());

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::check::invented::{add, done, kill, ms, record, whole};
+use crate::check::fixtures::{add, done, kill, ms, record, whole};
 use crate::check::spec::{Recovery, Since};
 use crate::check::{Code, Finding, Spec};
 use crate::history::{Call, Outcome, Record};
@@ -92,7 +92,7 @@ fn frequent_kinds_keep_a_fine_resolution() {
 /// Lets all operations fail during these times, in ms.
 fn with_outages(mut record: Record, outages: &[Range<f64>]) -> Record {
     for o in &mut record.operations {
-        if outages.iter().any(|own| (ms(own.start)..ms(own.end)).contains(&o.invoked)) {
+        if outages.iter().any(|range| (ms(range.start)..ms(range.end)).contains(&o.invoked)) {
             o.outcome = Outcome::Fail("refused".into());
         }
     }

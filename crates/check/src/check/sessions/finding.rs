@@ -1,8 +1,8 @@
 //! Turns the results for the required guarantees into the finding of a check.
 
 use super::{Guarantee, Outcome, check, steps, text};
-use crate::check::names::Scene;
-use crate::check::view::{counted, reply};
+use crate::check::names::NamedRecord;
+use crate::check::operations::{client_operations, reply};
 use crate::check::{Check, Code, Finding, Names, describe};
 use crate::history::{Call, Operation, Record, Reply};
 
@@ -23,7 +23,7 @@ impl Check for Sessions {
         let register = |o: &&Operation| {
             matches!(o.call, Call::Read { .. } | Call::Write { .. } | Call::Cas { .. })
         };
-        let operations: Vec<&Operation> = counted(record).filter(register).collect();
+        let operations: Vec<&Operation> = client_operations(record).filter(register).collect();
         if !operations.iter().any(|o| o.outcome.is_ok()) {
             return Finding::new(Code::NoOperations, text::NO_OPERATION);
         }
@@ -47,7 +47,9 @@ impl Check for Sessions {
                 let all: Vec<Guarantee> = broken.iter().map(|(guarantee, ..)| *guarantee).collect();
                 let summary = text::broken(&all, reasons, fault);
                 let mut finding = Finding::new(code(*guarantee), summary).during(fault);
-                finding.concern(broken.iter().flat_map(|(.., culprits)| culprits.iter().copied()));
+                finding.add_operations(
+                    broken.iter().flat_map(|(.., culprits)| culprits.iter().copied()),
+                );
                 let mut keys = culprits.iter().map(|o| steps::key(&o.call));
                 let key = keys.next().filter(|first| keys.all(|key| key == *first));
                 finding.object = key.map(|key| format!("k{key}"));
@@ -62,8 +64,10 @@ impl Check for Sessions {
             (None, None) => Finding::pass(text::all_hold(&self.0, operations.len())),
         };
         let lines = broken.iter().flat_map(|(guarantee, reasons, culprits)| {
-            std::iter::once(text::heading(*guarantee, reasons))
-                .chain(describe::operations(Scene { record, names }, culprits.iter().copied()))
+            std::iter::once(text::heading(*guarantee, reasons)).chain(describe::operations(
+                NamedRecord { record, names },
+                culprits.iter().copied(),
+            ))
         });
         finding
             .with_evidence(lines)

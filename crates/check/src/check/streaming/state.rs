@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use foldhash::fast::FixedState;
 
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
 /// The value of a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -48,7 +48,7 @@ pub(super) struct State {
     /// Whether the effect of the last operation has not been used yet. Then the next operation must be a swap.
     pub fresh: bool,
     /// The used unknown operations by kind.
-    pub used: Used,
+    pub used: UsedCounts,
     /// Old unknown writes that were used and overwritten, without their identity: the latest possible invocation of
     /// each, ascending.
     pub old_writes: Vec<u32>,
@@ -61,7 +61,7 @@ impl State {
             required: 0,
             free: 0,
             fresh: false,
-            used: Used::default(),
+            used: UsedCounts::default(),
             old_writes: vec![],
         }
     }

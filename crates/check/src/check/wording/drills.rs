@@ -1,21 +1,21 @@
 //! Findings about the drill, its faults and the service.
 
-use super::{shown, told};
-use crate::check::invented::{kill, ms, unknown};
-use crate::check::judge_tests::drilled;
+use super::{evidence_lines, summaries};
+use crate::check::fixtures::{kill, ms, unknown};
+use crate::check::judge_tests::passing_record;
 use crate::check::redundancy_tests::{
-    absent, check as redundancy, drill as members, found, restarted_in_vain,
+    absent, add_poll, check as redundancy, drill as members, failed_restart,
 };
 use crate::check::spec::{self, Availability, Exec, Latency, NodeDeaths, Recovery, When};
-use crate::check::{Budget, Finding, Spec, credibility, injection, judge, judge_allowed};
+use crate::check::{Budget, Finding, Spec, injection, judge, judge_allowed, validity};
 use crate::history::{
-    NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Standing, Time,
+    MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
 use crate::quantity::{Level, Ratio, Span};
 
 /// Returns a good drill after a change.
 fn changed(change: impl FnOnce(&mut Record)) -> Record {
-    let mut record = drilled();
+    let mut record = passing_record();
     change(&mut record);
     record
 }
@@ -34,10 +34,10 @@ fn down(from: f64, to: f64) -> Record {
     })
 }
 
-fn credible() -> Vec<Finding> {
-    let steady = |change: fn(&mut Record)| credibility::steady(&changed(change));
-    let ended = |change: fn(&mut Record)| credibility::ended(&changed(change));
-    let work = |change: fn(&mut Record)| credibility::work(&changed(change));
+fn drill_findings() -> Vec<Finding> {
+    let steady = |change: fn(&mut Record)| validity::steady(&changed(change));
+    let ended = |change: fn(&mut Record)| validity::completion(&changed(change));
+    let work = |change: fn(&mut Record)| validity::work(&changed(change));
     vec![
         steady(|_| {}),
         steady(|r| r.steady.as_mut().unwrap().held = false),
@@ -47,9 +47,9 @@ fn credible() -> Vec<Finding> {
         ended(|r| r.end = None),
         ended(|r| r.end.as_mut().unwrap().aborted = Some("SIGTERM".into())),
         ended(|r| r.end.as_mut().unwrap().left_behind.push("n1".into())),
-        credibility::nodes(&drilled(), false),
-        credibility::nodes(&changed(died), false),
-        credibility::nodes(&changed(died), true),
+        validity::nodes(&passing_record(), false),
+        validity::nodes(&changed(died), false),
+        validity::nodes(&changed(died), true),
         work(|_| {}),
         work(|r| r.operations.clear()),
         work(|r| r.operations.iter_mut().for_each(|o| o.outcome = unknown())),
@@ -65,7 +65,7 @@ fn credible() -> Vec<Finding> {
 
 #[test]
 fn drill_is_described() {
-    insta::assert_snapshot!(told(&credible()), @r#"
+    insta::assert_snapshot!(summaries(&drill_findings()), @r#"
     ok: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
     steady-state-not-held: the steady state did not hold: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
     steady-state-not-measured: the steady state was not measured: the drill ended before the first fault
@@ -86,23 +86,23 @@ fn drill_is_described() {
 }
 
 fn faults() -> Vec<Finding> {
-    let of = |change: fn(&mut Record)| {
+    let check = |change: fn(&mut Record)| {
         let record = changed(change);
         injection::cases(&record.faults[0]).map(|case| case.finding)
     };
     let all = [
-        of(|_| {}),
-        of(|r| (r.faults[0].injected, r.faults[0].healed) = (None, None)),
-        of(|r| r.faults[0].healed = None),
-        of(|r| r.faults[0].injected.as_mut().unwrap().unproven = Some("still answers".into())),
-        of(|r| r.faults[0].healed.as_mut().unwrap().evidence.clear()),
+        check(|_| {}),
+        check(|r| (r.faults[0].injected, r.faults[0].healed) = (None, None)),
+        check(|r| r.faults[0].healed = None),
+        check(|r| r.faults[0].injected.as_mut().unwrap().unproven = Some("still answers".into())),
+        check(|r| r.faults[0].healed.as_mut().unwrap().evidence.clear()),
     ];
     all.concat()
 }
 
 #[test]
 fn faults_are_described() {
-    insta::assert_snapshot!(told(&faults()), @r#"
+    insta::assert_snapshot!(summaries(&faults()), @r#"
     ok: kill n1: injected in 0.0 ms
     ok: kill n1: healed in 0.0 ms
     fault-not-injected: kill n1: it was never injected
@@ -121,10 +121,10 @@ fn service() -> Vec<Finding> {
     let available = Spec::Availability(Availability { at_least: Ratio::new(0.9), when: When::All });
     let deaths = |max| Spec::NodeDeaths(NodeDeaths { max }).build().check(&changed(died));
     vec![
-        latency(Some(Span::secs(1))).check(&drilled()),
-        latency(Some(Span(std::time::Duration::from_millis(1)))).check(&drilled()),
-        latency(None).check(&drilled()),
-        available.build().check(&drilled()),
+        latency(Some(Span::secs(1))).check(&passing_record()),
+        latency(Some(Span(std::time::Duration::from_millis(1)))).check(&passing_record()),
+        latency(None).check(&passing_record()),
+        available.build().check(&passing_record()),
         available.build().check(&down(3000.0, 5500.0)),
         deaths(1),
         deaths(0),
@@ -133,7 +133,7 @@ fn service() -> Vec<Finding> {
 
 #[test]
 fn service_is_described() {
-    insta::assert_snapshot!(told(&service()), @r#"
+    insta::assert_snapshot!(summaries(&service()), @r#"
     ok: latency max 2.0 ms, allowed 1s
     latency-too-high: latency max 2.0 ms, allowed 1ms
     no-limit: no bound was given; give p50, p90, p99, p999 or max
@@ -165,7 +165,7 @@ fn recoveries() -> Vec<Finding> {
 
 #[test]
 fn recovery_is_described() {
-    insta::assert_snapshot!(told(&recoveries()), @r#"
+    insta::assert_snapshot!(summaries(&recoveries()), @r#"
     ok: recovery 1.000 s ± 12 ms, allowed 5s
     recovery-too-slow: fault 1: kill n1: recovery 1.500 s ± 12 ms, allowed 1s
     too-uncertain: fault 1: kill n1: recovery 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution; after the heal 0.0 ms, allowed 1s
@@ -176,17 +176,17 @@ fn recovery_is_described() {
     "#);
 }
 
-fn restored() -> Vec<Finding> {
-    let full = Standing::Full;
+fn redundancy_findings() -> Vec<Finding> {
+    let full = MemberStatus::Full;
     let lost = || members(&[(4500.0, absent())], 13_500.0);
     let mut degraded = lost();
     degraded.nodes.retain(|e| e.node.as_str() != "n1" || e.at > ms(4000.0));
-    let mut unasked = lost();
-    unasked.nodes.clear();
-    let mut unknown = unasked.clone();
-    found(&mut unknown, 100.0, "n1", Standing::Unknown("the client cannot ask".into()));
-    let mut own_client = unknown.clone();
-    own_client.header.workload.client = "exec".into();
+    let mut not_polled = lost();
+    not_polled.nodes.clear();
+    let mut unknown = not_polled.clone();
+    add_poll(&mut unknown, 100.0, "n1", MemberStatus::Unknown("the client cannot ask".into()));
+    let mut exec_client = unknown.clone();
+    exec_client.header.workload.client = "exec".into();
     let mut unproven = lost();
     unproven.faults[0].healed.as_mut().unwrap().unproven = Some("n1: not ready".into());
     let mut again = members(&[(4500.0, absent()), (11_000.0, full.clone())], 30_000.0);
@@ -199,12 +199,12 @@ fn restored() -> Vec<Finding> {
         redundancy(&members(&[(4500.0, absent()), (13_100.0, full)], 14_000.0)),
         redundancy(&lost()),
         redundancy(&degraded),
-        redundancy(&unasked),
+        redundancy(&not_polled),
         redundancy(&unknown),
         redundancy(&overlapping),
         redundancy(&members(&[(4500.0, absent())], 10_000.0)),
-        redundancy(&restarted_in_vain()),
-        redundancy(&own_client),
+        redundancy(&failed_restart()),
+        redundancy(&exec_client),
         redundancy(&unproven),
         redundancy(&again),
     ]
@@ -212,7 +212,7 @@ fn restored() -> Vec<Finding> {
 
 #[test]
 fn redundancy_is_described() {
-    insta::assert_snapshot!(told(&restored()), @r#"
+    insta::assert_snapshot!(summaries(&redundancy_findings()), @r#"
     ok: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s
     redundancy-too-slow: fault 1: kill n1: all members caught up 5.100 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s
@@ -230,7 +230,7 @@ fn redundancy_is_described() {
 
 #[test]
 fn evidence_of_redundancy() {
-    insta::assert_snapshot!(shown(&restored()), @r#"
+    insta::assert_snapshot!(evidence_lines(&redundancy_findings()), @r#"
     fault 1: kill n1: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     0.100 s  n1: full
     4.500 s  n1: absent: no connection: Connection refused
@@ -255,14 +255,14 @@ fn evidence_of_redundancy() {
     "#);
 }
 
-fn probed() -> Vec<Finding> {
+fn probe_findings() -> Vec<Finding> {
     let spec = || spec::Probe {
         name: "errors".into(),
         at_most: Some(Level::Fraction(0.01)),
         ..spec::Probe::default()
     };
     let within = |seconds| spec::Probe { within: Some(Span::secs(seconds)), ..spec() };
-    let of = |spec: spec::Probe, value: fn(f64) -> SampleValue| {
+    let check = |spec: spec::Probe, value: fn(f64) -> SampleValue| {
         let record = changed(|record| {
             for at in (0..100).map(|n| f64::from(n) * 100.0) {
                 let (probe, value) = ("errors".into(), value(at));
@@ -274,17 +274,17 @@ fn probed() -> Vec<Finding> {
     };
     let dip = |at| SampleValue::Number(if (3200.0..4500.0).contains(&at) { 0.2 } else { 0.0 });
     vec![
-        of(spec(), |_| SampleValue::Number(0.002)),
-        of(spec(), dip),
-        of(spec(), |_| SampleValue::Unknown("no data".into())),
-        of(within(3), dip),
-        of(within(1), dip),
+        check(spec(), |_| SampleValue::Number(0.002)),
+        check(spec(), dip),
+        check(spec(), |_| SampleValue::Unknown("no data".into())),
+        check(within(3), dip),
+        check(within(1), dip),
     ]
 }
 
 #[test]
 fn probes_are_described() {
-    insta::assert_snapshot!(told(&probed()), @r#"
+    insta::assert_snapshot!(summaries(&probe_findings()), @r#"
     ok: errors: 0.2% in 100 samples, resolution 95 ms; required at most 1%
     probe-failed: errors: 20% at 3.200 s, during fault 1: kill n1, resolution 95 ms; required at most 1%
     probe-without-data: errors: 100 of 100 samples have no result, the first at 0.000 s: no data; required at most 1%
@@ -293,7 +293,7 @@ fn probes_are_described() {
     "#);
 }
 
-fn alerted() -> Vec<Finding> {
+fn alert_findings() -> Vec<Finding> {
     let spec = |resolves| spec::Alert {
         name: "Down".into(),
         prometheus: Some("http://p".into()),
@@ -302,14 +302,14 @@ fn alerted() -> Vec<Finding> {
         no_other_alerts: true,
         ..spec::Alert::default()
     };
-    let of = |resolves, from: f64, to: f64, others: SampleValue| {
+    let check = |resolves, from: f64, to: f64, others: SampleValue| {
         let spec = spec(resolves);
         let record = changed(|record| {
-            let [own, other, _] = spec.samples();
+            let [alert_name, other, _] = spec.samples();
             for at in (0..100).map(|n| f64::from(n) * 100.0) {
                 let firing = SampleValue::Number(f64::from(u8::from(at >= from && at < to)));
                 let others = if at > 4000.0 { others.clone() } else { SampleValue::Holds };
-                for (probe, value) in [(own.clone(), firing), (other.clone(), others)] {
+                for (probe, value) in [(alert_name.clone(), firing), (other.clone(), others)] {
                     let sample = Sample { probe, at: ms(at), returned: ms(at + 5.0), value };
                     record.samples.push(sample);
                 }
@@ -320,19 +320,19 @@ fn alerted() -> Vec<Finding> {
     let none = SampleValue::Holds;
     let silent = spec(9);
     vec![
-        of(9, 3500.0, 6000.0, none.clone()),
-        of(9, 3500.0, 4500.0, none.clone()),
-        of(1, 3500.0, 8000.0, none.clone()),
-        of(1, 0.0, 0.0, none.clone()),
-        of(1, 2000.0, 6000.0, none),
-        of(9, 3500.0, 6000.0, SampleValue::Fails("DiskFull".into())),
-        Spec::Alert(silent).build().check(&drilled()),
+        check(9, 3500.0, 6000.0, none.clone()),
+        check(9, 3500.0, 4500.0, none.clone()),
+        check(1, 3500.0, 8000.0, none.clone()),
+        check(1, 0.0, 0.0, none.clone()),
+        check(1, 2000.0, 6000.0, none),
+        check(9, 3500.0, 6000.0, SampleValue::Fails("DiskFull".into())),
+        Spec::Alert(silent).build().check(&passing_record()),
     ]
 }
 
 #[test]
 fn alerts_are_described() {
-    insta::assert_snapshot!(told(&alerted()), @r#"
+    insta::assert_snapshot!(summaries(&alert_findings()), @r#"
     ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was resolved 1.005 s ± 105 ms after the heal, allowed 9s
     ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal
     alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s ± 105 ms after the heal, allowed 1s
@@ -343,14 +343,14 @@ fn alerts_are_described() {
     "#);
 }
 
-fn unjudged() -> Vec<Finding> {
+fn skipped_findings() -> Vec<Finding> {
     let refuse = |_: &Spec| Some("its program is of unknown origin".to_string());
     let checks = [(Spec::Linearizable, None)];
-    let refused = judge_allowed(&drilled(), &checks, Budget::default(), &refuse);
-    let misfit = judge(&drilled(), &[(Spec::Bank, None)]);
+    let refused = judge_allowed(&passing_record(), &checks, Budget::default(), &refuse);
+    let misfit = judge(&passing_record(), &[(Spec::Bank, None)]);
     let exec = |command: &[&str], timeout| {
         let command = command.iter().map(ToString::to_string).collect();
-        Spec::Exec(Exec { command, timeout, name: None }).build().check(&drilled())
+        Spec::Exec(Exec { command, timeout, name: None }).build().check(&passing_record())
     };
     let programs = vec![
         exec(&[], Span::secs(50)),
@@ -365,7 +365,7 @@ fn unjudged() -> Vec<Finding> {
 
 #[test]
 fn checks_that_did_not_run_are_described() {
-    insta::assert_snapshot!(told(&unjudged()), @r#"
+    insta::assert_snapshot!(summaries(&skipped_findings()), @r#"
     check-refused: its program is of unknown origin
     model-unsupported: check `bank` cannot judge a workload of model `register`; it judges bank
     check-program-failed: the check has no command
@@ -377,6 +377,15 @@ fn checks_that_did_not_run_are_described() {
 }
 
 pub fn all() -> Vec<Finding> {
-    [credible(), faults(), service(), recoveries(), restored(), probed(), alerted(), unjudged()]
-        .concat()
+    [
+        drill_findings(),
+        faults(),
+        service(),
+        recoveries(),
+        redundancy_findings(),
+        probe_findings(),
+        alert_findings(),
+        skipped_findings(),
+    ]
+    .concat()
 }

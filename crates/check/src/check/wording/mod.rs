@@ -7,32 +7,32 @@ mod transactions;
 
 use std::collections::BTreeSet;
 
-use super::invented::{ms, put, record, whole};
+use super::fixtures::{ms, put, record, whole};
 use super::{Code, Finding};
 use crate::history::{Call, Outcome, Process, Record, Stage};
 
 /// Lists findings as `code: summary`.
-fn told(findings: &[Finding]) -> String {
+fn summaries(findings: &[Finding]) -> String {
     let line = |finding: &Finding| format!("{}: {}\n", finding.code, finding.summary);
     findings.iter().map(line).collect()
 }
 
 /// Lists the evidence of findings, except for the models that do not hold.
-fn shown(findings: &[Finding]) -> String {
+fn evidence_lines(findings: &[Finding]) -> String {
     let models = ["the weakest models", "so these do not hold either"];
     let lines = findings.iter().flat_map(|finding| &finding.evidence);
-    let lines = lines.filter(|line| !models.iter().any(|words| line.starts_with(words)));
+    let lines = lines.filter(|line| !models.iter().any(|prefix| line.starts_with(prefix)));
     lines.map(|line| format!("{line}\n")).collect()
 }
 
 /// Lists the sentences of drawn explanations.
-fn drawn(findings: &[Finding]) -> String {
+fn explanation_sentences(findings: &[Finding]) -> String {
     let all = findings.iter().flat_map(|finding| &finding.explanations);
     all.map(|explanation| format!("{}\n", explanation.sentence())).collect()
 }
 
 /// A record of these operations, each of which ends before the next one begins.
-fn played(model: &str, operations: Vec<(Process, Call, Outcome)>) -> Record {
+fn sequential_record(model: &str, operations: Vec<(Process, Call, Outcome)>) -> Record {
     let mut record = record(model);
     whole(&mut record, 1000.0);
     for (at, (process, call, outcome)) in (0..).zip(operations) {
@@ -45,7 +45,7 @@ fn played(model: &str, operations: Vec<(Process, Call, Outcome)>) -> Record {
 #[test]
 fn explanations_are_described() {
     let all = [objects::all(), transactions::all()].concat();
-    insta::assert_snapshot!(drawn(&all), @r#"
+    insta::assert_snapshot!(explanation_sentences(&all), @r#"
     at most 2 of 3 operations with a known outcome fit into one order; an order of all became impossible when `read: 1` (process 2) returned
     at most 0 of 1 operations with a known outcome fit into one order; an order of all became impossible when `read: 7` (process 2) returned
     at most 0 of 1 operations with a known outcome fit into one order; an order of all became impossible when `read: 1` (process 2) returned
@@ -71,11 +71,11 @@ fn explanations_are_described() {
 #[test]
 fn every_code_has_a_snapshot() {
     let all = [drills::all(), objects::all(), transactions::all()].concat();
-    let shown: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
+    let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // These are not codes of checks.
     let others = [Code::NoRecord, Code::Skipped, Code::Other];
     let missing: Vec<Code> =
-        Code::all().filter(|code| !shown.contains(code) && !others.contains(code)).collect();
+        Code::all().filter(|code| !covered.contains(code) && !others.contains(code)).collect();
     assert!(missing.is_empty(), "{missing:?}");
     for finding in all {
         assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");

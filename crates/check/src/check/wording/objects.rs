@@ -1,7 +1,7 @@
 //! Findings about registers, counters, sets, queues, logs and banks.
 
-use super::{played, told};
-use crate::check::invented::{done, ms, put, unknown, value};
+use super::{sequential_record, summaries};
+use crate::check::fixtures::{done, ms, put, unknown, value};
 use crate::check::linearized::Linearized;
 use crate::check::sessions::{Guarantee, Sessions};
 use crate::check::spec::LostWrites;
@@ -25,7 +25,8 @@ fn missing_proof(kind: &str, objects: usize, object: Option<&str>) -> Finding {
 
 fn registers() -> Vec<Finding> {
     let two = || vec![(1, write(1), done()), (1, write(2), done())];
-    let check = |operations| Linearizable::default().check(&played("register", operations));
+    let check =
+        |operations| Linearizable::default().check(&sequential_record("register", operations));
     let read = |found| (2, READ, value(Some(found)));
     vec![
         check([two(), vec![read(2)]].concat()),
@@ -42,7 +43,7 @@ fn registers() -> Vec<Finding> {
 
 #[test]
 fn linearizable_registers() {
-    insta::assert_snapshot!(told(&registers()), @r#"
+    insta::assert_snapshot!(summaries(&registers()), @r#"
     ok: 3 operations on 1 register are linearizable
     stale-read: register k0: stale: process 2 found 1, 5.0 ms after `write k0 = 2` of process 1 was acknowledged
     phantom: register k0: process 2 found 7, which no client ever wrote
@@ -61,12 +62,12 @@ fn names_and_locks() {
         (process, Call::Cas { key: 0, from, to }, Outcome::Ok(Reply::Swapped(true)))
     };
     let names = Names { keys: vec!["door".into()], values: vec!["red".into()], are_locks: true };
-    let record = played("register", vec![swap(1, 0, 1), swap(2, 0, 1)]);
+    let record = sequential_record("register", vec![swap(1, 0, 1), swap(2, 0, 1)]);
     let free = Linearizable { initial: Some(0), ..Linearizable::default() };
     let locked = free.check_named(&record, &names);
     let lines = locked.evidence.iter().cloned().chain(names.legend(&record, &locked));
     let lines = lines.collect::<Vec<_>>().join("\n");
-    insta::assert_snapshot!(format!("{}{lines}", told(&[locked])), @r#"
+    insta::assert_snapshot!(format!("{}{lines}", summaries(&[locked])), @r#"
     stale-read: lock k0: stale: process 2 found it free, 5.0 ms after `acquire` of process 1 was acknowledged
     2 operations that no order explains, out of 2:
     0.000 s .. 0.005 s  process 1  acquire: ok
@@ -76,9 +77,10 @@ fn names_and_locks() {
 
     let names = Names { are_locks: false, ..names };
     let red = i64::MIN;
-    let record = played("register", vec![(1, write(red), done()), (2, READ, value(None))]);
+    let record =
+        sequential_record("register", vec![(1, write(red), done()), (2, READ, value(None))]);
     let stale = Linearizable::default().check_named(&record, &names);
-    insta::assert_snapshot!(told(&[stale]), @"stale-read: register k0: stale: process 2 found nothing, 5.0 ms after `write k0 = red` of process 1 was acknowledged");
+    insta::assert_snapshot!(summaries(&[stale]), @"stale-read: register k0: stale: process 2 found nothing, 5.0 ms after `write k0 = red` of process 1 was acknowledged");
 }
 
 fn sessions() -> Vec<Finding> {
@@ -111,15 +113,15 @@ fn sessions() -> Vec<Finding> {
         (2, Call::Read { key: 1 }, value(Some(3))),
         (2, write(1), done()),
     ];
-    let own = [written(), vec![read(1, Some(1))]].concat();
+    let read_after_write = [written(), vec![read(1, Some(1))]].concat();
     let back = [written(), vec![read(2, Some(2)), read(2, None)]].concat();
     let twice = vec![(1, write(1), done()), (2, write(1), done()), read(1, Some(1))];
     let cases = [
-        (Guarantee::ReadYourWrites, own.clone()),
+        (Guarantee::ReadYourWrites, read_after_write.clone()),
         (Guarantee::MonotonicReads, back),
         (Guarantee::MonotonicWrites, two),
         (Guarantee::WritesFollowReads, follows.clone()),
-        (Guarantee::Pram, own),
+        (Guarantee::Pram, read_after_write),
         (Guarantee::Causal, follows),
         (Guarantee::MonotonicReads, swapped),
         (Guarantee::Causal, circle),
@@ -129,14 +131,15 @@ fn sessions() -> Vec<Finding> {
         (Guarantee::Causal, twice),
         (Guarantee::Causal, vec![read(1, None)]),
     ];
-    let check =
-        |(guarantee, operations)| Sessions(vec![guarantee]).check(&played("register", operations));
+    let check = |(guarantee, operations)| {
+        Sessions(vec![guarantee]).check(&sequential_record("register", operations))
+    };
     cases.map(check).to_vec()
 }
 
 #[test]
 fn session_guarantees() {
-    insta::assert_snapshot!(told(&sessions()), @r#"
+    insta::assert_snapshot!(summaries(&sessions()), @r#"
     read-your-writes-violated: read-your-writes does not hold: process 1 read k0 = 1 although it had written k0 = 2 before, so k0 = 2 came before k0 = 1; process 1 wrote k0 = 1 before it wrote k0 = 2
     monotonic-reads-violated: monotonic-reads does not hold: process 2 read nothing from k0 although it had read k0 = 2 before
     monotonic-writes-violated: monotonic-writes does not hold: process 3 read nothing from k0 although it had read k1 = 3 before, which process 1 wrote after k0 = 1
@@ -156,16 +159,17 @@ fn session_guarantees() {
 fn counters_and_sets() -> Vec<Finding> {
     let add = |delta| (1, Call::Add { key: 0, delta }, done());
     let total = |found| (2, Call::Total { key: 0 }, value(Some(found)));
-    let counter = |operations| Spec::Counter.build().check(&played("counter", operations));
+    let counter =
+        |operations| Spec::Counter.build().check(&sequential_record("counter", operations));
     let insert = |element, outcome| (1, Call::Insert { key: 0, element }, outcome);
     let read =
         |found: &[i64]| (2, Call::Elements { key: 0 }, Outcome::Ok(Reply::Values(found.to_vec())));
-    let set = |operations| Spec::Set.build().check(&played("set", operations));
+    let set = |operations| Spec::Set.build().check(&sequential_record("set", operations));
     vec![
         counter(vec![add(2), total(2)]),
         counter(vec![add(2), total(3)]),
         counter(vec![add(2)]),
-        Linearizable::default().check(&played("counter", vec![add(2), total(3)])),
+        Linearizable::default().check(&sequential_record("counter", vec![add(2), total(3)])),
         set(vec![insert(1, done()), read(&[1])]),
         set(vec![insert(1, done()), read(&[])]),
         set(vec![insert(1, unknown()), read(&[1]), read(&[])]),
@@ -180,7 +184,7 @@ fn counters_and_sets() -> Vec<Finding> {
 
 #[test]
 fn counters_and_sets_are_described() {
-    insta::assert_snapshot!(told(&counters_and_sets()), @r#"
+    insta::assert_snapshot!(summaries(&counters_and_sets()), @r#"
     ok: 1 read within bounds
     total-out-of-bounds: counter k0 was 3, allowed 2 to 2 (1 read of 1 out of bounds)
     no-reads: no counter was ever read
@@ -212,16 +216,16 @@ fn queues() -> Vec<Finding> {
         vec![put(1), put(2), take(None), take(Some(1)), take(Some(2))],
         vec![],
     ];
-    let queue = |all: &Vec<_>| Spec::Queue.build().check(&played("queue", all.clone()));
-    let fifo = |all: &Vec<_>| Fifo::default().check(&played("queue", all.clone()));
+    let queue = |all: &Vec<_>| Spec::Queue.build().check(&sequential_record("queue", all.clone()));
+    let fifo = |all: &Vec<_>| Fifo::default().check(&sequential_record("queue", all.clone()));
     let again = vec![put(1), put(1), take(Some(1)), take(Some(1)), take(None)];
-    let gave_up = Fifo { budget: Budget::of_steps(0) }.check(&played("queue", again));
+    let gave_up = Fifo { budget: Budget::of_steps(0) }.check(&sequential_record("queue", again));
     histories.iter().map(queue).chain(histories.iter().map(fifo)).chain([gave_up]).collect()
 }
 
 #[test]
 fn queues_are_described() {
-    insta::assert_snapshot!(told(&queues()), @r#"
+    insta::assert_snapshot!(summaries(&queues()), @r#"
     ok: 1 element came out once and in order, and nothing is missing
     duplicate: element 1 of k0 was taken more than once
     phantom: element 9 of k0 was taken, and never enqueued
@@ -267,12 +271,12 @@ fn logs() -> Vec<Finding> {
         vec![read(&[]), send(0, 0)],
         vec![send(0, 0)],
     ];
-    histories.map(|all| Spec::Log.build().check(&played("log", all))).to_vec()
+    histories.map(|all| Spec::Log.build().check(&sequential_record("log", all))).to_vec()
 }
 
 #[test]
 fn logs_are_described() {
-    insta::assert_snapshot!(told(&logs()), @r#"
+    insta::assert_snapshot!(summaries(&logs()), @r#"
     ok: 1 message in order and complete in 1 read
     lost-write: 1 message of log k0 acknowledged and lost
     stale-read: 1 message of log k0 missed by a later read
@@ -291,7 +295,7 @@ fn banks() -> Vec<Finding> {
         (1, Call::Balances, Outcome::Ok(Reply::Balances(Box::new(balances))))
     };
     let check = |all: Vec<_>| {
-        let mut record = played("bank", all);
+        let mut record = sequential_record("bank", all);
         record.header.workload.keys = 2;
         Bank::default().check(&record)
     };
@@ -306,7 +310,7 @@ fn banks() -> Vec<Finding> {
 
 #[test]
 fn banks_are_described() {
-    insta::assert_snapshot!(told(&banks()), @r#"
+    insta::assert_snapshot!(summaries(&banks()), @r#"
     ok: 1 reading of the balances all total 200
     wrong-total: total 190, expected 200: 10 missing, read at 0.000 s (1 of 1 reading wrong)
     account-missing: 1 account found, expected a0 to a1, read at 0.000 s (1 of 1 reading wrong)
@@ -324,13 +328,14 @@ fn ends() -> Vec<Finding> {
         put(record, 9, stage, call, ms(900.0), Some(ms(901.0)), found);
         record.operations.last_mut().unwrap().node = node.map(Into::into);
     };
-    let mut kept = played("set", vec![insert(1)]);
+    let mut kept = sequential_record("set", vec![insert(1)]);
     let unread = lost(&kept);
     end(&mut kept, Stage::Final, None, vec![1]);
-    let mut gone = played("set", vec![insert(1)]);
+    let mut gone = sequential_record("set", vec![insert(1)]);
     end(&mut gone, Stage::Final, None, vec![]);
-    let nothing = lost(&played("set", vec![]));
-    let mut overwritten = played("register", vec![(1, write(1), done()), (1, write(2), failed())]);
+    let nothing = lost(&sequential_record("set", vec![]));
+    let mut overwritten =
+        sequential_record("register", vec![(1, write(1), done()), (1, write(2), failed())]);
     let found = value(Some(2));
     put(&mut overwritten, 9, Stage::Final, READ, ms(900.0), Some(ms(901.0)), found);
     let taken = vec![
@@ -339,9 +344,9 @@ fn ends() -> Vec<Finding> {
         (2, Call::Dequeue { key: 0 }, unknown()),
         (2, Call::Dequeue { key: 0 }, value(None)),
     ];
-    let uncertain = lost(&played("queue", taken));
+    let uncertain = lost(&sequential_record("queue", taken));
     let converged = |replicas: &[&[i64]]| {
-        let mut record = played("set", vec![insert(1)]);
+        let mut record = sequential_record("set", vec![insert(1)]);
         for (node, found) in ["n1", "n2", "n3"].into_iter().zip(replicas) {
             end(&mut record, Stage::Replica, Some(node), found.to_vec());
         }
@@ -364,7 +369,7 @@ fn ends() -> Vec<Finding> {
 
 #[test]
 fn losses_and_replicas() {
-    insta::assert_snapshot!(told(&ends()), @r#"
+    insta::assert_snapshot!(summaries(&ends()), @r#"
     ok: 0 of 1 acknowledged write lost, allowed 0
     lost-write: 1 of 1 acknowledged write lost, allowed 0; the oldest 895 ms before the final read, no fault
     not-read-at-end: 1 object written and not read at the end (k0 first)

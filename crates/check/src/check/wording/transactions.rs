@@ -1,6 +1,6 @@
 //! Findings about transactions and message logs.
 
-use super::{shown, told};
+use super::{evidence_lines, summaries};
 use crate::check::isolation::tests::named::{Line, history, ok};
 use crate::check::isolation::{
     Anomalies, Anomaly, Assumptions, IsolationRequirement, Level, Model, Options, Workload, finding,
@@ -12,12 +12,12 @@ use crate::history::transactions::Outcome;
 fn lists(lines: &[Line<'_>], anomaly: &str) -> Finding {
     let anomalies = Anomalies::from_iter([Anomaly::from_name(anomaly).unwrap()]);
     let options = Options { anomalies, ..Options::default() };
-    let wanted = IsolationRequirement::Models(Workload::ListAppend, options);
-    finding(&history(lines, Workload::ListAppend), &wanted)
+    let requirement = IsolationRequirement::Models(Workload::ListAppend, options);
+    finding(&history(lines, Workload::ListAppend), &requirement)
 }
 
-fn registers(lines: &[Line<'_>], wanted: &IsolationRequirement) -> Finding {
-    finding(&history(lines, Workload::RwRegister), wanted)
+fn registers(lines: &[Line<'_>], requirement: &IsolationRequirement) -> Finding {
+    finding(&history(lines, Workload::RwRegister), requirement)
 }
 
 fn isolation() -> Vec<Finding> {
@@ -78,7 +78,7 @@ fn isolation() -> Vec<Finding> {
 
 #[test]
 fn isolation_levels() {
-    insta::assert_snapshot!(told(&isolation()), @r#"
+    insta::assert_snapshot!(summaries(&isolation()), @r#"
     ok: 2 transactions contain no excluded anomaly, as far as the reads show
     write-cycle: G0: 3 transactions contain an excluded anomaly
     aborted-read: G1a, empty-transaction-graph: 2 transactions contain an excluded anomaly
@@ -112,7 +112,7 @@ fn isolation_levels() {
 
 #[test]
 fn evidence_of_transactions() {
-    insta::assert_snapshot!(shown(&isolation()), @r#"
+    insta::assert_snapshot!(evidence_lines(&isolation()), @r#"
     write cycle (G0):
       T0 (process 0 at 0.000 s) appended 1 to x, which T2 (process 2 at 0.000 s) read before the 2 appended by T1 (process 1 at 0.000 s)
       T1 (process 1 at 0.000 s) appended 2 to y, which T2 (process 2 at 0.000 s) read before the 1 appended by T0 (process 0 at 0.000 s)
@@ -193,7 +193,7 @@ fn message_logs() -> Vec<Finding> {
 
 #[test]
 fn logs_of_messages() {
-    insta::assert_snapshot!(told(&message_logs()), @r#"
+    insta::assert_snapshot!(summaries(&message_logs()), @r#"
     ok: 1 acknowledged message, 1 read: in order and complete
     lost-write: lost-write
     aborted-read: aborted-read
@@ -215,7 +215,7 @@ fn logs_of_messages() {
 
 #[test]
 fn evidence_of_logs() {
-    insta::assert_snapshot!(shown(&message_logs()), @r#"
+    insta::assert_snapshot!(evidence_lines(&message_logs()), @r#"
     lost-write:
       log x: 1 at offset 0 (line 2) was never read, though 2 at offset 1 (line 8) was
     aborted-read:

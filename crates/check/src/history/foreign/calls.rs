@@ -10,28 +10,30 @@ use std::collections::HashMap;
 use std::io::BufRead;
 
 use super::names::Names;
-use super::{Foreign, Wrong, begun};
+use super::{Foreign, LineError, pending_operation};
+use crate::history::error::Malformed;
 use crate::history::{Call, Operation, Outcome, Process, Reply, Time};
 
 /// Reads a history.
-pub fn read(text: impl BufRead) -> Result<Foreign, Wrong> {
+pub fn read(text: impl BufRead) -> Result<Foreign, LineError> {
     let (mut operations, mut open): (Vec<Operation>, HashMap<Process, usize>) = Default::default();
     let mut names = Names::default();
     for (at, line) in text.lines().enumerate() {
-        let wrong = |why: String| Wrong { line: at + 1, why };
-        let line = line.map_err(|e| wrong(e.to_string()))?;
+        let at_line = |problem: Malformed| problem.at(at + 1);
+        let line = line.map_err(|e| at_line(Malformed::Io(e)))?;
         let line = line.trim();
         if let Some(object) = line.strip_prefix("# @object").map(str::trim)
             && !object.ends_with("queue")
         {
-            return Err(wrong(format!("a history of `{object}`, which is no queue")));
+            return Err(at_line(Malformed::NotAQueue { object: object.into() }));
         }
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
         let parts = line.strip_prefix('[').and_then(|rest| rest.split_once(']'));
-        let parts = parts.and_then(|(who, rest)| Some((who.trim().parse().ok()?, rest.trim())));
-        let expected = || wrong("expected `[NUMBER] call NAME` or `[NUMBER] return`".into());
+        let parts =
+            parts.and_then(|(client, rest)| Some((client.trim().parse().ok()?, rest.trim())));
+        let expected = || at_line(Malformed::ExpectedCallOrReturn);
         let (process, rest): (Process, &str) = parts.ok_or_else(expected)?;
         let now = Time(at as u64 * 1_000_000);
         if let Some(call) = rest.strip_prefix("call ") {
@@ -40,14 +42,14 @@ pub fn read(text: impl BufRead) -> Result<Foreign, Wrong> {
                 None => Call::Dequeue { key: 0 },
             };
             if open.insert(process, operations.len()).is_some() {
-                return Err(wrong(format!("{process} calls before its last call has returned")));
+                return Err(at_line(Malformed::OverlappingCall { process }));
             }
             let open = Outcome::Unknown("it never returned".into());
-            operations.push(begun(operations.len(), process, now, call, open));
+            operations.push(pending_operation(operations.len(), process, now, call, open));
         } else if let Some(found) = rest.strip_prefix("return") {
-            let begun = open.remove(&process).and_then(|begun| operations.get_mut(begun));
-            let none = || wrong(format!("{process} returns from what it never called"));
-            let operation = begun.ok_or_else(none)?;
+            let pending = open.remove(&process).and_then(|pending| operations.get_mut(pending));
+            let not_called = || at_line(Malformed::ReturnWithoutCall { process });
+            let operation = pending.ok_or_else(not_called)?;
             operation.returned = Some(now);
             operation.outcome = Outcome::Ok(match (&operation.call, found.trim()) {
                 (Call::Dequeue { .. }, "" | "e" | "empty") => Reply::Value(None),
@@ -72,15 +74,14 @@ fn argument(call: &str) -> Option<&str> {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> String {
-        let wrong = read(text.as_bytes()).unwrap_err();
-        format!("{}: {}", wrong.line, wrong.why)
+    fn error_of(text: &str) -> String {
+        read(text.as_bytes()).unwrap_err().to_string()
     }
 
     #[test]
     fn history_of_another_object_is_rejected() {
         let text = "\n# @object atomic-stack\n[1] call push(1)\n[1] return\n";
-        assert_eq!(told(text), "2: a history of `atomic-stack`, which is no queue");
+        assert_eq!(error_of(text), "2: a history of `atomic-stack`, which is no queue");
     }
 
     #[test]
@@ -98,11 +99,11 @@ mod tests {
 
     #[test]
     fn errors_are_reported_with_their_line() {
-        assert!(told("\nonce").starts_with("2: expected"));
+        assert!(error_of("\nonce").starts_with("2: expected"));
         assert_eq!(
-            told("[1] call deq\n[1] call deq"),
+            error_of("[1] call deq\n[1] call deq"),
             "2: 1 calls before its last call has returned"
         );
-        assert_eq!(told("[1] return"), "1: 1 returns from what it never called");
+        assert_eq!(error_of("[1] return"), "1: 1 returns from what it never called");
     }
 }

@@ -1,15 +1,16 @@
 //! Parses EDN, the format of Jepsen's histories (specification: edn-format), and JSON, which is almost a subset.
 //! Values borrow from the text.
 //!
-//! Limits: nesting up to [`DEPTH_MAX`]; memory is a small multiple of the text. Never panics.
+//! Limits: nesting up to [`MAX_DEPTH`]; memory is a small multiple of the text. Never panics.
 
 use std::fmt;
 
-use super::Wrong;
-use crate::history::told;
+use super::LineError;
+use crate::history::error::Malformed;
+use crate::history::message;
 
 /// The maximum nesting depth, to prevent a stack overflow. No history needs more.
-const DEPTH_MAX: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// An EDN value.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,8 +37,8 @@ impl<'a> Edn<'a> {
     /// Returns the value of a key in a map. The key may be a keyword or a string.
     pub fn get(&self, keyword: &str) -> Option<&Edn<'a>> {
         let Edn::Map(entries) = self else { return None };
-        let own = entries.iter().find(|(key, _)| key.word() == Some(keyword));
-        own.map(|(_, value)| value)
+        let entry = entries.iter().find(|(key, _)| key.word() == Some(keyword));
+        entry.map(|(_, value)| value)
     }
     /// Returns the name of a keyword, or the contents of a string.
     pub fn word(&self) -> Option<&'a str> {
@@ -65,21 +66,21 @@ impl<'a> Edn<'a> {
 /// Formats the value as EDN.
 impl fmt::Display for Edn<'_> {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let row = |f: &mut fmt::Formatter, all: &[Edn]| {
+        let write_all = |f: &mut fmt::Formatter, all: &[Edn]| {
             all.iter()
                 .enumerate()
                 .try_for_each(|(at, value)| write!(f, "{}{value}", if at == 0 { "" } else { " " }))
         };
         match self {
             Edn::Nil => write!(f, "nil"),
-            Edn::Bool(is) => write!(f, "{is}"),
+            Edn::Bool(value) => write!(f, "{value}"),
             Edn::Int(number) => write!(f, "{number}"),
             Edn::Other(text) => write!(f, "{text}"),
             Edn::Keyword(name) => write!(f, ":{name}"),
             Edn::Text(text) => write!(f, "\"{text}\""),
             Edn::Seq(all) => {
                 write!(f, "[")?;
-                row(f, all)?;
+                write_all(f, all)?;
                 write!(f, "]")
             }
             Edn::Map(all) => {
@@ -99,7 +100,7 @@ pub struct Reader<'a> {
     text: &'a str,
     at: usize,
     /// A position and its line number. Later line numbers are counted from there.
-    counted: (usize, usize),
+    line_anchor: (usize, usize),
     /// The closing bracket of the sequence that was entered.
     entered: Option<u8>,
 }
@@ -107,20 +108,22 @@ pub struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Starts at the beginning of a text.
     pub fn new(text: &'a str) -> Reader<'a> {
-        Reader { text, at: 0, counted: (0, 1), entered: None }
+        Reader { text, at: 0, line_anchor: (0, 1), entered: None }
     }
 
     /// Returns the current line number, from 1.
-    fn here(&self) -> usize {
-        let (place, line) = self.counted;
-        line + told::breaks(self.text.as_bytes().get(place..self.at).unwrap_or_default())
+    fn current_line(&self) -> usize {
+        let (place, line) = self.line_anchor;
+        line + message::count_line_breaks(
+            self.text.as_bytes().get(place..self.at).unwrap_or_default(),
+        )
     }
 
     /// Returns the line number of the next value, from 1.
     pub fn line(&mut self) -> usize {
         self.skip();
-        self.counted = (self.at, self.here());
-        self.counted.1
+        self.line_anchor = (self.at, self.current_line());
+        self.line_anchor.1
     }
 
     /// Enters the next sequence, if there is one. Its values are then read one by one.
@@ -135,7 +138,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Checks that nothing follows the last value, except the end of the sequence that was entered.
-    pub fn end(&mut self) -> Result<(), Wrong> {
+    pub fn end(&mut self) -> Result<(), LineError> {
         self.skip();
         if let Some(end) = self.entered.take() {
             self.close(end)?;
@@ -143,18 +146,18 @@ impl<'a> Reader<'a> {
         }
         match self.peek() {
             None => Ok(()),
-            Some(b']' | b')' | b'}') => self.wrong("a bracket that opens nowhere"),
-            Some(_) => self.wrong("something behind the end of the history"),
+            Some(b']' | b')' | b'}') => self.error(Malformed::UnopenedBracket),
+            Some(_) => self.error(Malformed::TrailingText),
         }
     }
 
     /// Reads the next value. Returns `None` at the end of the text or of the sequence that was entered.
-    pub fn value(&mut self) -> Result<Option<Edn<'a>>, Wrong> {
+    pub fn value(&mut self) -> Result<Option<Edn<'a>>, LineError> {
         self.read(0)
     }
 
-    fn wrong<T>(&self, why: impl Into<String>) -> Result<T, Wrong> {
-        Err(Wrong { line: self.here(), why: why.into() })
+    fn error<T>(&self, problem: Malformed) -> Result<T, LineError> {
+        Err(problem.at(self.current_line()))
     }
 
     fn peek(&self) -> Option<u8> {
@@ -177,9 +180,9 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads a value. Returns `None` if there is none before the next closing bracket or the end.
-    fn read(&mut self, depth: usize) -> Result<Option<Edn<'a>>, Wrong> {
-        if depth > DEPTH_MAX {
-            return self.wrong(format!("nested more than {DEPTH_MAX} deep"));
+    fn read(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
+        if depth > MAX_DEPTH {
+            return self.error(Malformed::TooDeep { max: MAX_DEPTH });
         }
         self.skip();
         let Some(byte) = self.peek() else { return Ok(None) };
@@ -194,7 +197,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn seq(&mut self, end: u8, depth: usize) -> Result<Option<Edn<'a>>, Wrong> {
+    fn seq(&mut self, end: u8, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
         self.at += 1;
         let mut all = vec![];
         while let Some(value) = self.read(depth + 1)? {
@@ -204,7 +207,7 @@ impl<'a> Reader<'a> {
         Ok(Some(Edn::Seq(all)))
     }
 
-    fn map(&mut self, depth: usize) -> Result<Option<Edn<'a>>, Wrong> {
+    fn map(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
         self.at += 1;
         let mut all = vec![];
         while let Some(key) = self.read(depth + 1)? {
@@ -214,28 +217,26 @@ impl<'a> Reader<'a> {
             }
             match self.read(depth + 1)? {
                 Some(value) => all.push((key, value)),
-                None => return self.wrong("a map with a key that has no value"),
+                None => return self.error(Malformed::KeyWithoutValue),
             }
         }
         self.close(b'}')?;
         Ok(Some(Edn::Map(all)))
     }
 
-    fn close(&mut self, end: u8) -> Result<(), Wrong> {
+    fn close(&mut self, end: u8) -> Result<(), LineError> {
         match self.peek() {
             Some(byte) if byte == end => {
                 self.at += 1;
                 Ok(())
             }
-            Some(other) => {
-                self.wrong(format!("expected `{}`, found `{}`", char::from(end), char::from(other)))
-            }
-            None => self.wrong(format!("it ends before `{}`", char::from(end))),
+            Some(other) => self.error(Malformed::MismatchedBracket { expected: end, found: other }),
+            None => self.error(Malformed::MissingBracket(end)),
         }
     }
 
     /// Reads a set, a discarded value, or a tagged value. The tag is ignored.
-    fn tagged(&mut self, depth: usize) -> Result<Option<Edn<'a>>, Wrong> {
+    fn tagged(&mut self, depth: usize) -> Result<Option<Edn<'a>>, LineError> {
         self.at += 1;
         match self.peek() {
             Some(b'{') => self.seq(b'}', depth),
@@ -245,13 +246,13 @@ impl<'a> Reader<'a> {
                 self.read(depth + 1)
             }
             _ => {
-                self.bare();
+                self.until_delimiter();
                 self.read(depth + 1)
             }
         }
     }
 
-    fn quoted(&mut self) -> Result<Edn<'a>, Wrong> {
+    fn quoted(&mut self) -> Result<Edn<'a>, LineError> {
         let from = self.at + 1;
         let mut at = from;
         loop {
@@ -259,7 +260,7 @@ impl<'a> Reader<'a> {
                 Some(b'\\') => at += 2,
                 Some(b'"') => break,
                 Some(_) => at += 1,
-                None => return self.wrong("a text without its end"),
+                None => return self.error(Malformed::UnterminatedString),
             }
         }
         self.at = at + 1;
@@ -267,7 +268,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads up to the next delimiter.
-    fn bare(&mut self) -> &'a str {
+    fn until_delimiter(&mut self) -> &'a str {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let ends = |byte: &u8| {
             byte.is_ascii_whitespace()
@@ -278,11 +279,11 @@ impl<'a> Reader<'a> {
         rest.get(..end).unwrap_or_default()
     }
 
-    fn atom(&mut self) -> Result<Edn<'a>, Wrong> {
-        let word = self.bare();
+    fn atom(&mut self) -> Result<Edn<'a>, LineError> {
+        let word = self.until_delimiter();
         if word.is_empty() {
             self.at += 1;
-            return self.wrong("a character that begins nothing");
+            return self.error(Malformed::UnexpectedCharacter);
         }
         if let Some(name) = word.strip_prefix(':') {
             return Ok(Edn::Keyword(name));
@@ -300,13 +301,13 @@ impl<'a> Reader<'a> {
 }
 
 /// The part of a text in which [`is_event`] searches, in bytes. Almost any event fits into it.
-const BEGIN: usize = 1 << 20;
+const DETECTION_BYTES: usize = 1 << 20;
 
 /// Whether a text begins with an event of Jepsen, in EDN or JSON, however it is indented.
 pub(crate) fn is_event(text: &[u8]) -> bool {
-    let begin = text.get(..BEGIN).unwrap_or(text);
+    let start = text.get(..DETECTION_BYTES).unwrap_or(text);
     // The last character may be incomplete.
-    let text = begin.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let text = start.utf8_chunks().next().map_or("", |chunk| chunk.valid());
     let mut reader = Reader::new(text);
     reader.enter();
     let Ok(Some(event)) = reader.value() else { return false };
@@ -319,7 +320,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Option<Edn<'_>>, String> {
-        Reader::new(text).value().map_err(|wrong| format!("{}: {}", wrong.line, wrong.why))
+        Reader::new(text).value().map_err(|error| error.to_string())
     }
 
     #[test]
@@ -340,12 +341,12 @@ mod tests {
 
     #[test]
     fn malformed_text_is_reported_with_its_line() {
-        let told = |text| read(text).unwrap_err();
-        assert_eq!(told("[1\n2"), "2: it ends before `]`");
-        assert_eq!(told("{:a\n}"), "2: a map with a key that has no value");
-        assert_eq!(told("[1}"), "1: expected `]`, found `}`");
-        assert_eq!(told("\n\"open"), "2: a text without its end");
-        assert_eq!(told(&"[".repeat(100_000)), "1: nested more than 64 deep");
+        let error_of = |text| read(text).unwrap_err();
+        assert_eq!(error_of("[1\n2"), "2: it ends before `]`");
+        assert_eq!(error_of("{:a\n}"), "2: a map with a key that has no value");
+        assert_eq!(error_of("[1}"), "1: expected `]`, found `}`");
+        assert_eq!(error_of("\n\"open"), "2: a text without its end");
+        assert_eq!(error_of(&"[".repeat(100_000)), "1: nested more than 64 deep");
     }
 
     #[test]

@@ -15,7 +15,8 @@ use super::clients::Clients;
 use super::edn::{Edn, Reader};
 use super::names::Names as Values;
 use super::order::Order;
-use super::{Foreign, Unused, Wrong, begun, goes_on};
+use super::{Foreign, LineError, Unused, check_times, pending_operation};
+use crate::history::error::Malformed;
 use crate::history::{Call, Key, Operation, Outcome, Process, Reply, Time};
 
 /// An event of the history.
@@ -39,76 +40,75 @@ enum Kind {
 }
 
 /// Reads a history. Events of processes that are not clients (`:nemesis`) are ignored.
-pub fn read(text: &str) -> Result<Foreign, Wrong> {
+pub fn read(text: &str) -> Result<Foreign, LineError> {
     let (events, unused) = events(text)?;
     let bank = events.iter().any(|event| event.f == "transfer");
-    let mut names = Names { keyed: !bank && is_keyed(&events), bank, ..Names::default() };
-    names.nothing = sets_nothing(&events, names.keyed).then(|| names.values.of("nil".into()));
+    let mut converter =
+        Converter { keyed: !bank && is_keyed(&events), bank, ..Converter::default() };
+    converter.nil =
+        uses_nil(&events, converter.keyed).then(|| converter.values.intern("nil".into()));
     let mut operations: Vec<Operation> = Vec::with_capacity(events.len() / 2 + 1);
     let mut open: HashMap<Process, (usize, &Event)> = HashMap::new();
     let mut order = Order::default();
     for (at, event) in events.iter().enumerate() {
-        let wrong = |why: String| Wrong { line: event.line, why };
+        let at_line = |problem: Malformed| problem.at(event.line);
         let (process, now) = (event.process, Time(at as u64 * 1_000_000));
-        order.next(event.index).map_err(wrong)?;
+        order.push(event.index).map_err(at_line)?;
         if event.kind == Kind::Invoke {
-            if let Some((_, begun)) = open.insert(process, (operations.len(), event)) {
-                let line = begun.line;
-                return Err(wrong(format!(
-                    "process {process} invokes before its operation of line {line} has ended"
-                )));
+            if let Some((_, invocation)) = open.insert(process, (operations.len(), event)) {
+                let line = invocation.line;
+                return Err(at_line(Malformed::OverlappingInvocation { process, line }));
             }
-            let call = names.call(event.f, &event.value).map_err(wrong)?;
-            let open = Outcome::Unknown(names.open.clone());
-            operations.push(begun(operations.len(), process, now, call, open));
+            let call = converter.call(event.f, &event.value).map_err(at_line)?;
+            let open = Outcome::Unknown(converter.open.clone());
+            operations.push(pending_operation(operations.len(), process, now, call, open));
             continue;
         }
-        let Some((begun, call)) = open.remove(&process) else {
-            return Err(wrong(format!(
-                "process {process} ends an operation that it never invoked"
-            )));
+        let Some((position, call)) = open.remove(&process) else {
+            return Err(at_line(Malformed::CompletionWithoutInvocation { process }));
         };
-        goes_on(call.time, event.time).map_err(wrong)?;
-        let Some(operation) = operations.get_mut(begun) else { continue };
+        check_times(call.time, event.time).map_err(at_line)?;
+        let Some(operation) = operations.get_mut(position) else { continue };
         if event.f == "drain" {
-            let more = drained(operation, event, now, &mut names).map_err(wrong)?;
+            let more = expand_drain(operation, event, now, &mut converter).map_err(at_line)?;
             operations.extend(more);
             continue;
         }
         operation.outcome = match event.kind {
             Kind::Ok => {
-                let (call, reply) = names.reply(&operation.call, &event.value).map_err(wrong)?;
+                let (call, reply) =
+                    converter.reply(&operation.call, &event.value).map_err(at_line)?;
                 operation.call = call.unwrap_or_else(|| operation.call.clone());
                 Outcome::Ok(reply)
             }
-            Kind::Fail => Outcome::Fail(names.failed.clone()),
-            Kind::Info | Kind::Invoke => Outcome::Unknown(names.open.clone()),
+            Kind::Fail => Outcome::Fail(converter.failed.clone()),
+            Kind::Info | Kind::Invoke => Outcome::Unknown(converter.open.clone()),
         };
         operation.returned = (event.kind != Kind::Info).then_some(now);
     }
     operations.iter_mut().zip(0..).for_each(|(operation, id)| operation.id = id);
-    let (keys, values) = (names.keys.names, names.values.names);
-    Ok(Foreign { operations, keys, values, initial: names.nothing, unused })
+    let (keys, values) = (converter.keys.names, converter.values.names);
+    Ok(Foreign { operations, keys, values, initial: converter.nil, unused })
 }
 
 /// Converts a `:drain` to one dequeue for each element. The first one replaces the operation itself.
-fn drained(
+fn expand_drain(
     first: &mut Operation,
     event: &Event,
     now: Time,
-    names: &mut Names,
-) -> Result<Vec<Operation>, String> {
-    let (_, value) = names.split(&event.value)?;
+    converter: &mut Converter,
+) -> Result<Vec<Operation>, Malformed> {
+    let (_, value) = converter.split(&event.value)?;
     let taken = match (event.kind, value.seq()) {
         (Kind::Ok, Some(taken)) => taken,
         (Kind::Fail, _) => &[],
-        (Kind::Ok, None) => return Err("a :drain that answers no elements".into()),
-        _ => return Err("a :drain of unknown outcome: it may have taken anything".into()),
+        (Kind::Ok, None) => return Err(Malformed::DrainWithoutElements),
+        _ => return Err(Malformed::DrainOfUnknownOutcome),
     };
     first.returned = Some(now);
-    first.outcome = Outcome::Fail(names.failed.clone());
+    first.outcome = Outcome::Fail(converter.failed.clone());
     let mut all = taken.iter().map(|element| {
-        let outcome = Outcome::Ok(Reply::Value(Some(names.value(element))));
+        let outcome = Outcome::Ok(Reply::Value(Some(converter.value(element))));
         Operation { outcome, ..first.clone() }
     });
     let mut all = all.by_ref().collect::<Vec<_>>();
@@ -119,14 +119,14 @@ fn drained(
 }
 
 /// Returns all events of clients, and the first unused field.
-fn events(text: &str) -> Result<(Vec<Event<'_>>, Option<Unused>), Wrong> {
+fn events(text: &str) -> Result<(Vec<Event<'_>>, Option<Unused>), LineError> {
     let (mut all, mut clients, mut unused) = (vec![], Clients::default(), None);
     let mut reader = Reader::new(text);
     reader.enter();
     loop {
         let line = reader.line();
         let Some(value) = reader.value()? else { break };
-        let field = if unused.is_none() { misnamed(&value) } else { None };
+        let field = if unused.is_none() { misnamed_field(&value) } else { None };
         if let Some(event) = event(value, line, &mut clients)? {
             unused = unused.or(field.map(|field| Unused { line, field }));
             all.push(event);
@@ -141,14 +141,14 @@ const FIELDS: [&str; 7] = ["type", "process", "f", "value", "index", "time", "er
 
 /// Returns a field that may have been meant as the value, or as a part of it: a key, or any unknown field of a
 /// successful read without a value.
-fn misnamed(event: &Edn) -> Option<String> {
+fn misnamed_field(event: &Edn) -> Option<String> {
     let Edn::Map(entries) = event else { return None };
-    let mut names = entries.iter().filter_map(|(name, _)| name.word());
+    let mut fields = entries.iter().filter_map(|(name, _)| name.word());
     let word = |field: &str| event.get(field).and_then(Edn::word);
     let lacks_value = event.get("value").is_none()
         && word("type") == Some("ok")
         && matches!(word("f"), Some("read" | "r" | "dequeue"));
-    names.find(|name| *name == "key" || (lacks_value && !FIELDS.contains(name))).map(Into::into)
+    fields.find(|name| *name == "key" || (lacks_value && !FIELDS.contains(name))).map(Into::into)
 }
 
 /// Reads an event. Returns `None` if its process is not a client.
@@ -156,27 +156,27 @@ fn event<'a>(
     value: Edn<'a>,
     line: usize,
     clients: &mut Clients,
-) -> Result<Option<Event<'a>>, Wrong> {
-    let wrong = |why: &str| Err(Wrong { line, why: why.to_string() });
+) -> Result<Option<Event<'a>>, LineError> {
+    let at_line = |problem: Malformed| Err(problem.at(line));
     let kind = match value.get("type").and_then(Edn::word) {
         Some("invoke") => Kind::Invoke,
         Some("ok") => Kind::Ok,
         Some("fail") => Kind::Fail,
         Some("info") => Kind::Info,
-        _ => return wrong("no operation: expected a map with :type :invoke, :ok, :fail or :info"),
+        _ => return at_line(Malformed::NotAnOperation),
     };
-    let process = match value.get("process").map(|process| clients.of(process)) {
+    let process = match value.get("process").map(|process| clients.number_of(process)) {
         Some(Ok(Some(process))) => process,
         Some(Ok(None)) => return Ok(None),
-        Some(Err(why)) => return wrong(why),
-        None => return wrong("an operation without :process"),
+        Some(Err(problem)) => return at_line(problem),
+        None => return at_line(Malformed::OperationWithoutProcess),
     };
     let f = value.get("f").and_then(Edn::word).unwrap_or_default();
     let [index, time] = ["index", "time"].map(|field| value.get(field).and_then(Edn::int));
     let value = match value {
         Edn::Map(entries) => {
-            let own = entries.into_iter().find(|(key, _)| key.word() == Some("value"));
-            own.map_or(Edn::Nil, |(_, value)| value)
+            let entry = entries.into_iter().find(|(key, _)| key.word() == Some("value"));
+            entry.map_or(Edn::Nil, |(_, value)| value)
         }
         _ => Edn::Nil,
     };
@@ -196,15 +196,15 @@ fn is_keyed(events: &[Event]) -> bool {
 }
 
 /// Whether some operation sets a register to `nil`, or compares it with `nil`.
-fn sets_nothing(events: &[Event], keyed: bool) -> bool {
+fn uses_nil(events: &[Event], keyed: bool) -> bool {
     let mut invoked = events.iter().filter(|event| event.kind == Kind::Invoke);
     invoked.any(|event| {
-        let own = match event.value.seq() {
-            Some([_, own]) if keyed => own,
+        let argument = match event.value.seq() {
+            Some([_, argument]) if keyed => argument,
             _ => &event.value,
         };
-        match (event.f, own.seq()) {
-            ("write" | "w", _) => *own == Edn::Nil,
+        match (event.f, argument.seq()) {
+            ("write" | "w", _) => *argument == Edn::Nil,
             ("cas", Some([_, both @ ..])) if keyed && both.len() == 2 => both.contains(&Edn::Nil),
             ("cas", Some(both)) => both.contains(&Edn::Nil),
             _ => false,
@@ -214,13 +214,13 @@ fn sets_nothing(events: &[Event], keyed: bool) -> bool {
 
 /// Assigns numbers to names.
 #[derive(Debug, Default)]
-struct Numbers {
+struct Interner {
     known: HashMap<String, usize>,
     names: Vec<String>,
 }
 
-impl Numbers {
-    fn of(&mut self, name: String) -> usize {
+impl Interner {
+    fn intern(&mut self, name: String) -> usize {
         if let Some(number) = self.known.get(&name) {
             return *number;
         }
@@ -232,29 +232,29 @@ impl Numbers {
 }
 
 #[derive(Debug)]
-struct Names {
+struct Converter {
     keyed: bool,
     /// Whether reads return the balances of a bank.
     bank: bool,
-    keys: Numbers,
+    keys: Interner,
     values: Values,
     /// The number of `nil`, if it is a value.
-    nothing: Option<i64>,
+    nil: Option<i64>,
     open: Arc<str>,
     failed: Arc<str>,
 }
 
-impl Default for Names {
-    fn default() -> Names {
+impl Default for Converter {
+    fn default() -> Converter {
         let (open, failed) = ("its outcome is unknown".into(), "it failed".into());
-        let (keys, values) = (Numbers::default(), Values::default());
-        Names { keyed: false, bank: false, keys, values, nothing: None, open, failed }
+        let (keys, values) = (Interner::default(), Values::default());
+        Converter { keyed: false, bank: false, keys, values, nil: None, open, failed }
     }
 }
 
-impl Names {
+impl Converter {
     fn key(&mut self, key: &Edn) -> Key {
-        Key::try_from(self.keys.of(key.to_string())).unwrap_or(Key::MAX)
+        Key::try_from(self.keys.intern(key.to_string())).unwrap_or(Key::MAX)
     }
 
     /// Returns the number of an account. Numeric accounts keep their number.
@@ -270,35 +270,35 @@ impl Names {
     fn value(&mut self, value: &Edn) -> i64 {
         match value.int() {
             Some(number) => self.values.number(number),
-            None => self.values.of(value.to_string()),
+            None => self.values.intern(value.to_string()),
         }
     }
 
     /// Splits a value into the key and the rest.
-    fn split<'e, 'a>(&mut self, value: &'e Edn<'a>) -> Result<(Key, &'e Edn<'a>), String> {
+    fn split<'e, 'a>(&mut self, value: &'e Edn<'a>) -> Result<(Key, &'e Edn<'a>), Malformed> {
         if !self.keyed {
             return Ok((self.key(&Edn::Nil), value));
         }
         match value.seq() {
-            Some([key, own]) => Ok((self.key(key), own)),
-            _ => Err("expected a pair of a key and a value".into()),
+            Some([key, argument]) => Ok((self.key(key), argument)),
+            _ => Err(Malformed::ExpectedKeyAndValue),
         }
     }
 
-    fn call(&mut self, f: &str, value: &Edn) -> Result<Call, String> {
+    fn call(&mut self, f: &str, value: &Edn) -> Result<Call, Malformed> {
         Ok(match f {
             "read" | "r" => Call::Read { key: self.split(value)?.0 },
             "write" | "w" => {
-                let (key, own) = self.split(value)?;
-                Call::Write { key, value: self.value(own) }
+                let (key, argument) = self.split(value)?;
+                Call::Write { key, value: self.value(argument) }
             }
             "cas" => {
                 let (key, [from, to]) = match value.seq() {
                     Some([key, from, to]) if self.keyed => (self.key(key), [from, to]),
                     _ => {
-                        let (key, own) = self.split(value)?;
-                        let Some([from, to]) = own.seq() else {
-                            return Err("expected [from to] as the value of a :cas".into());
+                        let (key, argument) = self.split(value)?;
+                        let Some([from, to]) = argument.seq() else {
+                            return Err(Malformed::InvalidCas);
                         };
                         (key, [from, to])
                     }
@@ -309,57 +309,57 @@ impl Names {
             "acquire" => Call::Cas { key: self.split(value)?.0, from: 0, to: 1 },
             "release" => Call::Cas { key: self.split(value)?.0, from: 1, to: 0 },
             "enqueue" => {
-                let (key, own) = self.split(value)?;
-                Call::Enqueue { key, element: self.value(own) }
+                let (key, argument) = self.split(value)?;
+                Call::Enqueue { key, element: self.value(argument) }
             }
             "dequeue" | "drain" => Call::Dequeue { key: self.split(value)?.0 },
             "transfer" => {
                 let (from, to) = (value.get("from"), value.get("to"));
                 let amount = value.get("amount").and_then(Edn::int);
                 let (Some(from), Some(to), Some(amount)) = (from, to, amount) else {
-                    return Err("expected {:from :to :amount} as the value of a :transfer".into());
+                    return Err(Malformed::InvalidTransfer);
                 };
                 Call::Transfer { from: self.account(from), to: self.account(to), amount }
             }
             other => {
-                return Err(format!(
-                    "unknown :f :{other}; known: read, write, cas, acquire, release, \
-                     enqueue, dequeue, drain, transfer"
-                ));
+                return Err(Malformed::UnknownJepsenFunction(other.into()));
             }
         })
     }
 
     /// Returns the balances of a bank by account.
-    fn balances(&mut self, value: &Edn) -> Result<BTreeMap<Key, i64>, String> {
-        let own: Vec<(Key, &Edn)> = match value {
-            Edn::Map(own) => own.iter().map(|(who, own)| (self.account(who), own)).collect(),
-            Edn::Seq(own) => (0..).zip(own).collect(),
+    fn balances(&mut self, value: &Edn) -> Result<BTreeMap<Key, i64>, Malformed> {
+        let entries: Vec<(Key, &Edn)> = match value {
+            Edn::Map(entries) => {
+                entries.iter().map(|(account, balance)| (self.account(account), balance)).collect()
+            }
+            Edn::Seq(entries) => (0..).zip(entries).collect(),
             _ => vec![],
         };
         // An account without a balance does not exist.
-        let own = own.into_iter().filter(|(_, balance)| **balance != Edn::Nil);
-        own.map(|(account, balance)| {
-            Ok((account, balance.int().ok_or("a balance that is no whole number")?))
-        })
-        .collect()
+        let entries = entries.into_iter().filter(|(_, balance)| **balance != Edn::Nil);
+        entries
+            .map(|(account, balance)| {
+                Ok((account, balance.int().ok_or(Malformed::InvalidBalance)?))
+            })
+            .collect()
     }
 
     /// Returns the reply, and also the call if only the reply shows what it was.
-    fn reply(&mut self, call: &Call, value: &Edn) -> Result<(Option<Call>, Reply), String> {
+    fn reply(&mut self, call: &Call, value: &Edn) -> Result<(Option<Call>, Reply), Malformed> {
         Ok(match call {
             Call::Read { .. } if self.bank || (!self.keyed && matches!(value, Edn::Map(_))) => {
                 (Some(Call::Balances), Reply::Balances(Box::new(self.balances(value)?)))
             }
             Call::Read { .. } => {
-                let (key, own) = self.split(value)?;
-                let found = (*own != Edn::Nil).then(|| self.value(own)).or(self.nothing);
+                let (key, argument) = self.split(value)?;
+                let found = (*argument != Edn::Nil).then(|| self.value(argument)).or(self.nil);
                 (Some(Call::Read { key }), Reply::Value(found))
             }
             Call::Cas { .. } => (None, Reply::Swapped(true)),
             Call::Dequeue { .. } => {
-                let (_, own) = self.split(value)?;
-                let found = (*own != Edn::Nil).then(|| self.value(own));
+                let (_, argument) = self.split(value)?;
+                let found = (*argument != Edn::Nil).then(|| self.value(argument));
                 (None, Reply::Value(found))
             }
             _ => (None, Reply::Done),
@@ -371,9 +371,8 @@ impl Names {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> String {
-        let wrong = read(text).unwrap_err();
-        format!("{}: {}", wrong.line, wrong.why)
+    fn error_of(text: &str) -> String {
+        read(text).unwrap_err().to_string()
     }
 
     #[test]
@@ -389,8 +388,12 @@ mod tests {
             let balances = Box::new([(3, 10), (7, -1)].into());
             assert_eq!(operations[1].outcome, Outcome::Ok(Reply::Balances(balances)), "{accounts}");
         }
-        let wrong = "{:type :invoke :f :transfer :value {:from 3} :process 0}";
-        assert!(told(wrong).starts_with("1: expected {:from :to :amount}"), "{}", told(wrong));
+        let invalid = "{:type :invoke :f :transfer :value {:from 3} :process 0}";
+        assert!(
+            error_of(invalid).starts_with("1: expected {:from :to :amount}"),
+            "{}",
+            error_of(invalid)
+        );
     }
 
     #[test]
@@ -451,19 +454,19 @@ mod tests {
 
     #[test]
     fn errors_are_reported_with_their_line() {
-        let begun = "{:type :invoke :f :write :value 1 :process 7}\n";
+        let invocation = "{:type :invoke :f :write :value 1 :process 7}\n";
         assert_eq!(
-            told(&format!("{begun}{begun}")),
+            error_of(&format!("{invocation}{invocation}")),
             "2: process 7 invokes before its operation of line 1 has ended"
         );
         let ok = "\n{:type :ok :f :write :value 1 :process 7}";
         assert_eq!(
-            told(&format!("{begun}{ok}{ok}")),
+            error_of(&format!("{invocation}{ok}{ok}")),
             "4: process 7 ends an operation that it never invoked"
         );
-        assert!(told("\n{:f :write}").starts_with("2: no operation"));
-        assert!(told("{:type :invoke :f :write :value 1}").contains("without :process"));
-        assert!(told("{:type :invoke :f :pop :process 1}").contains("unknown :f :pop"));
-        assert!(told("{:type :invoke :f :cas :value 1 :process 1}").contains("[from to]"));
+        assert!(error_of("\n{:f :write}").starts_with("2: no operation"));
+        assert!(error_of("{:type :invoke :f :write :value 1}").contains("without :process"));
+        assert!(error_of("{:type :invoke :f :pop :process 1}").contains("unknown :f :pop"));
+        assert!(error_of("{:type :invoke :f :cas :value 1 :process 1}").contains("[from to]"));
     }
 }

@@ -13,53 +13,54 @@ use std::io::{self, BufRead, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::line::{Line, plain};
-use super::{Foreign, Unused, Wrong};
-use crate::history::{Call, Operation, Outcome, Reply, Time, told};
+use super::line::{Line, parse_compact};
+use super::{Foreign, LineError, Unused};
+use crate::history::error::Malformed;
+use crate::history::{Call, Operation, Outcome, Reply, Time, message};
 use rayon::iter::{
     IndexedParallelIterator, IntoParallelRefIterator, ParallelExtend, ParallelIterator,
 };
 
 /// The block size in bytes. One block is read while the previous one is parsed.
-const BLOCK: u64 = 2 << 20;
+const BLOCK_BYTES: u64 = 2 << 20;
 
 /// Reads a history. Needs a few MiB and the longest line in addition to the result.
-pub fn read(mut text: impl BufRead + Send) -> Result<Foreign, Wrong> {
+pub fn read(mut text: impl BufRead + Send) -> Result<Foreign, LineError> {
     let (mut operations, mut before, mut unused) = (vec![], 0, None);
     let (mut block, mut next) = (Block::default(), Block::default());
     // A short history fits into one block.
-    block.text.reserve(text.fill_buf().map_or(0, |begin| begin.len() + 1));
+    block.text.reserve(text.fill_buf().map_or(0, |start| start.len() + 1));
     block.fill(&[], &mut text);
     loop {
-        let rest = &block.text[block.whole..];
+        let rest = &block.text[block.complete_len..];
         let parsed = match block.ended {
-            Some(_) => block.parsed(&mut operations),
+            Some(_) => block.parse(&mut operations),
             None => {
                 let read = || next.fill(rest, &mut text);
-                rayon::join(|| block.parsed(&mut operations), read).0
+                rayon::join(|| block.parse(&mut operations), read).0
             }
         };
-        let found = parsed.map_err(|wrong| Wrong { line: before + wrong.line, ..wrong })?;
+        let found = parsed.map_err(|error| LineError { line: before + error.line, ..error })?;
         let found = found.map(|found| Unused { line: before + found.line, ..found });
         unused = unused.or(found);
         before += block.lines.len() + block.blank;
         match block.ended.take() {
             None => std::mem::swap(&mut block, &mut next),
             Some(Ok(())) => return Ok(Foreign { operations, unused, ..Foreign::default() }),
-            Some(Err(e)) => return Err(Wrong { line: before + 1, why: e.to_string() }),
+            Some(Err(e)) => return Err(Malformed::Io(e).at(before + 1)),
         }
     }
 }
 
 /// An estimate of the line length in bytes, which most lines exceed.
-const LINE: usize = 64;
+const ESTIMATED_LINE_BYTES: usize = 64;
 
 /// A block of the text.
 #[derive(Default)]
 struct Block {
     text: Vec<u8>,
     /// The length of the complete lines. The rest belongs to the next block.
-    whole: usize,
+    complete_len: usize,
     /// The start and end of each line that is not blank.
     lines: Vec<(usize, usize)>,
     /// The number of blank lines.
@@ -69,78 +70,81 @@ struct Block {
 }
 
 impl Block {
-    /// Reads the next block. `begun` is the incomplete line at the end of the previous one.
-    fn fill(&mut self, begun: &[u8], text: &mut impl Read) {
+    /// Reads the next block. `partial_line` is the incomplete line at the end of the previous one.
+    fn fill(&mut self, partial_line: &[u8], text: &mut impl Read) {
         self.text.clear();
-        self.text.extend_from_slice(begun);
+        self.text.extend_from_slice(partial_line);
         // Read at least as much as there is of a long line, because that part is searched again.
-        let size = BLOCK.max(begun.len() as u64);
+        let size = BLOCK_BYTES.max(partial_line.len() as u64);
         let read = text.by_ref().take(size).read_to_end(&mut self.text);
         self.ended = read.map(|read| ((read as u64) < size).then_some(())).transpose();
         self.lines.clear();
-        self.lines.reserve(self.text.len() / LINE);
-        (self.whole, self.blank) = (0, 0);
+        self.lines.reserve(self.text.len() / ESTIMATED_LINE_BYTES);
+        (self.complete_len, self.blank) = (0, 0);
         let last = matches!(self.ended, Some(Ok(()))).then_some(self.text.len());
         for end in memchr::memchr_iter(b'\n', &self.text).chain(last) {
-            match self.text[self.whole..end].trim_ascii_start() {
+            match self.text[self.complete_len..end].trim_ascii_start() {
                 [] => self.blank += 1,
-                _ => self.lines.push((self.whole, end)),
+                _ => self.lines.push((self.complete_len, end)),
             }
-            self.whole = self.text.len().min(end + 1);
+            self.complete_len = self.text.len().min(end + 1);
         }
     }
 
     /// Parses the lines in parallel and appends the operations in order. An invalid line takes a placeholder, and the
     /// whole call then fails. Returns the first unused field.
-    fn parsed(&self, operations: &mut Vec<Operation>) -> Result<Option<Unused>, Wrong> {
-        let [wrong, unused] = [usize::MAX; 2].map(AtomicUsize::new);
+    fn parse(&self, operations: &mut Vec<Operation>) -> Result<Option<Unused>, LineError> {
+        let [first_invalid, unused] = [usize::MAX; 2].map(AtomicUsize::new);
         let first = operations.len();
         let unknown = || Arc::<str>::from("its outcome is unknown");
-        let one = |unknown: &mut Arc<str>, (n, (begin, end)): (usize, &(usize, usize))| {
-            let parsed = parsed(&self.text[*begin..*end], unknown);
-            let (one, field) = parsed.unwrap_or_else(|_| {
-                wrong.fetch_min(n, Ordering::Relaxed);
+        let convert = |unknown: &mut Arc<str>, (n, (start, end)): (usize, &(usize, usize))| {
+            let parsed = parse_line(&self.text[*start..*end], unknown);
+            let (operation, field) = parsed.unwrap_or_else(|_| {
+                first_invalid.fetch_min(n, Ordering::Relaxed);
                 let outcome = Outcome::Unknown(Arc::clone(unknown));
                 (Operation::new(0, Call::Balances, Time(0), None, outcome), None)
             });
             if field.is_some() {
                 unused.fetch_min(n, Ordering::Relaxed);
             }
-            Operation { id: (first + n) as u64, ..one }
+            Operation { id: (first + n) as u64, ..operation }
         };
-        if self.lines.len() <= LINES {
+        if self.lines.len() <= MIN_LINES_PER_THREAD {
             let mut unknown = unknown();
-            operations.extend(self.lines.iter().enumerate().map(|line| one(&mut unknown, line)));
+            operations
+                .extend(self.lines.iter().enumerate().map(|line| convert(&mut unknown, line)));
         } else {
-            let lines = self.lines.par_iter().enumerate().with_min_len(LINES);
-            operations.par_extend(lines.map_init(unknown, one));
+            let lines = self.lines.par_iter().enumerate().with_min_len(MIN_LINES_PER_THREAD);
+            operations.par_extend(lines.map_init(unknown, convert));
         }
-        let again = |n: AtomicUsize| {
-            let (begin, end) = self.lines.get(n.into_inner())?;
-            let line = 1 + told::breaks(&self.text[..*begin]);
-            Some((line, parsed(&self.text[*begin..*end], &unknown())))
+        let reparse = |n: AtomicUsize| {
+            let (start, end) = self.lines.get(n.into_inner())?;
+            let line = 1 + message::count_line_breaks(&self.text[..*start]);
+            Some((line, parse_line(&self.text[*start..*end], &unknown())))
         };
-        if let Some((line, parsed)) = again(wrong) {
-            return Err(Wrong { line, why: parsed.err().unwrap_or_default() });
+        if let Some((line, parsed)) = reparse(first_invalid) {
+            let why = parsed.err().map(|problem| problem.to_string()).unwrap_or_default();
+            return Err(LineError { line, why });
         }
-        Ok(again(unused).and_then(|(line, parsed)| Some(Unused { line, field: parsed.ok()?.1? })))
+        Ok(reparse(unused).and_then(|(line, parsed)| Some(Unused { line, field: parsed.ok()?.1? })))
     }
 }
 
 /// The minimum number of lines that a thread parses at once.
-const LINES: usize = 512;
+const MIN_LINES_PER_THREAD: usize = 512;
 
 /// Parses a line. Returns the operation and the first unused field.
-fn parsed(text: &[u8], unknown: &Arc<str>) -> Result<(Operation, Option<String>), String> {
-    let line = match plain(text) {
+fn parse_line(text: &[u8], unknown: &Arc<str>) -> Result<(Operation, Option<String>), Malformed> {
+    let line = match parse_compact(text) {
         Some(line) => line,
-        None => serde_json::from_slice(text).map_err(|e| told::of_json(&e))?,
+        None => serde_json::from_slice(text).map_err(Malformed::Json)?,
     };
     Ok((operation(&line, unknown)?, line.unused))
 }
 
-fn operation(line: &Line, unknown: &Arc<str>) -> Result<Operation, String> {
-    let (key, absent) = (line.k, |field: &str| format!("`{}` without `{field}`", line.f));
+fn operation(line: &Line, unknown: &Arc<str>) -> Result<Operation, Malformed> {
+    let key = line.k;
+    let absent = |field| Malformed::MissingArgument { function: line.f.into(), field };
     let (call, reply) = match line.f {
         "r" | "read" => (Call::Read { key }, Reply::Value(line.v)),
         "w" | "write" => {
@@ -155,22 +159,25 @@ fn operation(line: &Line, unknown: &Arc<str>) -> Result<Operation, String> {
             (Call::Enqueue { key, element: line.v.ok_or_else(|| absent("v"))? }, Reply::Done)
         }
         "deq" | "dequeue" => (Call::Dequeue { key }, Reply::Value(line.v)),
-        other => return Err(format!("unknown `f`: `{other}`; known: r, w, cas, enq, deq")),
+        other => return Err(Malformed::UnknownFunction(other.into())),
     };
     let outcome = match line.s {
         "ok" => Outcome::Ok(reply),
         "fail" if line.f == "cas" => Outcome::Ok(reply),
         "fail" => Outcome::Fail("it failed".into()),
         "info" => Outcome::Unknown(Arc::clone(unknown)),
-        other => return Err(format!("unknown `s`: `{other}`; known: ok, fail, info")),
+        other => return Err(Malformed::UnknownStatus(other.into())),
     };
     let returned = match (&outcome, line.t1) {
         (Outcome::Unknown(_), end) => end,
         (_, Some(end)) if end >= line.t0 => Some(end),
         (_, Some(end)) => {
-            return Err(format!("it returns at {end}, before its call at {}", line.t0));
+            return Err(Malformed::ReturnBeforeCall {
+                invoked: line.t0.into(),
+                returned: end.into(),
+            });
         }
-        (_, None) => return Err(format!("`{}` without an end (`t1`)", line.s)),
+        (_, None) => return Err(Malformed::OperationWithoutEnd { status: line.s.into() }),
     };
     let (process, at) = (line.c, Time(line.t0));
     Ok(Operation::new(process, call, at, returned.map(Time), outcome))
@@ -180,9 +187,8 @@ fn operation(line: &Line, unknown: &Arc<str>) -> Result<Operation, String> {
 mod tests {
     use super::*;
 
-    fn told(text: &str) -> String {
-        let wrong = read(text.as_bytes()).unwrap_err();
-        format!("{}: {}", wrong.line, wrong.why)
+    fn error_of(text: &str) -> String {
+        read(text.as_bytes()).unwrap_err().to_string()
     }
 
     #[test]
@@ -208,7 +214,7 @@ mod tests {
             r#"{"c":0,"k":0,"f":"cas","v":1,"v2":0,"t0":123456789012345678,"t1":2,"s":"fail"}"#,
         ] {
             let any = serde_json::from_str(line).ok();
-            assert!(any.is_some() && plain(line.as_bytes()) == any, "{line}");
+            assert!(any.is_some() && parse_compact(line.as_bytes()) == any, "{line}");
         }
         for line in [
             r#"{"c":4,"k":2,"f":"r","v":null,"t0":1,"t1":2,"s":"ok"} x"#,
@@ -217,7 +223,7 @@ mod tests {
             r#"{"c":4,"k":2,"f":"r","v":1.5,"t0":1,"t1":2,"s":"ok"}"#,
             r#"{"c":4,"k":2,"f":"r","v":1,"t0":1234567890123456789012,"t1":2,"s":"ok"}"#,
         ] {
-            assert_eq!(plain(line.as_bytes()), None, "{line}");
+            assert_eq!(parse_compact(line.as_bytes()), None, "{line}");
         }
     }
 
@@ -231,14 +237,14 @@ mod tests {
         };
         let blank = |v: u64| if v.is_multiple_of(1000) { "\n" } else { "" };
         let mut text: String = (0..90_000).map(|v| line(v) + blank(v)).collect();
-        assert!(text.len() as u64 > 2 * BLOCK);
+        assert!(text.len() as u64 > 2 * BLOCK_BYTES);
         let all = read(text.as_bytes()).unwrap().operations;
         let is = |(v, o): (u64, &Operation)| {
             o.id == v && o.call == Call::Write { key: 2, value: v as i64 }
         };
         assert!(all.len() == 90_000 && (0..).zip(&all).all(is));
         text.push('x');
-        assert!(told(&text).starts_with("90091: "), "{}", told(&text));
+        assert!(error_of(&text).starts_with("90091: "), "{}", error_of(&text));
     }
 
     #[test]
@@ -253,13 +259,13 @@ mod tests {
         assert!(found.operations.iter().all(|o| o.call == found.operations[0].call));
         assert_eq!(found.unused, Some(Unused { line: 3, field: "key".into() }));
         assert_eq!(read(&node).unused.unwrap().to_string(), "1: the field `node` is not used");
-        assert!(told(&long.replace("7", "\"seven\"")).contains("`value`"));
+        assert!(error_of(&long.replace("7", "\"seven\"")).contains("`value`"));
     }
 
     #[test]
     fn errors_are_reported_with_their_line() {
         let fine = r#"{"c":4,"k":2,"f":"r","v":null,"t0":1,"t1":2,"s":"ok"}"#;
-        let second = |line: &str| told(&format!("{fine}\n{line}\n"));
+        let second = |line: &str| error_of(&format!("{fine}\n{line}\n"));
         assert!(second("{").starts_with("2: EOF"), "{}", second("{"));
         let backwards = fine.replace("\"t1\":2", "\"t1\":0");
         assert_eq!(second(&backwards), "2: it returns at 0, before its call at 1");

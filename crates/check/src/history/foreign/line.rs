@@ -25,11 +25,11 @@ pub struct Line<'a> {
 
 impl<'de> Deserialize<'de> for Line<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Line<'de>, D::Error> {
-        deserializer.deserialize_map(Fields)
+        deserializer.deserialize_map(LineVisitor)
     }
 }
 
-struct Fields;
+struct LineVisitor;
 
 /// The known field names.
 #[derive(Deserialize)]
@@ -49,7 +49,7 @@ enum Field {
     Other(String),
 }
 
-impl<'de> Visitor<'de> for Fields {
+impl<'de> Visitor<'de> for LineVisitor {
     type Value = Line<'de>;
 
     fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
@@ -82,10 +82,10 @@ impl<'de> Visitor<'de> for Fields {
         }
         let missing = A::Error::missing_field;
         Ok(Line {
-            c: either(c, "process", process, &mut unused)?.ok_or_else(|| missing("c"))?,
-            k: either(k, "key", key, &mut unused)?.unwrap_or_default(),
+            c: short_or_long(c, "process", process, &mut unused)?.ok_or_else(|| missing("c"))?,
+            k: short_or_long(k, "key", key, &mut unused)?.unwrap_or_default(),
             f: f.ok_or_else(|| missing("f"))?,
-            v: either(v, "value", value, &mut unused)?.flatten(),
+            v: short_or_long(v, "value", value, &mut unused)?.flatten(),
             v2: v2.flatten(),
             t0: t0.ok_or_else(|| missing("t0"))?,
             t1: t1.flatten(),
@@ -109,7 +109,7 @@ fn set<'de, T: Deserialize<'de>, A: MapAccess<'de>>(
 
 /// Returns the field with the short name, or else the one with the long name. If both are present, the long one is
 /// unused and may have any value.
-fn either<T: for<'a> Deserialize<'a>, E: Error>(
+fn short_or_long<T: for<'a> Deserialize<'a>, E: Error>(
     short: Option<T>,
     name: &'static str,
     long: Option<Value>,
@@ -131,7 +131,7 @@ fn either<T: for<'a> Deserialize<'a>, E: Error>(
 
 /// Parses a line in the most common form: these fields, in this order and without spaces. This is several times as
 /// fast as a general JSON parser. Returns `None` if the line has another form.
-pub fn plain(text: &[u8]) -> Option<Line<'_>> {
+pub fn parse_compact(text: &[u8]) -> Option<Line<'_>> {
     let mut rest = Rest(text);
     rest.eat(b"{\"c\":")?;
     let c = rest.number()?;
@@ -174,25 +174,25 @@ impl<'a> Rest<'a> {
             number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
             count += 1;
         }
-        let leads = count > 1 && text.first() == Some(&b'0');
+        let has_leading_zero = count > 1 && text.first() == Some(&b'0');
         self.0 = text.get(count..)?;
-        ((1..=18).contains(&count) && !leads).then_some(number)
+        ((1..=18).contains(&count) && !has_leading_zero).then_some(number)
     }
     fn value(&mut self) -> Option<Option<i64>> {
         if self.eat(b"null").is_some() {
             return Some(None);
         }
-        let below = self.eat(b"-").is_some();
+        let is_negative = self.eat(b"-").is_some();
         let number = i64::try_from(self.number()?).ok()?;
-        Some(Some(if below { -number } else { number }))
+        Some(Some(if is_negative { -number } else { number }))
     }
     /// Reads one of the known words and the closing quote.
     fn word(&mut self) -> Option<&'static str> {
         let known = ["r", "w", "ok", "cas", "info", "fail", "enq", "deq"];
-        let is_there = |word: &&str| {
+        let is_next = |word: &&str| {
             self.0.get(word.len()) == Some(&b'"') && self.0.starts_with(word.as_bytes())
         };
-        let word = known.into_iter().find(is_there)?;
+        let word = known.into_iter().find(is_next)?;
         self.0 = self.0.get(word.len() + 1..)?;
         Some(word)
     }

@@ -1,28 +1,35 @@
 //! Reads histories that other tools recorded, as a list of operations.
 //!
 //! Does no I/O except for reading the file. The result contains neither the other facts of a drill nor any verdict.
+//!
+//! Readers do not know checks, and checks do not know formats. The readers here return the operations of a drill; those
+//! of [`objects`](crate::check::objects) return the calls of a model. The EDN reader also reads JSON, which is nearly a
+//! subset.
 
 mod calls;
 pub(crate) mod clients;
 pub(crate) mod edn;
 mod jepsen;
+mod jepsen_log;
 mod jsonl;
 mod line;
-mod logged;
 #[doc(hidden)]
 pub mod names;
 pub(crate) mod order;
 
 use std::fmt;
-use std::io::{self, BufRead, Read};
+use std::io::{BufRead, Read};
 use std::path::Path;
 
 use super::encoding::Text;
+use super::error::Malformed;
+#[allow(deprecated)]
+pub use super::error::Wrong;
+pub use super::error::{ForeignError, LineError, Unused};
+pub(crate) use super::error::{check_times, unknown_format};
+use super::message;
 use super::packed::open;
-use super::told;
 use super::transactions::{self, Transactions};
-pub use super::wrong::{Unused, Wrong};
-pub(crate) use super::wrong::{goes_on, unknown};
 use super::{Call, Operation, Outcome, Process, Stage, Time};
 pub(crate) use edn::is_event;
 
@@ -53,41 +60,14 @@ pub struct Foreign {
     pub unused: Option<Unused>,
 }
 
-/// A history that cannot be read.
-#[derive(Debug, thiserror::Error)]
-pub enum ForeignError {
-    /// The text is not a valid history.
-    #[error("{file}:{line}: {why}")]
-    Text {
-        /// The file.
-        file: String,
-        /// The line, from 1.
-        line: usize,
-        /// The reason.
-        why: String,
-    },
-    /// An I/O error.
-    #[error("{file}: {why}")]
-    File {
-        /// The file.
-        file: String,
-        /// The cause.
-        why: io::Error,
-    },
-}
-
-impl ForeignError {
-    fn text(path: &Path, Wrong { line, why }: Wrong) -> ForeignError {
-        ForeignError::Text { file: path.display().to_string(), line, why: told::plain(&why) }
-    }
-
-    fn file(path: &Path, why: io::Error) -> ForeignError {
-        ForeignError::File { file: path.display().to_string(), why }
-    }
-}
-
 /// Creates an operation that has not returned yet.
-fn begun(id: usize, process: Process, now: Time, call: Call, outcome: Outcome) -> Operation {
+fn pending_operation(
+    id: usize,
+    process: Process,
+    now: Time,
+    call: Call,
+    outcome: Outcome,
+) -> Operation {
     Operation {
         id: id as u64,
         process,
@@ -121,19 +101,25 @@ impl fmt::Debug for Source<'_> {
 impl<'a> Source<'a> {
     /// Opens a file.
     pub fn open(path: &'a Path) -> Result<Source<'a>, ForeignError> {
-        let text = open(path).and_then(logged::told);
+        let text = open(path).and_then(jepsen_log::to_edn);
         let text = text.map_err(|why| ForeignError::file(path, why))?;
         Ok(Source { path, text })
     }
 
     /// Whether the file is the record of a drill, not an imported history.
     pub fn is_drill(&mut self) -> bool {
-        self.begin().trim_ascii_start().starts_with(b"{\"firedrill\":")
+        self.peek().trim_ascii_start().starts_with(b"{\"firedrill\":")
     }
 
     /// Returns the first part of the text.
-    pub fn begin(&mut self) -> &[u8] {
+    pub fn peek(&mut self) -> &[u8] {
         self.text.fill_buf().unwrap_or_default()
+    }
+
+    /// The former name of [`Source::peek`].
+    #[deprecated(note = "use `peek`")]
+    pub fn begin(&mut self) -> &[u8] {
+        self.peek()
     }
 
     /// Reads operations. `format`: `None` detects the format.
@@ -141,18 +127,17 @@ impl<'a> Source<'a> {
         let format = match format {
             Some(format) => Some(format),
             None => {
-                let begin = self.text.fill_buf();
-                guess(begin.map_err(|why| ForeignError::file(self.path, why))?)
+                let start = self.text.fill_buf();
+                detect_format(start.map_err(|why| ForeignError::file(self.path, why))?)
             }
         };
         self.read_by(|mut text| match format {
             Some(Format::JsonLines) => jsonl::read(text),
             Some(Format::Calls) => calls::read(text),
-            Some(Format::Jepsen) => whole(text).and_then(|text| jepsen::read(&text)),
+            Some(Format::Jepsen) => read_text(text).and_then(|text| jepsen::read(&text)),
             None => {
-                let why =
-                    "neither JSON lines, nor EDN, nor calls and returns: say which with --format";
-                Err(unknown(text.fill_buf().unwrap_or_default(), why))
+                let start = text.fill_buf().unwrap_or_default();
+                Err(unknown_format(start, Malformed::UnknownOperationFormat))
             }
         })
     }
@@ -166,28 +151,28 @@ impl<'a> Source<'a> {
         let mut text = vec![];
         let read = { self.text }.read_to_end(&mut text);
         read.map_err(|why| ForeignError::file(path, why))?;
-        Transactions::read(&text, format).map_err(|wrong| ForeignError::text(path, wrong))
+        Transactions::read(&text, format).map_err(|error| ForeignError::text(path, error))
     }
 
     /// Reads the text with a custom parser.
     pub fn read_by<T>(
         self,
-        reader: impl FnOnce(Text) -> Result<T, Wrong>,
+        reader: impl FnOnce(Text) -> Result<T, LineError>,
     ) -> Result<T, ForeignError> {
-        reader(self.text).map_err(|wrong| ForeignError::text(self.path, wrong))
+        reader(self.text).map_err(|error| ForeignError::text(self.path, error))
     }
 }
 
 /// Reads a whole text.
-pub(crate) fn whole(mut text: impl Read) -> Result<String, Wrong> {
+pub(crate) fn read_text(mut text: impl Read) -> Result<String, LineError> {
     let mut bytes = vec![];
-    let line = |bytes: &[u8]| 1 + told::breaks(bytes);
+    let line = |bytes: &[u8]| 1 + message::count_line_breaks(bytes);
     if let Err(e) = text.read_to_end(&mut bytes) {
-        return Err(Wrong { line: line(&bytes), why: e.to_string() });
+        return Err(Malformed::Io(e).at(line(&bytes)));
     }
     String::from_utf8(bytes).map_err(|e| {
         let before = e.as_bytes().get(..e.utf8_error().valid_up_to());
-        Wrong { line: line(before.unwrap_or_default()), why: "it is no UTF-8".into() }
+        Malformed::NotUtf8.at(line(before.unwrap_or_default()))
     })
 }
 
@@ -201,8 +186,8 @@ fn is_call(text: &[u8]) -> bool {
 }
 
 /// Detects the format from the first characters.
-fn guess(begin: &[u8]) -> Option<Format> {
-    let text = begin.trim_ascii_start();
+fn detect_format(start: &[u8]) -> Option<Format> {
+    let text = start.trim_ascii_start();
     if is_event(text) {
         return Some(Format::Jepsen);
     }
@@ -254,8 +239,8 @@ mod tests {
         }
         let path = folder.path().join("other");
         std::fs::write(&path, "\n once upon a time").unwrap();
-        let told = read(&path, None).unwrap_err().to_string();
-        assert!(told.ends_with(
+        let message = read(&path, None).unwrap_err().to_string();
+        assert!(message.ends_with(
             "other:1: neither JSON lines, nor EDN, nor calls and returns: say which with --format"
         ));
         assert!(
@@ -274,14 +259,14 @@ mod tests {
 
     #[test]
     fn format_is_detected_from_the_first_characters() {
-        assert_eq!(guess(b"\n[{:type :ok}"), Some(Format::Jepsen));
-        assert_eq!(guess(b"{:type :ok}"), Some(Format::Jepsen));
-        assert_eq!(guess(b"#jepsen.history.Op{:index 0}"), Some(Format::Jepsen));
-        assert_eq!(guess(b" { \"c\":1}"), Some(Format::JsonLines));
-        assert_eq!(guess(b"{\"f\":\"read\",\n\t\"type\": \"ok\"}"), Some(Format::Jepsen));
-        assert_eq!(guess(b"{\"t0\":1,\"type\":\"ok\"}"), Some(Format::JsonLines));
-        assert_eq!(guess(b"[ {\"type\":1}"), Some(Format::Jepsen));
-        assert_eq!(guess(b"[2] call enq(7)\n"), Some(Format::Calls));
-        assert_eq!(guess(b""), None);
+        assert_eq!(detect_format(b"\n[{:type :ok}"), Some(Format::Jepsen));
+        assert_eq!(detect_format(b"{:type :ok}"), Some(Format::Jepsen));
+        assert_eq!(detect_format(b"#jepsen.history.Op{:index 0}"), Some(Format::Jepsen));
+        assert_eq!(detect_format(b" { \"c\":1}"), Some(Format::JsonLines));
+        assert_eq!(detect_format(b"{\"f\":\"read\",\n\t\"type\": \"ok\"}"), Some(Format::Jepsen));
+        assert_eq!(detect_format(b"{\"t0\":1,\"type\":\"ok\"}"), Some(Format::JsonLines));
+        assert_eq!(detect_format(b"[ {\"type\":1}"), Some(Format::Jepsen));
+        assert_eq!(detect_format(b"[2] call enq(7)\n"), Some(Format::Calls));
+        assert_eq!(detect_format(b""), None);
     }
 }

@@ -16,7 +16,7 @@ pub(crate) struct Names {
 
 impl Names {
     /// Returns the number of a name.
-    pub fn of(&mut self, name: String) -> i64 {
+    pub fn intern(&mut self, name: String) -> i64 {
         if let Some(number) = self.known.get(&name) {
             return *number;
         }
@@ -30,7 +30,7 @@ impl Names {
     /// Returns the number itself, unless it lies in the range reserved for names.
     pub fn number(&mut self, number: i64) -> i64 {
         match number < i64::MIN + RESERVED {
-            true => self.of(number.to_string()),
+            true => self.intern(number.to_string()),
             false => number,
         }
     }
@@ -39,7 +39,7 @@ impl Names {
     pub fn word(&mut self, word: &str) -> i64 {
         match word.parse() {
             Ok(number) => self.number(number),
-            Err(_) => self.of(word.to_string()),
+            Err(_) => self.intern(word.to_string()),
         }
     }
 }
@@ -59,7 +59,7 @@ mod tests {
         let mut names = Names::default();
         let all = ["x", "-7", "x", "-9223372036854775808", "é"].map(|word| names.word(word));
         assert_eq!(all, [i64::MIN, -7, i64::MIN, i64::MIN + 1, i64::MIN + 2]);
-        let told = [all[0], all[3], all[4] + 1, 7].map(|number| name_of(number, &names.names));
-        assert_eq!(told, ["x", "-9223372036854775808", "-9223372036854775805", "7"]);
+        let restored = [all[0], all[3], all[4] + 1, 7].map(|number| name_of(number, &names.names));
+        assert_eq!(restored, ["x", "-9223372036854775808", "-9223372036854775805", "7"]);
     }
 }

@@ -1,12 +1,13 @@
 //! Tokenizes EDN (specification: edn-format) and JSON, which is almost a subset.
 //!
-//! Uses constant memory, except for nesting, which is limited to [`DEPTH_MAX`]. Never panics.
+//! Uses constant memory, except for nesting, which is limited to [`MAX_DEPTH`]. Never panics.
 
-use super::Wrong;
-use crate::history::told;
+use super::LineError;
+use crate::history::error::Malformed;
+use crate::history::message;
 
 /// The maximum nesting depth, to prevent a stack overflow. No history needs more.
-const DEPTH_MAX: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// An atom, or the start or end of a collection.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -36,31 +37,31 @@ pub enum Token<'a> {
 pub struct Cursor<'a> {
     text: &'a [u8],
     at: usize,
-    counted: usize,
+    counted_until: usize,
     lines: usize,
     /// The number of nested discarded values.
-    left_out: usize,
+    discarded: usize,
 }
 
 impl<'a> Cursor<'a> {
     pub fn new(text: &'a [u8]) -> Cursor<'a> {
-        Cursor { text, at: 0, counted: 0, lines: 1, left_out: 0 }
+        Cursor { text, at: 0, counted_until: 0, lines: 1, discarded: 0 }
     }
 
     /// Returns the current line number, from 1. Continues counting from the previous call.
     pub fn line(&mut self) -> usize {
-        let part = self.text.get(self.counted..self.at).unwrap_or_default();
-        self.lines += told::breaks(part);
-        self.counted = self.counted.max(self.at);
+        let part = self.text.get(self.counted_until..self.at).unwrap_or_default();
+        self.lines += message::count_line_breaks(part);
+        self.counted_until = self.counted_until.max(self.at);
         self.lines
     }
 
-    pub fn wrong<T>(&mut self, why: impl Into<String>) -> Result<T, Wrong> {
-        Err(Wrong { line: self.line(), why: why.into() })
+    pub fn error<T>(&mut self, problem: Malformed) -> Result<T, LineError> {
+        Err(problem.at(self.line()))
     }
 
     /// Enters the next sequence, if there is one, and returns its closing bracket.
-    pub fn enter(&mut self) -> Result<Option<u8>, Wrong> {
+    pub fn enter(&mut self) -> Result<Option<u8>, LineError> {
         let mut ahead = self.clone();
         if ahead.token()? != Token::Open {
             return Ok(None);
@@ -75,14 +76,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// Checks that `found` closes the sequence that was entered, and that nothing follows.
-    pub fn ends(&mut self, found: u8, end: u8) -> Result<(), Wrong> {
+    pub fn expect_end(&mut self, found: u8, end: u8) -> Result<(), LineError> {
         if found != end {
-            let (end, found) = (char::from(end), char::from(found));
-            return self.wrong(format!("expected `{end}`, found `{found}`"));
+            return self.error(Malformed::MismatchedBracket { expected: end, found });
         }
         match self.token()? {
             Token::End => Ok(()),
-            _ => self.wrong("something behind the end of the history"),
+            _ => self.error(Malformed::TrailingText),
         }
     }
 
@@ -109,7 +109,7 @@ impl<'a> Cursor<'a> {
 
     /// Reads the next token. Skips tags and values discarded by `#_`.
     #[inline]
-    pub fn token(&mut self) -> Result<Token<'a>, Wrong> {
+    pub fn token(&mut self) -> Result<Token<'a>, LineError> {
         self.skip();
         let Some(byte) = self.peek() else { return Ok(Token::End) };
         match byte {
@@ -132,10 +132,10 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    fn number(&mut self) -> Result<Token<'a>, Wrong> {
+    fn number(&mut self) -> Result<Token<'a>, LineError> {
         let (mut number, mut at) = (0_u64, self.at);
-        let below = self.peek() == Some(b'-');
-        at += usize::from(below);
+        let is_negative = self.peek() == Some(b'-');
+        at += usize::from(is_negative);
         let from = at;
         while let Some(digit) = self.text.get(at).filter(|byte| byte.is_ascii_digit()) {
             number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
@@ -148,12 +148,12 @@ impl<'a> Cursor<'a> {
         if ends && (1..=18).contains(&(at - from)) {
             self.at = at;
             let number = number as i64;
-            return Ok(Token::Int(if below { -number } else { number }));
+            return Ok(Token::Int(if is_negative { -number } else { number }));
         }
         self.atom()
     }
 
-    fn quoted(&mut self) -> Result<Token<'a>, Wrong> {
+    fn quoted(&mut self) -> Result<Token<'a>, LineError> {
         let from = self.at + 1;
         let mut at = from;
         loop {
@@ -161,19 +161,19 @@ impl<'a> Cursor<'a> {
                 Some(b'\\') => at += 2,
                 Some(b'"') => break,
                 Some(_) => at += 1,
-                None => return self.wrong("a text without its end"),
+                None => return self.error(Malformed::UnterminatedString),
             }
         }
         self.at = at + 1;
         let bytes = self.text.get(from..at).unwrap_or_default();
         match std::str::from_utf8(bytes) {
             Ok(text) => Ok(Token::Text(text)),
-            Err(_) => self.wrong("a text that is no UTF-8"),
+            Err(_) => self.error(Malformed::StringNotUtf8),
         }
     }
 
     /// Reads up to the next delimiter.
-    fn bare(&mut self) -> Result<&'a str, Wrong> {
+    fn until_delimiter(&mut self) -> Result<&'a str, LineError> {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let ends = |byte: &u8| {
             byte.is_ascii_whitespace()
@@ -183,14 +183,14 @@ impl<'a> Cursor<'a> {
         self.at += end;
         match std::str::from_utf8(rest.get(..end).unwrap_or_default()) {
             Ok(word) => Ok(word),
-            Err(_) => self.wrong("a word that is no UTF-8"),
+            Err(_) => self.error(Malformed::AtomNotUtf8),
         }
     }
 
-    fn atom(&mut self) -> Result<Token<'a>, Wrong> {
-        let word = self.bare()?;
+    fn atom(&mut self) -> Result<Token<'a>, LineError> {
+        let word = self.until_delimiter()?;
         if word.is_empty() {
-            return self.wrong("a character that begins nothing");
+            return self.error(Malformed::UnexpectedCharacter);
         }
         if let Some(name) = word.strip_prefix(':') {
             return Ok(Token::Keyword(name));
@@ -204,7 +204,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    fn tagged(&mut self) -> Result<Token<'a>, Wrong> {
+    fn tagged(&mut self) -> Result<Token<'a>, LineError> {
         // A loop instead of recursion, because any number of tags may follow each other.
         loop {
             self.at += 1;
@@ -217,18 +217,18 @@ impl<'a> Cursor<'a> {
                     self.at += 1;
                     self.skip();
                     if self.peek() == Some(b'#') {
-                        return self.wrong("`#_` before a tag");
+                        return self.error(Malformed::DiscardedTag);
                     }
-                    self.left_out += 1;
-                    if self.left_out > DEPTH_MAX {
-                        return self.wrong(format!("nested more than {DEPTH_MAX} deep"));
+                    self.discarded += 1;
+                    if self.discarded > MAX_DEPTH {
+                        return self.error(Malformed::TooDeep { max: MAX_DEPTH });
                     }
                     let token = self.token()?;
-                    self.pass(token)?;
-                    self.left_out -= 1;
+                    self.skip_value(token)?;
+                    self.discarded -= 1;
                 }
                 _ => {
-                    self.bare()?;
+                    self.until_delimiter()?;
                 }
             }
             self.skip();
@@ -247,13 +247,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// Skips the rest of the value that starts with this token.
-    pub fn pass(&mut self, token: Token<'a>) -> Result<(), Wrong> {
+    pub fn skip_value(&mut self, token: Token<'a>) -> Result<(), LineError> {
         let mut depth = match token {
             Token::Open | Token::Map => 1,
             Token::Close(_) => {
-                return self.wrong("a value is missing before a bracket that closes");
+                return self.error(Malformed::MissingValue);
             }
-            Token::End => return self.wrong("it ends before a value"),
+            Token::End => return self.error(Malformed::EndBeforeValue),
             _ => return Ok(()),
         };
         while depth > 0 {
@@ -266,11 +266,11 @@ impl<'a> Cursor<'a> {
             match self.token()? {
                 Token::Open | Token::Map => depth += 1,
                 Token::Close(_) => depth -= 1,
-                Token::End => return self.wrong("it ends within brackets"),
+                Token::End => return self.error(Malformed::EndInBrackets),
                 _ => {}
             }
-            if depth > DEPTH_MAX {
-                return self.wrong(format!("nested more than {DEPTH_MAX} deep"));
+            if depth > MAX_DEPTH {
+                return self.error(Malformed::TooDeep { max: MAX_DEPTH });
             }
         }
         Ok(())

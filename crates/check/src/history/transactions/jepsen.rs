@@ -11,13 +11,14 @@ use std::collections::HashMap;
 
 use super::cursor::{Cursor, Token};
 use super::micro;
-use super::{Kind, Outcome, Step, Transaction, Transactions, Wrong};
+use super::{Kind, LineError, Outcome, Step, Transaction, Transactions};
+use crate::history::error::Malformed;
+use crate::history::error::check_times;
 use crate::history::foreign::clients::Clients;
 use crate::history::foreign::order::Order;
-use crate::history::wrong::goes_on;
 
 /// The maximum number of open transactions of a process. Each completion searches all of them.
-const OPEN_MAX: usize = 1000;
+const MAX_OPEN: usize = 1000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Type {
@@ -37,112 +38,109 @@ struct Event {
 
 /// Reads a history. Ignores events of processes that are not clients (`:nemesis`), and events other than `:txn` whose
 /// value is a map.
-pub fn read(text: &[u8]) -> Result<Transactions, Wrong> {
-    let mut all = Transactions::new(true);
+pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
+    let mut history = Transactions::new(true);
     let mut cursor = Cursor::new(text);
     // The open transactions of each process, with their recorded start times.
     let mut open: HashMap<u32, Vec<(usize, Option<i64>)>> = HashMap::new();
     let (mut place, mut order) = (0_u64, Order::default());
-    let (mut invoked, mut alone) = (false, None);
-    let (mut told, mut clients) = (None, Clients::default());
+    let (mut invoked, mut first_uninvoked) = (false, None);
+    let (mut has_processes, mut clients) = (None, Clients::default());
     let end = cursor.enter()?;
     loop {
         match (cursor.token()?, end) {
             (Token::End, Some(end)) => {
-                return cursor.wrong(format!("it ends before `{}`", char::from(end)));
+                return cursor.error(Malformed::MissingBracket(end));
             }
             (Token::End, None) => break,
             (Token::Close(found), Some(end)) => {
-                cursor.ends(found, end)?;
+                cursor.expect_end(found, end)?;
                 break;
             }
             (Token::Map, _) => {}
-            _ => return cursor.wrong("expected an event: a map with :type, :process and :value"),
+            _ => return cursor.error(Malformed::ExpectedEvent),
         }
-        let steps = all.steps.len();
-        let event = event(&mut cursor, &mut all, &mut told, &mut clients)?;
+        let steps = history.steps.len();
+        let event = event(&mut cursor, &mut history, &mut has_processes, &mut clients)?;
         let Some(process) = event.process else {
-            all.steps.truncate(steps);
+            history.steps.truncate(steps);
             continue;
         };
-        let wrong = |why: String| Wrong { line: event.line, why };
-        order.next(event.index).map_err(wrong)?;
-        let (from, to) = (event.from as u32, all.steps.len() as u32);
+        let at_line = |problem: Malformed| problem.at(event.line);
+        order.push(event.index).map_err(at_line)?;
+        let (from, to) = (event.from as u32, history.steps.len() as u32);
         let line = u32::try_from(event.line).unwrap_or(u32::MAX);
         let now = place;
         place += 1;
         let Type::End(outcome) = event.kind else {
-            if let Some((process, line)) = alone {
-                return Err(wrong(never(process, line)));
+            if let Some((process, line)) = first_uninvoked {
+                return Err(at_line(Malformed::TransactionNotInvoked { process, line }));
             }
             invoked = true;
             let waiting = open.entry(process).or_default();
-            if waiting.len() >= OPEN_MAX {
-                return Err(wrong(format!("process {process} has {OPEN_MAX} transactions open")));
+            if waiting.len() >= MAX_OPEN {
+                return Err(at_line(Malformed::TooManyOpenTransactions { process, max: MAX_OPEN }));
             }
-            waiting.push((all.txns.len(), event.time));
+            waiting.push((history.txns.len(), event.time));
             let txn = Transaction::new(process, now, None, Outcome::Info);
-            all.txns.push(Transaction { line, from, to, ..txn });
+            history.txns.push(Transaction { line, from, to, ..txn });
             continue;
         };
         let returned = (outcome != Outcome::Info).then_some(now);
         if !invoked {
-            alone = alone.or(Some((process, event.line)));
+            first_uninvoked = first_uninvoked.or(Some((process, event.line)));
             let txn = Transaction::new(process, now, returned, outcome);
-            all.txns.push(Transaction { line, from, to, ..txn });
+            history.txns.push(Transaction { line, from, to, ..txn });
             continue;
         }
         let waiting = open.entry(process).or_default();
-        let same = |own: &(usize, _)| shape(&all, all.txns.get(own.0), from, to);
+        let same =
+            |entry: &(usize, _)| has_same_steps(&history, history.txns.get(entry.0), from, to);
         let found = match waiting.as_slice() {
             [only] => Some(0).filter(|_| to == from || same(only)),
             many => many.iter().position(same),
         };
         let Some(i) = found else {
-            return Err(wrong(never(process, event.line)));
+            return Err(at_line(Malformed::TransactionNotInvoked { process, line: event.line }));
         };
-        let (at, begun) = waiting.remove(i);
-        goes_on(begun, event.time).map_err(wrong)?;
-        let Some(txn) = all.txns.get_mut(at) else { continue };
+        let (at, start_time) = waiting.remove(i);
+        check_times(start_time, event.time).map_err(at_line)?;
+        let Some(txn) = history.txns.get_mut(at) else { continue };
         txn.returned = returned;
         txn.outcome = outcome;
         if outcome == Outcome::Ok && to > from {
             (txn.from, txn.to) = (from, to);
         } else {
-            all.steps.truncate(steps);
+            history.steps.truncate(steps);
         }
     }
-    Ok(all)
-}
-
-fn never(process: u32, line: usize) -> String {
-    format!("process {process} ends a transaction in line {line} that it never invoked")
+    Ok(history)
 }
 
 /// Whether a completion has the same micro-operations as an invocation, except for the results of reads.
-fn shape(all: &Transactions, txn: Option<&Transaction>, from: u32, to: u32) -> bool {
+fn has_same_steps(history: &Transactions, txn: Option<&Transaction>, from: u32, to: u32) -> bool {
     let Some(txn) = txn else { return false };
-    let own = all.steps.get(from as usize..to as usize).unwrap_or_default();
+    let completed = history.steps.get(from as usize..to as usize).unwrap_or_default();
     let writes = |kind| matches!(kind, Kind::Append | Kind::Write);
     let alike = |a: &Step, b: &Step| {
         a.key == b.key
             && writes(a.kind) == writes(b.kind)
             && (!writes(a.kind) || (a.kind == b.kind && a.value == b.value))
     };
-    let invoked = all.raw(txn);
-    invoked.len() == own.len() && invoked.iter().zip(own).all(|(a, b)| alike(a, b))
+    let invoked = history.raw(txn);
+    invoked.len() == completed.len() && invoked.iter().zip(completed).all(|(a, b)| alike(a, b))
 }
 
-/// Reads an event. `told`: whether the first event had a `:process`; `None` before the first event.
+/// Reads an event. `has_processes`: whether the first event had a `:process`; `None` before the first event.
 fn event(
     cursor: &mut Cursor<'_>,
-    all: &mut Transactions,
-    told: &mut Option<bool>,
+    history: &mut Transactions,
+    has_processes: &mut Option<bool>,
     clients: &mut Clients,
-) -> Result<Event, Wrong> {
+) -> Result<Event, LineError> {
     let line = cursor.line();
-    let from = all.steps.len();
-    let (mut kind, mut process, mut named, mut f) = (None, None, false, None);
+    let from = history.steps.len();
+    let (mut kind, mut process, mut is_not_client, mut f) = (None, None, false, None);
     let (mut index, mut time) = (None, None);
     // Keep the results of reads until the type of the event is known.
     let (mut value, mut map) = (false, false);
@@ -154,8 +152,8 @@ fn event(
                 field
             }
             Token::Close(b'}') => break,
-            Token::End => return cursor.wrong("it ends within an event"),
-            _ => return cursor.wrong("expected the name of a field"),
+            Token::End => return cursor.error(Malformed::EndInEvent),
+            _ => return cursor.error(Malformed::ExpectedFieldName),
         };
         match (field, cursor.token()?) {
             ("type", Token::Keyword(word) | Token::Text(word)) => {
@@ -164,38 +162,38 @@ fn event(
                     "ok" => Type::End(Outcome::Ok),
                     "fail" => Type::End(Outcome::Fail),
                     "info" => Type::End(Outcome::Info),
-                    other => return cursor.wrong(format!("unknown :type :{other}")),
+                    other => return cursor.error(Malformed::UnknownEventType(other.into())),
                 });
             }
             ("process", Token::Int(n)) => match clients.numbered(n) {
                 Ok(n) => process = Some(n),
-                Err(why) => return cursor.wrong(why),
+                Err(problem) => return cursor.error(problem),
             },
             ("process", Token::Keyword(name) | Token::Text(name) | Token::Other(name)) => {
                 process = clients.named(name);
-                named = process.is_none();
+                is_not_client = process.is_none();
             }
             ("process", token) => {
-                named = true;
-                cursor.pass(token)?;
+                is_not_client = true;
+                cursor.skip_value(token)?;
             }
             ("index", Token::Int(n)) => index = Some(n),
             ("time", Token::Int(n)) => time = Some(n),
             ("f", Token::Keyword(word) | Token::Text(word)) => f = Some(word),
             // The values of other processes have no fixed format.
-            ("value", Token::Open) if !named && process.is_some() => {
+            ("value", Token::Open) if !is_not_client && process.is_some() => {
                 value = true;
-                micro::operations(cursor, all, true)?;
+                micro::operations(cursor, history, true)?;
             }
             ("value", Token::Open) => {
                 value = true;
                 let mut ahead = cursor.clone();
-                if let Err(wrong) = micro::operations(&mut ahead, all, true) {
-                    all.steps.truncate(from);
+                if let Err(error) = micro::operations(&mut ahead, history, true) {
+                    history.steps.truncate(from);
                     if process.is_some() {
-                        return Err(wrong);
+                        return Err(error);
                     }
-                    cursor.pass(Token::Open)?;
+                    cursor.skip_value(Token::Open)?;
                     value = false;
                 } else {
                     *cursor = ahead;
@@ -203,37 +201,36 @@ fn event(
             }
             (field, token) => {
                 map |= field == "value" && token == Token::Map;
-                cursor.pass(token)?;
+                cursor.skip_value(token)?;
             }
         }
     }
     // Some clients also record their individual statements.
     if map && f != Some("txn") {
-        (process, named) = (None, true);
+        (process, is_not_client) = (None, true);
     }
     let Some(kind) = kind else {
-        let why = "no event: expected a map with :type :invoke, :ok, :fail or :info".into();
-        return Err(Wrong { line, why });
+        return Err(Malformed::EventWithoutType.at(line));
     };
     // If no event has a `:process`, all belong to one process.
-    if *told.get_or_insert(process.is_some() || named) {
-        if process.is_none() && !named {
-            return Err(Wrong { line, why: "an event without :process".into() });
+    if *has_processes.get_or_insert(process.is_some() || is_not_client) {
+        if process.is_none() && !is_not_client {
+            return Err(Malformed::EventWithoutProcess.at(line));
         }
-    } else if process.is_none() && !named {
+    } else if process.is_none() && !is_not_client {
         process = Some(0);
     } else {
-        return Err(Wrong { line, why: "an event with :process, after one without".into() });
+        return Err(Malformed::UnexpectedProcess.at(line));
     }
     if process.is_some()
         && !value
         && kind != Type::End(Outcome::Info)
         && kind != Type::End(Outcome::Fail)
     {
-        return Err(Wrong { line, why: "an event without micro-operations as its :value".into() });
+        return Err(Malformed::EventWithoutMicroOperations.at(line));
     }
     if kind != Type::End(Outcome::Ok) {
-        let steps = all.steps.get_mut(from..).unwrap_or_default();
+        let steps = history.steps.get_mut(from..).unwrap_or_default();
         let reads = |kind| matches!(kind, Kind::Nil | Kind::Value | Kind::List);
         steps.iter_mut().filter(|s| reads(s.kind)).for_each(|s| s.kind = Kind::Asked);
     }

@@ -3,23 +3,23 @@
 
 use super::cursor::{Cursor, Token};
 use super::micro;
-use super::{Kind, Outcome, Transaction, Transactions, Wrong};
-use crate::history::wrong::Unused;
+use super::{Kind, LineError, Outcome, Transaction, Transactions};
+use crate::history::error::Malformed;
+use crate::history::error::Unused;
 
 /// Reads a history.
-pub fn read(text: &[u8]) -> Result<Transactions, Wrong> {
-    let mut all = Transactions::new(true);
+pub fn read(text: &[u8]) -> Result<Transactions, LineError> {
+    let mut history = Transactions::new(true);
     let mut cursor = Cursor::new(text);
     loop {
         match cursor.token()? {
             Token::Map => {}
-            Token::End => return Ok(all),
+            Token::End => return Ok(history),
             _ => {
-                return cursor
-                    .wrong("expected a transaction: {\"p\", \"t0\", \"t1\", \"s\", \"txn\"}");
+                return cursor.error(Malformed::ExpectedTransaction);
             }
         }
-        let from = all.steps.len();
+        let from = history.steps.len();
         let line = cursor.line();
         let (mut p, mut t0, mut t1, mut outcome, mut seen) = (None, None, None, None, false);
         let mut long_p = None;
@@ -27,8 +27,8 @@ pub fn read(text: &[u8]) -> Result<Transactions, Wrong> {
             let field = match cursor.token()? {
                 Token::Text(field) => field,
                 Token::Close(b'}') => break,
-                Token::End => return cursor.wrong("it ends within a transaction"),
-                _ => return cursor.wrong("expected the name of a field"),
+                Token::End => return cursor.error(Malformed::EndInTransaction),
+                _ => return cursor.error(Malformed::ExpectedFieldName),
             };
             cursor.colon();
             match (field, cursor.token()?) {
@@ -42,48 +42,50 @@ pub fn read(text: &[u8]) -> Result<Transactions, Wrong> {
                         "fail" => Outcome::Fail,
                         "info" => Outcome::Info,
                         other => {
-                            let why = format!("unknown `s`: `{other}`; known: ok, fail, info");
-                            return cursor.wrong(why);
+                            return cursor.error(Malformed::UnknownStatus(other.into()));
                         }
                     });
                 }
                 ("txn", Token::Open) if !seen => {
                     seen = true;
-                    micro::operations(&mut cursor, &mut all, true)?;
+                    micro::operations(&mut cursor, &mut history, true)?;
                 }
                 ("p" | "t0" | "s" | "txn", _) => {
-                    return cursor.wrong(format!("a `{field}` that is none"));
+                    return cursor.error(Malformed::InvalidField(field.into()));
                 }
                 (field, token) => {
-                    if all.unused.is_none() {
-                        all.unused = Some(Unused { line: cursor.line(), field: field.into() });
+                    if history.unused.is_none() {
+                        history.unused = Some(Unused { line: cursor.line(), field: field.into() });
                     }
-                    cursor.pass(token)?;
+                    cursor.skip_value(token)?;
                 }
             }
         }
         let (Some(process), Some(invoked), Some(outcome)) = (p.unwrap_or(long_p), t0, outcome)
         else {
-            return cursor.wrong("a transaction without `p`, `t0` or `s`, each from 0 on");
+            return cursor.error(Malformed::IncompleteTransaction);
         };
         if !seen {
-            return cursor.wrong("a transaction without `txn`");
+            return cursor.error(Malformed::TransactionWithoutSteps);
         }
         let returned = match (outcome, t1) {
             (Outcome::Info, _) => None,
             (_, Some(end)) if end < invoked => {
-                return cursor.wrong(format!("it returns at {end}, before its call at {invoked}"));
+                return cursor.error(Malformed::ReturnBeforeCall {
+                    invoked: invoked.into(),
+                    returned: end.into(),
+                });
             }
             (_, Some(end)) => Some(end),
-            (_, None) => return cursor.wrong("it has ended, but without an end (`t1`)"),
+            (_, None) => return cursor.error(Malformed::TransactionWithoutEnd),
         };
         if outcome != Outcome::Ok {
-            let steps = all.steps.get_mut(from..).unwrap_or_default();
+            let steps = history.steps.get_mut(from..).unwrap_or_default();
             steps.iter_mut().filter(|s| reads(s.kind)).for_each(|s| s.kind = Kind::Asked);
         }
         let line = u32::try_from(line).unwrap_or(u32::MAX);
         let txn = Transaction::new(process, invoked, returned, outcome);
-        all.add(Transaction { line, ..txn });
+        history.add(Transaction { line, ..txn });
     }
 }
 

@@ -2,6 +2,9 @@
 //!
 //! Memory is linear in the text: 16 bytes for each micro-operation and 8 for each element of a list that was read.
 //! The parsers read the text once, borrow from it, and never panic.
+//!
+//! Transactions have these types of their own to stay that small: all lists are ranges of one vector. The check
+//! `list-append` converts the transactions of a drill to them.
 
 mod cursor;
 mod jepsen;
@@ -15,9 +18,12 @@ mod tests;
 use std::collections::{HashMap, HashSet};
 use std::fmt;
 
+use super::error::Malformed;
+#[allow(deprecated)]
+pub use super::error::Wrong;
+use super::error::unknown_format;
+pub use super::error::{LineError, Unused};
 use super::foreign::edn::is_event;
-use super::wrong::unknown;
-pub use super::wrong::{Unused, Wrong};
 
 /// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,11 +142,11 @@ struct Names {
 }
 
 /// The maximum size of the table for small integers.
-const SMALL: i64 = 1 << 20;
+const SMALL_TABLE_SIZE: i64 = 1 << 20;
 
 impl Names {
     fn number(&mut self, n: i64) -> u32 {
-        if !(0..SMALL).contains(&n) {
+        if !(0..SMALL_TABLE_SIZE).contains(&n) {
             return self.other(Name::Number(n));
         }
         let place = n as usize;
@@ -176,10 +182,9 @@ impl Transactions {
     }
 
     /// Parses a history. `format`: `None` detects the format.
-    pub fn read(text: &[u8], format: Option<Format>) -> Result<Transactions, Wrong> {
-        let Some(format) = format.or_else(|| guess(text)) else {
-            let why = "neither JSON lines, nor Jepsen's EDN or JSON, nor sessions, nor calls";
-            return Err(unknown(text, why));
+    pub fn read(text: &[u8], format: Option<Format>) -> Result<Transactions, LineError> {
+        let Some(format) = format.or_else(|| detect_format(text)) else {
+            return Err(unknown_format(text, Malformed::UnknownTransactionFormat));
         };
         let mut read = match format {
             Format::JsonLines => jsonl::read(text),
@@ -194,7 +199,7 @@ impl Transactions {
 
     /// Sets the initial value of all keys: a read of `value` counts as a read of the initial version, unless a
     /// transaction wrote `value` to that key.
-    pub fn begin_with(&mut self, value: i64) {
+    pub fn set_initial_value(&mut self, value: i64) {
         let written = self.steps.iter().filter(|s| s.kind == Kind::Write && s.value == value);
         let written: HashSet<u32> = written.map(|step| step.key).collect();
         for step in &mut self.steps {
@@ -202,6 +207,12 @@ impl Transactions {
                 step.kind = Kind::Nil;
             }
         }
+    }
+
+    /// The former name of [`Transactions::set_initial_value`].
+    #[deprecated(note = "use `set_initial_value`")]
+    pub fn begin_with(&mut self, value: i64) {
+        self.set_initial_value(value);
     }
 
     /// Returns the number of transactions.
@@ -232,8 +243,8 @@ impl Transactions {
     /// Returns the name of a value.
     pub fn value(&self, value: i64) -> Name {
         let place = value.wrapping_sub(i64::MIN);
-        let own = usize::try_from(place).ok().and_then(|place| self.values.get(place));
-        own.map_or(Name::Number(value), |text| Name::Text(text.clone()))
+        let interned = usize::try_from(place).ok().and_then(|place| self.values.get(place));
+        interned.map_or(Name::Number(value), |text| Name::Text(text.clone()))
     }
     /// Returns the key and action of each micro-operation in order.
     pub fn steps(
@@ -325,7 +336,7 @@ fn unpack(value: i64) -> (usize, usize) {
 }
 
 /// Detects the format from the first characters.
-fn guess(text: &[u8]) -> Option<Format> {
+fn detect_format(text: &[u8]) -> Option<Format> {
     if is_event(text) {
         return Some(Format::Jepsen);
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 fn steps(all: &Transactions, txn: usize) -> String {
-    let own = all.steps(&all.all()[txn]).map(|(key, action)| {
+    let described = all.steps(&all.all()[txn]).map(|(key, action)| {
         let key = all.key(key);
         match action {
             Action::Append(v) => format!("a{key}={}", all.value(v)),
@@ -14,14 +14,14 @@ fn steps(all: &Transactions, txn: usize) -> String {
             Action::List(v) => format!("r{key}={v:?}"),
         }
     });
-    own.collect::<Vec<_>>().join(" ")
+    described.collect::<Vec<_>>().join(" ")
 }
 
 fn read(text: &str) -> Transactions {
     Transactions::read(text.as_bytes(), None).unwrap()
 }
 
-fn told(text: &str) -> String {
+fn error_of(text: &str) -> String {
     Transactions::read(text.as_bytes(), None).unwrap_err().to_string()
 }
 
@@ -38,8 +38,8 @@ fn json_lines_are_transactions() {
     assert_eq!(steps(&all, 1), "w1=7 r1?");
     assert_eq!(steps(&all, 2), "r\"x\"=3");
     assert_eq!(steps(&all, 3), "r1?");
-    let of = |i: usize| (all.all()[i].process, all.all()[i].invoked, all.all()[i].returned);
-    assert_eq!([of(0), of(1), of(2)], [(4, 5, Some(9)), (5, 6, None), (6, 7, Some(8))]);
+    let times = |i: usize| (all.all()[i].process, all.all()[i].invoked, all.all()[i].returned);
+    assert_eq!([times(0), times(1), times(2)], [(4, 5, Some(9)), (5, 6, None), (6, 7, Some(8))]);
     assert_eq!(all.all()[2].line, 4);
     assert_eq!(all.all()[1].outcome, Outcome::Info);
 }
@@ -76,10 +76,10 @@ fn jepsen_events_are_paired() {
     assert_eq!((steps(&all, 0), steps(&all, 1)), ("r:x=:high".into(), "w:x=:high".into()));
     assert_eq!(all.all()[0].returned, Some(3));
     // Individual statements next to the transactions are ignored.
-    let beside = "{:type :invoke :f :query :process 0 :value {:sql \"SELECT\"}}
+    let with_statements = "{:type :invoke :f :query :process 0 :value {:sql \"SELECT\"}}
 {:type :ok :f :query :process 0 :value {}} {:type :ok :f :commit :process 0 :value {}}
 {:type :invoke :f :txn :process 0 :value [[:w :x 1]]} {:type :ok :f :txn :process 0 :value [[:w :x 1]]}";
-    let all = read(beside);
+    let all = read(with_statements);
     assert_eq!((all.len(), steps(&all, 0)), (1, "w:x=1".into()));
     // A history with completions only.
     let ends =
@@ -105,7 +105,7 @@ fn sessions_and_calls_have_no_times() {
 #[test]
 fn errors_are_reported_with_their_line() {
     let fine = r#"{"p":4,"t0":5,"t1":9,"s":"ok","txn":[["w",1,2]]}"#;
-    let second = |line: &str| told(&format!("{fine}\n{line}\n"));
+    let second = |line: &str| error_of(&format!("{fine}\n{line}\n"));
     let with = |from: &str, to: &str| second(&fine.replace(from, to));
     assert_eq!(with("\"t1\":9", "\"t1\":3"), "2: it returns at 3, before its call at 5");
     assert!(with("\"t1\":9", "\"t1\":null").contains("without an end"));
@@ -117,40 +117,45 @@ fn errors_are_reported_with_their_line() {
     assert!(
         second(&format!("{{\"a\":{}", "[".repeat(100))).contains("2: nested more than 64 deep")
     );
-    let begun = "{:type :invoke :process 7 :value [[:w 1 1]]}\n";
+    let invocation = "{:type :invoke :process 7 :value [[:w 1 1]]}\n";
     let ok = "{:type :ok :process 7 :value [[:w 1 1]]}\n";
     let never = "process 7 ends a transaction in line 3 that it never invoked";
-    assert_eq!(told(&format!("{begun}{ok}{ok}")), format!("3: {never}"));
-    assert_eq!(told(&format!("{ok}\n{begun}")), format!("3: {}", never.replace("3", "1")));
+    assert_eq!(error_of(&format!("{invocation}{ok}{ok}")), format!("3: {never}"));
+    assert_eq!(error_of(&format!("{ok}\n{invocation}")), format!("3: {}", never.replace("3", "1")));
     let other = ok.replace("[:w 1 1]", "[:w 1 2]");
-    assert_eq!(told(&format!("{begun}{other}")), format!("2: {}", never.replace("3", "2")));
-    assert!(told(&format!("[{begun}")).contains("it ends before `]`"));
-    let at = |index| begun.replace(":type", &format!(":index {index} :type"));
-    assert!(told(&format!("{}{}", at(4), at(3))).starts_with("2: index 3 after 4"));
+    assert_eq!(
+        error_of(&format!("{invocation}{other}")),
+        format!("2: {}", never.replace("3", "2"))
+    );
+    assert!(error_of(&format!("[{invocation}")).contains("it ends before `]`"));
+    let at = |index| invocation.replace(":type", &format!(":index {index} :type"));
+    assert!(error_of(&format!("{}{}", at(4), at(3))).starts_with("2: index 3 after 4"));
     let timed = |text: &str, time| text.replace(":type", &format!(":time {time} :type"));
     let back = "2: it returns at 4, before its call at 5";
-    assert_eq!(told(&format!("{}{}", timed(begun, 5), timed(ok, 4))), back);
-    let nobody = "{:type :ok :value [[:r 1 2]]}\n";
-    assert_eq!(told(&format!("{begun}{nobody}")), "2: an event without :process");
+    assert_eq!(error_of(&format!("{}{}", timed(invocation, 5), timed(ok, 4))), back);
+    let anonymous = "{:type :ok :value [[:r 1 2]]}\n";
+    assert_eq!(error_of(&format!("{invocation}{anonymous}")), "2: an event without :process");
     let late = "2: an event with :process, after one without";
-    assert_eq!(told(&format!("{nobody}{begun}")), late);
-    let alone = Transactions::read(nobody.repeat(2).as_bytes(), None).unwrap();
+    assert_eq!(error_of(&format!("{anonymous}{invocation}")), late);
+    let alone = Transactions::read(anonymous.repeat(2).as_bytes(), None).unwrap();
     assert_eq!(alone.all().iter().map(|txn| txn.process).collect::<Vec<_>>(), [0, 0]);
-    assert!(told("{:f :txn :process 1 :value []}").contains("no event"));
-    assert!(told("{:type :invoke :process 1 :value [[:r 1 [").contains("it ends within a list"));
-    assert!(told("w 0 1\nw 0\n").starts_with("2: expected `w KEY VALUE`"));
+    assert!(error_of("{:f :txn :process 1 :value []}").contains("no event"));
     assert!(
-        told("w(0,1,0,0)\nw(0,2,0,1)\nw(0,3,0,0)").starts_with("3: transaction 0 of session 0")
+        error_of("{:type :invoke :process 1 :value [[:r 1 [").contains("it ends within a list")
     );
-    assert!(told("once upon a time").starts_with("1: neither"));
-    assert_eq!(told(""), "1: it is empty");
-    assert!(told("once").starts_with("1: neither"));
+    assert!(error_of("w 0 1\nw 0\n").starts_with("2: expected `w KEY VALUE`"));
+    assert!(
+        error_of("w(0,1,0,0)\nw(0,2,0,1)\nw(0,3,0,0)").starts_with("3: transaction 0 of session 0")
+    );
+    assert!(error_of("once upon a time").starts_with("1: neither"));
+    assert_eq!(error_of(""), "1: it is empty");
+    assert!(error_of("once").starts_with("1: neither"));
     let tags = format!("{{:type {}", "#a ".repeat(1_000_000));
-    assert!(told(&tags).contains("it ends before a value"), "{}", told(&tags));
+    assert!(error_of(&tags).contains("it ends before a value"), "{}", error_of(&tags));
     let nested = format!("{{:type {}", "#_[".repeat(1_000_000));
-    assert!(told(&nested).contains("nested more than 64 deep"));
+    assert!(error_of(&nested).contains("nested more than 64 deep"));
     let left = format!("{{:type {}", "#_ ".repeat(1_000_000));
-    assert!(told(&left).contains("`#_` before a tag"));
+    assert!(error_of(&left).contains("`#_` before a tag"));
 }
 
 mod fuzz {
@@ -196,7 +201,7 @@ mod fuzz {
                     prop_assert!(all.len() <= text.len());
                     (0..all.len()).for_each(|txn| { steps(&all, txn); });
                 }
-                Err(wrong) => prop_assert!((1..=lines).contains(&wrong.line), "{wrong}"),
+                Err(error) => prop_assert!((1..=lines).contains(&error.line), "{error}"),
             }
         }
     }

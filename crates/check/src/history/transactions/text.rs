@@ -5,7 +5,8 @@
 
 use std::collections::HashSet;
 
-use super::{Kind, Outcome, Step, Transaction, Transactions, Wrong};
+use super::{Kind, LineError, Outcome, Step, Transaction, Transactions};
+use crate::history::error::Malformed;
 
 /// Creates a transaction that overlaps all others, because there are no times.
 fn txn(process: u32, line: usize) -> Transaction {
@@ -23,87 +24,83 @@ fn number(word: &[u8]) -> Option<i64> {
     std::str::from_utf8(word.trim_ascii()).ok()?.parse().ok()
 }
 
-fn step(all: &mut Transactions, f: &[u8], key: i64, value: i64) -> Option<()> {
+fn step(history: &mut Transactions, f: &[u8], key: i64, value: i64) -> Option<()> {
     let kind = match f {
         b"w" => Kind::Write,
         b"r" => Kind::Value,
         _ => return None,
     };
-    let key = all.keys.number(key);
-    all.steps.push(Step { value, key, kind });
+    let key = history.keys.number(key);
+    history.steps.push(Step { value, key, kind });
     Some(())
 }
 
 /// Reads `w 0 1`, `-----` and `=====`.
-pub fn sessions(text: &[u8]) -> Result<Transactions, Wrong> {
-    let mut all = Transactions::new(false);
-    let (mut session, mut begun, mut taken) = (0, 1, 0);
+pub fn sessions(text: &[u8]) -> Result<Transactions, LineError> {
+    let mut history = Transactions::new(false);
+    let (mut session, mut first_line, mut taken) = (0, 1, 0);
     for (at, line) in lines(text) {
         if line.iter().all(|byte| *byte == b'-') || line.iter().all(|byte| *byte == b'=') {
-            if all.steps.len() > taken {
-                all.add(txn(session, begun));
-                taken = all.steps.len();
+            if history.steps.len() > taken {
+                history.add(txn(session, first_line));
+                taken = history.steps.len();
             }
             session += u32::from(line.starts_with(b"="));
             continue;
         }
-        if all.steps.len() == taken {
-            begun = at;
+        if history.steps.len() == taken {
+            first_line = at;
         }
-        let mut words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-        let parts = (words.next(), words.next(), words.next(), words.next());
+        let mut fields = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        let parts = (fields.next(), fields.next(), fields.next(), fields.next());
         let read = match parts {
             (Some(f), Some(key), Some(value), None) => match (number(key), number(value)) {
-                (Some(key), Some(value)) => step(&mut all, f, key, value),
+                (Some(key), Some(value)) => step(&mut history, f, key, value),
                 _ => None,
             },
             _ => None,
         };
         if read.is_none() {
-            let why = "expected `w KEY VALUE`, `r KEY VALUE`, or a line of `-` or `=`".into();
-            return Err(Wrong { line: at, why });
+            return Err(Malformed::ExpectedSessionLine.at(at));
         }
     }
-    if all.steps.len() > taken {
-        all.add(txn(session, begun));
+    if history.steps.len() > taken {
+        history.add(txn(session, first_line));
     }
-    all.begin_with(0);
-    Ok(all)
+    history.set_initial_value(0);
+    Ok(history)
 }
 
 /// Reads `w(key,value,session,transaction)`.
-pub fn calls(text: &[u8]) -> Result<Transactions, Wrong> {
-    let mut all = Transactions::new(false);
+pub fn calls(text: &[u8]) -> Result<Transactions, LineError> {
+    let mut history = Transactions::new(false);
     let mut open: Option<(i64, i64, u32, usize)> = None;
     let mut seen = HashSet::new();
     for (at, line) in lines(text) {
         let Some((f, [key, value, session, id])) = call(line) else {
-            let why = "expected `w(KEY,VALUE,SESSION,TRANSACTION)` or the same with `r`".into();
-            return Err(Wrong { line: at, why });
+            return Err(Malformed::ExpectedTransactionCall.at(at));
         };
         if open.is_none_or(|(s, t, ..)| (s, t) != (session, id)) {
-            if let Some((.., process, begun)) = open {
-                all.add(txn(process, begun));
+            if let Some((.., process, first_line)) = open {
+                history.add(txn(process, first_line));
             }
             if !seen.insert((session, id)) {
-                let why = format!("transaction {id} of session {session} goes on after another");
-                return Err(Wrong { line: at, why });
+                return Err(Malformed::InterleavedTransaction { id, session }.at(at));
             }
             let Ok(process) = u32::try_from(session) else {
-                let why = format!("session {session} is no number from 0 on");
-                return Err(Wrong { line: at, why });
+                return Err(Malformed::InvalidSession(session).at(at));
             };
             open = Some((session, id, process, at));
         }
-        if step(&mut all, f, key, value).is_none() {
-            return Err(Wrong { line: at, why: "expected `w` or `r`".into() });
+        if step(&mut history, f, key, value).is_none() {
+            return Err(Malformed::ExpectedWriteOrRead.at(at));
         }
     }
-    if let Some((.., process, begun)) = open {
-        all.add(txn(process, begun));
+    if let Some((.., process, first_line)) = open {
+        history.add(txn(process, first_line));
     }
-    all.begin_with(0);
-    Ok(all)
+    history.set_initial_value(0);
+    Ok(history)
 }
 
 fn call(line: &[u8]) -> Option<(&[u8], [i64; 4])> {

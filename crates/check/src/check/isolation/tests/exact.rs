@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::levels::{Facts, INIT, facts};
 use super::oracle::{Plan, Step, Txn, history, plan, run};
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::isolation::levels::{Level, check};
 use crate::check::isolation::proof::{Dependency, Proof};
 use crate::check::isolation::{Anomaly, Report, Verdict, VerdictReason, Workload};

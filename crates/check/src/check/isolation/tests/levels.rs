@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::oracle::{Step, Txn, history, plan, run};
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::isolation::levels::{Level, check};
 use crate::check::isolation::{Verdict, Workload};
 use crate::history::transactions::Outcome;

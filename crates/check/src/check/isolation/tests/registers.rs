@@ -115,6 +115,6 @@ fn unwritten_value_is_reported_if_there_is_no_other_anomaly() {
     let found = finding(&all, &requirement);
     assert_eq!(found.code, Code::Phantom);
     // Now 2 is the initial value.
-    all.begin_with(2);
+    all.set_initial_value(2);
     assert_ne!(finding(&all, &requirement).code, Code::Phantom);
 }

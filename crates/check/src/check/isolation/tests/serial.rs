@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::oracle::{
     Constraint, Corruption, Step, Txn, explained, history, plan, run, with_final_reads,
 };
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::isolation::{Model, Options, Verdict, Workload, check};
 use crate::history::transactions::Outcome;
 

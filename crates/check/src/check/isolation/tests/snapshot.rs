@@ -9,7 +9,7 @@ use super::oracle::{
     Constraint, Corruption, Step, Txn, history, plan, run, runs, with_final_reads,
 };
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::isolation::{Model, Options, Verdict, Workload, check, levels};
 use crate::history::transactions::Outcome;
 

@@ -7,7 +7,7 @@ use super::super::gather::gather;
 use super::super::tests::{as_record, distinct_run, oracle};
 use super::*;
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::objects::Answer;
 
 /// Random operations that each set a different value.

@@ -16,7 +16,7 @@ use super::super::error::ReadError;
 use super::super::history::{
     Act, ActKind, Messages, Name, Operation, OperationKind, Outcome, Turn,
 };
-use crate::history::foreign::Wrong;
+use crate::history::foreign::LineError;
 use crate::history::foreign::edn::{Edn, Reader};
 
 /// An operation that has not ended.
@@ -27,7 +27,7 @@ struct Open<'a> {
 }
 
 /// Reads a history. Skips processes that are not clients (`:nemesis`).
-pub fn read(text: &str) -> Result<Messages, Wrong> {
+pub fn read(text: &str) -> Result<Messages, LineError> {
     let mut reader = Reader::new(text);
     reader.enter();
     let mut history = Messages::default();

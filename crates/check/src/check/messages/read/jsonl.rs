@@ -7,7 +7,7 @@ use serde_json::Map;
 
 use super::super::error::ReadError;
 use super::super::history::{Act, ActKind, Messages, Name, Operation, OperationKind, Outcome};
-use crate::history::foreign::{Unused, Wrong};
+use crate::history::foreign::{LineError, Unused};
 
 /// The names of the fields.
 const FIELDS: [&str; 15] = [
@@ -61,7 +61,7 @@ impl Value {
 }
 
 /// Reads a history. Needs memory for one line in addition to the result.
-pub fn read(mut text: impl BufRead) -> Result<Messages, Wrong> {
+pub fn read(mut text: impl BufRead) -> Result<Messages, LineError> {
     let mut history = Messages::default();
     let (mut line, mut number) = (vec![], 0);
     loop {

@@ -7,7 +7,7 @@ use std::io::BufRead;
 
 use super::error::ReadError;
 use super::history::Messages;
-use crate::history::foreign::{Wrong, is_event};
+use crate::history::foreign::{LineError, is_event};
 
 /// The format of a history of logs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub enum Format {
 }
 
 /// Reads a history. If `format` is `None`, it is detected.
-pub fn read(mut text: impl BufRead, format: Option<Format>) -> Result<Messages, Wrong> {
+pub fn read(mut text: impl BufRead, format: Option<Format>) -> Result<Messages, LineError> {
     let unreadable = |error| ReadError::Io(error).at_line(1);
     let format = match format {
         Some(format) => format,

@@ -4,7 +4,7 @@ use std::collections::{HashMap, VecDeque};
 
 use super::Meter;
 use crate::check::mask::Mask;
-use crate::check::used::Used;
+use crate::check::used::UsedCounts;
 
 /// The number of a part's value. The initial value is 0.
 pub type Value = u32;
@@ -36,7 +36,7 @@ impl Touch {
 pub struct Case {
     pub value: Value,
     done: Mask,
-    used: Used,
+    used: UsedCounts,
 }
 
 impl Case {
@@ -223,7 +223,7 @@ fn key(case: &Case) -> (Value, &Mask) {
 
 /// A set of [`Possible`] states under construction.
 #[derive(Default)]
-struct Antichain(HashMap<(Value, Mask), Vec<Used>, foldhash::fast::FixedState>);
+struct Antichain(HashMap<(Value, Mask), Vec<UsedCounts>, foldhash::fast::FixedState>);
 
 impl Antichain {
     /// Adds a state unless it is redundant. Returns whether it was added.

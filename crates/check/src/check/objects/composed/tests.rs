@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::super::tests::{Raw, Sample, all, history, raw};
 use super::super::{Answer, Object, Op, evidence, models::*, oracle};
 use crate::check::Budget;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 
 /// A history in which every answer is correct.
 fn legal<O: Sample>(object: &O, raw: &[Raw]) -> Vec<Op<O::Call>> {
@@ -25,8 +25,8 @@ proptest! {
     fn long_histories_are_decided(raw in long()) {
         let (registers, set) = (Registers { initial: Some(0) }, Set { is_read: true });
         let ops = legal(&registers, &raw);
-        prop_assert_eq!(judge_registers(&registers, &ops, &mut all().proving()), Answer::Yes);
-        prop_assert_eq!(judge_set(&legal(&set, &raw), &mut all().proving()), Answer::Yes);
+        prop_assert_eq!(judge_registers(&registers, &ops, &mut all().with_proofs()), Answer::Yes);
+        prop_assert_eq!(judge_set(&legal(&set, &raw), &mut all().with_proofs()), Answer::Yes);
     }
 }
 

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::io::BufRead;
 
-use super::{Found, History, Names, Priority, ReadError, Recorded, Wrong, lines};
+use super::{Found, History, LineError, Names, Priority, ReadError, Recorded, lines};
 use crate::check::objects::Op;
 use crate::check::objects::models::ContainerCall::{self, Peek, Put, Take};
 use crate::check::objects::recorded::Source;
@@ -20,7 +20,7 @@ pub(super) fn starts_call(rest: &str) -> bool {
 }
 
 /// Reads a history in this format.
-pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
+pub(super) fn read(text: impl BufRead) -> Result<Recorded, LineError> {
     let (mut ops, mut sources) = (vec![], vec![]);
     let mut open: HashMap<u64, usize> = HashMap::new();
     let (mut names, mut object) = (Names::default(), None::<History>);

@@ -6,7 +6,7 @@
 
 use std::io::BufRead;
 
-use super::{Found, History, Priority, ReadError, Recorded, Wrong, at_line, lines};
+use super::{Found, History, LineError, Priority, ReadError, Recorded, at_line, lines};
 use crate::check::objects::Op;
 use crate::check::objects::models::{ContainerCall, RmwCall, SemaphoreCall, SetCall};
 use crate::check::objects::recorded::Source;
@@ -25,7 +25,7 @@ pub(super) fn object(line: &str) -> Option<History> {
 }
 
 /// Reads a history in this format.
-pub(super) fn read(text: impl BufRead) -> Result<Recorded, Wrong> {
+pub(super) fn read(text: impl BufRead) -> Result<Recorded, LineError> {
     let (mut history, mut sources) = (None::<History>, vec![]);
     lines(text, |line, content| {
         if content.starts_with('#') {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::pairs::{self, End, Pair};
-use super::{Found, History, Kind, Names, ReadError, Recorded, Wrong, at_line, calls};
+use super::{Found, History, Kind, LineError, Names, ReadError, Recorded, at_line, calls};
 use crate::check::objects::Op;
 use crate::check::objects::failed::Values;
 use crate::check::objects::models::{Access, ContainerCall, CounterCall, MutexCall, SetCall};
@@ -16,7 +16,7 @@ use crate::check::objects::recorded::{Failed, Source};
 use crate::history::foreign::edn::Edn;
 
 /// Reads a history in this format.
-pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, Wrong> {
+pub(super) fn read(text: &str, kind: Option<Kind>) -> Result<Vec<Recorded>, LineError> {
     let pairs = pairs::read(text)?;
     let line = pairs.first().map_or(1, |pair| pair.line);
 
@@ -120,7 +120,7 @@ fn build<C: Values>(
     pairs: &[Pair],
     mut call: impl FnMut(&Pair) -> Result<Option<C>, ReadError>,
     history: impl FnOnce(Vec<Op<C>>) -> History,
-) -> Result<Recorded, Wrong> {
+) -> Result<Recorded, LineError> {
     let (mut ops, mut sources, mut failed) = (vec![], vec![], vec![]);
     for pair in pairs {
         let source = Source { process: pair.process, line: pair.line };
@@ -290,6 +290,6 @@ fn register_value(value: &Edn, names: &mut Names) -> Option<i64> {
 fn number(value: &Edn, names: &mut Names) -> i64 {
     match value {
         Edn::Int(number) => names.number(*number),
-        other => names.of(other.to_string()),
+        other => names.intern(other.to_string()),
     }
 }

@@ -18,7 +18,7 @@ use crate::check::objects::error::ReadError;
 use crate::check::objects::models::{Found, Priority};
 use crate::check::objects::recorded::{History, Kind, Recorded};
 use crate::history::foreign::names::Names;
-use crate::history::foreign::{self, Wrong};
+use crate::history::foreign::{self, LineError};
 
 /// Maximum length of a line in bytes.
 const LINE_MAX: u64 = 1 << 20;
@@ -46,13 +46,13 @@ pub fn read(
     mut text: impl BufRead,
     format: Option<Format>,
     kind: Option<Kind>,
-) -> Result<Vec<Recorded>, Wrong> {
+) -> Result<Vec<Recorded>, LineError> {
     let format = match format {
         Some(format) => format,
         None => {
             let begin = text.fill_buf().map_err(|error| at_line(1, error))?;
             let why = "neither calls and returns, nor intervals, nor EDN or JSON";
-            guess(begin).ok_or_else(|| foreign::unknown(begin, why))?
+            guess(begin).ok_or_else(|| foreign::unknown_format(begin, why))?
         }
     };
     // The beginning of a key-value store's history may contain no key, but only events of other processes.
@@ -96,12 +96,12 @@ fn guess(begin: &[u8]) -> Option<Format> {
 }
 
 /// Adds the line to an error.
-fn at_line(line: usize, error: impl Display) -> Wrong {
-    Wrong { line, why: error.to_string() }
+fn at_line(line: usize, error: impl Display) -> LineError {
+    LineError { line, why: error.to_string() }
 }
 
-fn whole(text: impl BufRead) -> Result<String, Wrong> {
-    let whole = foreign::whole(text.take(TEXT_MAX + 1))?;
+fn whole(text: impl BufRead) -> Result<String, LineError> {
+    let whole = foreign::read_text(text.take(TEXT_MAX + 1))?;
     match whole.len() as u64 > TEXT_MAX {
         true => Err(at_line(1, ReadError::TextTooLong { limit: TEXT_MAX })),
         false => Ok(whole),
@@ -112,7 +112,7 @@ fn whole(text: impl BufRead) -> Result<String, Wrong> {
 fn lines(
     mut text: impl BufRead,
     mut take: impl FnMut(usize, &str) -> Result<(), ReadError>,
-) -> Result<(), Wrong> {
+) -> Result<(), LineError> {
     let (mut line, mut number) = (Vec::with_capacity(128), 0);
     loop {
         line.clear();

@@ -3,10 +3,10 @@
 
 use std::collections::HashMap;
 
-use super::{ReadError, Wrong, at_line};
+use super::{LineError, ReadError, at_line};
+use crate::history::foreign::check_times;
 use crate::history::foreign::clients::Clients;
 use crate::history::foreign::edn::{Edn, Reader};
-use crate::history::foreign::goes_on;
 use crate::history::foreign::order::Order;
 
 /// How an operation ended.
@@ -37,7 +37,7 @@ pub(super) struct Pair<'a> {
 }
 
 /// Reads all operations, in order of their calls. Skips processes that are not clients (`:nemesis`).
-pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, Wrong> {
+pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, LineError> {
     let mut reader = Reader::new(text);
     reader.enter();
     let (mut pairs, mut open): (Vec<Pair>, HashMap<u64, usize>) = Default::default();
@@ -51,8 +51,8 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, Wrong> {
         let Some(kind @ ("invoke" | "ok" | "fail" | "info")) = kind else {
             return fail(ReadError::InvalidEventType);
         };
-        order.next(value.get("index").and_then(Edn::int)).map_err(|error| at_line(line, error))?;
-        let process = match value.get("process").map(|process| clients.of(process)) {
+        order.push(value.get("index").and_then(Edn::int)).map_err(|error| at_line(line, error))?;
+        let process = match value.get("process").map(|process| clients.number_of(process)) {
             Some(Ok(Some(process))) => u64::from(process),
             Some(Ok(None)) => continue,
             Some(Err(error)) => return Err(at_line(line, error)),
@@ -86,7 +86,7 @@ pub(super) fn read(text: &str) -> Result<Vec<Pair<'_>>, Wrong> {
             return fail(ReadError::CompletionMismatch { process, invoked, completed });
         }
         let time = |event: &Edn| event.get("time").and_then(Edn::int);
-        goes_on(time(&pair.call), time(&value)).map_err(|error| at_line(line, error))?;
+        check_times(time(&pair.call), time(&value)).map_err(|error| at_line(line, error))?;
         pair.end = match kind {
             "ok" => End::Ok,
             "fail" => End::Fail,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::pairs::{self, End};
-use super::{History, ReadError, Recorded, Wrong, at_line};
+use super::{History, LineError, ReadError, Recorded, at_line};
 use crate::check::objects::Op;
 use crate::check::objects::models::TextCall;
 use crate::check::objects::recorded::Source;
@@ -15,7 +15,7 @@ use crate::history::foreign::edn::Edn;
 type TextOps = (Vec<Op<TextCall>>, Vec<Source>);
 
 /// Reads a history in this format, and separates the keys.
-pub(super) fn read(text: &str) -> Result<Vec<Recorded>, Wrong> {
+pub(super) fn read(text: &str) -> Result<Vec<Recorded>, LineError> {
     let mut texts: BTreeMap<Arc<str>, TextOps> = BTreeMap::new();
     for pair in pairs::read(text)? {
         let locate = |error: ReadError| at_line(pair.line, error);

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 
 use super::{history, oracle, unknown};
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::sessions::{Guarantee, Outcome, Reason, check};
 use crate::history::{Call, Operation, Outcome as End, Reply};
 

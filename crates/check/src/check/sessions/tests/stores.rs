@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::history;
 use super::random::{Plan, check_history};
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::sessions::{Guarantee, Outcome};
 use crate::history::{Call, Operation, Outcome as End, Reply};
 

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::fixtures::{Op, events, failed, feed, unknown};
 use crate::check::Code;
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::streaming::Streaming;
 use crate::history::{Call, Message, Outcome, Reply};
 

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use proptest::prelude::*;
 
 use super::fixtures::{Op, events, failed, feed, unknown};
-use crate::check::invented::cases;
+use crate::check::fixtures::cases;
 use crate::check::streaming::{Limits, Streaming};
 use crate::history::{Call, Outcome, Reply};
 

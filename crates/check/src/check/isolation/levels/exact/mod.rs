@@ -35,7 +35,7 @@ pub(super) fn check(checker: &Checker<'_>, level: Level, budget: Budget) -> Repo
             return Report::unknown(VerdictReason::OrderWrong);
         }
         Answer::GaveUp { keys, open } => {
-            let reached = budget.reached(&left).words("steps");
+            let reached = budget.exceeded_limit(&left).describe("steps");
             return Report::unknown(VerdictReason::OrderUnknown { reached, open, keys });
         }
         Answer::No(involved) => involved,

@@ -19,7 +19,7 @@ const STEPS: u64 = 2_000_000;
 
 /// Shrinks the violation, starting from the transactions that the search found to be `involved`.
 pub fn shrink(part: &Part, involved: &[u32], split: bool, budget: &Budget) -> Part {
-    let until = budget.proof_by(TIME_LIMIT);
+    let until = budget.proof_deadline(TIME_LIMIT);
     let unexplained = |subset: &[u32]| unexplained(part, subset, split, budget);
     let subset = unexplained(involved).or_else(|| unexplained(&with_chains(part, involved)));
     let subset = subset.unwrap_or_else(|| (0..part.len()).collect());
