@@ -11,7 +11,7 @@ use firedrill::condition::{Condition, Link, Links, Peer};
 use firedrill::inventory::NodeId;
 use firedrill::target::Target;
 use firedrill::target::kubernetes::{
-    Chosen, Clients, Commands, Kubernetes, Options, Pods, Which, survey,
+    ClientAccess, Commands, Kubernetes, Options, PodSelection, PodSelector, Which, survey,
 };
 use firedrill_testkit::Home;
 use firedrill_testkit::lab::{Cluster, cluster};
@@ -50,12 +50,12 @@ impl Namespace {
         self.cluster.kubectl(&apply);
     }
 
-    fn options(&self, chosen: Chosen) -> Options {
+    fn options(&self, selector: PodSelector) -> Options {
         Options {
             run: format!("bench-{:08x}", rand::random::<u32>()),
             folder: self.home.path("run"),
             cluster: self.which(),
-            pods: pods(chosen),
+            pods: pods(selector),
             nodes: vec![],
             forwarded: false,
             ports: BTreeMap::new(),
@@ -89,9 +89,9 @@ impl Drop for Namespace {
     }
 }
 
-fn pods(chosen: Chosen) -> Pods {
-    Pods {
-        chosen,
+fn pods(selector: PodSelector) -> PodSelection {
+    PodSelection {
+        selector,
         container: None,
         ports: vec![],
         zone_label: "topology.kubernetes.io/zone".into(),
@@ -165,12 +165,12 @@ async fn partitions(cluster: &'static Cluster) -> Outcome<()> {
         namespace.apply(idle(count));
         let rollout = "rollout status statefulset idle --timeout 120s";
         cluster.kubectl(&format!("--namespace {} {rollout}", namespace.name));
-        let chosen = Chosen::StatefulSet("idle".into());
+        let selector = PodSelector::StatefulSet("idle".into());
         let found =
-            survey(&namespace.which(), &pods(chosen.clone()), Clients::Direct, vec![]).await;
+            survey(&namespace.which(), &pods(selector.clone()), ClientAccess::Direct, vec![]).await;
         let nodes: Vec<(NodeId, String)> = found.map_err(|r| r.why)?.nodes().collect();
         let ids: Vec<NodeId> = nodes.iter().map(|(id, _)| id.clone()).collect();
-        let target = Kubernetes::new(Options { nodes, ..namespace.options(chosen) });
+        let target = Kubernetes::new(Options { nodes, ..namespace.options(selector) });
         target.start().await?;
         let (cut, healthy) = (partition(&ids), vec![Condition::default(); count]);
         let began = Instant::now();
@@ -248,8 +248,8 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
     namespace.apply(machines);
     namespace.apply(objects);
     let (before, began) = (asked(cluster), Instant::now());
-    let chosen = Chosen::Selector("app=many".into());
-    let found = survey(&namespace.which(), &pods(chosen), Clients::Direct, vec![]).await;
+    let selector = PodSelector::Labels("app=many".into());
+    let found = survey(&namespace.which(), &pods(selector), ClientAccess::Direct, vec![]).await;
     let found = found.map_err(|refused| refused.why)?;
     let (took, calls) = (began.elapsed(), asked(cluster) - before);
     println!(

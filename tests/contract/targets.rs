@@ -11,7 +11,7 @@ use firedrill::inventory::NodeId;
 use firedrill::scenario::Template;
 use firedrill::target::Target;
 use firedrill::target::docker::{self, Docker, Zones};
-use firedrill::target::kubernetes::{self, Chosen, Commands, Kubernetes, Pods};
+use firedrill::target::kubernetes::{self, Commands, Kubernetes, PodSelection, PodSelector};
 use firedrill::target::local::{self, Local};
 
 use firedrill_testkit::containers::{Nodes, docker as ask_docker, engine, try_docker};
@@ -190,8 +190,8 @@ pub fn pod() -> Option<Place> {
             context: None,
             namespace: members.namespace.clone(),
         },
-        pods: Pods {
-            chosen: Chosen::StatefulSet("etcd".into()),
+        pods: PodSelection {
+            selector: PodSelector::StatefulSet("etcd".into()),
             container: None,
             ports: vec![],
             zone_label: "topology.kubernetes.io/zone".into(),

@@ -1,4 +1,4 @@
-//! An agent image for two architectures: each machine of a cluster pulls and runs the variant for its own.
+//! An agent image for two architectures: each Kubernetes node of a cluster pulls and runs the variant for its own.
 
 use firedrill_testkit::Home;
 use firedrill_testkit::images::{bare, for_arm64, name};
@@ -8,7 +8,9 @@ use firedrill_testkit::lab;
 fn machine_runs_its_variant_of_a_multi_arch_image() {
     let Some(cluster) = lab::cluster() else { return };
     if !cluster.is_lab() {
-        return println!("skipped: the cluster's machines cannot be loaded with images from here");
+        return println!(
+            "skipped: the cluster's Kubernetes nodes cannot be loaded with images from here"
+        );
     }
     let (home, name) = (Home::new(), name("both"));
     let binary = bare(&home);

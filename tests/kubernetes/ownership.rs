@@ -48,7 +48,7 @@ fn a_finished_jobs_pod_gets_no_agent() {
     assert!(plan.out.contains("etcd-0 (") && !plan.out.contains(&format!("{name} (")));
 }
 
-/// Every object of the members' namespace but events, and what a drill could change of the cluster's machines.
+/// Every object of the members' namespace but events, and what a drill could change of the cluster's Kubernetes nodes.
 fn objects(members: &Members) -> BTreeSet<String> {
     let kinds = members.kubectl("api-resources --namespaced --verbs=list --output=name");
     let kinds: Vec<&str> = kinds.lines().filter(|kind| !kind.starts_with("events")).collect();

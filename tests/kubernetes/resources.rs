@@ -63,7 +63,7 @@ fn folder_that_does_not_exist_leaves_nothing_to_heal() {
 #[test]
 fn restarted_container_gets_the_same_faults() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's machines can be looked into");
+        println!("skipped: only the lab's Kubernetes nodes can be looked into");
         return;
     };
     let members = cluster.members_with_disks();
@@ -87,7 +87,7 @@ fn restarted_container_gets_the_same_faults() {
 #[test]
 fn killed_agent_is_replaced_and_gap_reported() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's machines can be looked into");
+        println!("skipped: only the lab's Kubernetes nodes can be looked into");
         return;
     };
     let members = cluster.members();

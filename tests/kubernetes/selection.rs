@@ -119,7 +119,7 @@ fn reaches(members: &Members, (machine, from): &(String, String), to: &str) -> b
 #[test]
 fn zone_partition_includes_added_pods() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's machines can be looked into");
+        println!("skipped: only the lab's Kubernetes nodes can be looked into");
         return;
     };
     // In the lab, each machine is a zone with the same number, and runs one node.

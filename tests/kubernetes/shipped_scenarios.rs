@@ -80,7 +80,7 @@ mod long {
         #[test]
         fn stateless_service_is_upgraded_without_outage() {
             let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-                println!("skipped: the lab's machines alone have the image");
+                println!("skipped: the lab's Kubernetes nodes alone have the image");
                 return;
             };
             cluster.bring_busybox();

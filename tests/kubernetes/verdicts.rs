@@ -122,7 +122,9 @@ spec:
 fn lab() -> Option<&'static Cluster> {
     let cluster = cluster().filter(|cluster| cluster.is_lab());
     if cluster.is_none() {
-        println!("skipped: the lab's machines alone have the image, and can be looked into");
+        println!(
+            "skipped: the lab's Kubernetes nodes alone have the image, and can be looked into"
+        );
     }
     cluster.inspect(|cluster| {
         cluster.bring_busybox();

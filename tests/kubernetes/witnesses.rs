@@ -9,7 +9,7 @@ use firedrill_testkit::witness::{Witness, figure};
 fn lab() -> Option<&'static Cluster> {
     let cluster = cluster().filter(|cluster| cluster.is_lab());
     if cluster.is_none() {
-        println!("skipped: only the lab's machines can be entered");
+        println!("skipped: only the lab's Kubernetes nodes can be entered");
     }
     cluster
 }

@@ -187,7 +187,7 @@ fn heal_does_not_uncordon_for_a_drill_that_may_still_run_elsewhere() {
     );
     heal("another").expect(0, &["nothing to heal"]);
     assert!(!is_patched());
-    heal("gone").expect(0, &["gone: gave machine m1 back"]);
+    heal("gone").expect(0, &["gone: gave Kubernetes node m1 back"]);
     assert!(is_patched());
-    heal("--force").expect(0, &["gone: gave machine m1 back"]);
+    heal("--force").expect(0, &["gone: gave Kubernetes node m1 back"]);
 }

@@ -1,7 +1,7 @@
 //! Parses an image name, `registry/repository:tag`, by the rules of Docker and Kubernetes. Pure.
 //!
 //! Digests are not supported, because the image does not exist yet. A tag is required: with the default `latest`,
-//! each machine of a cluster could have a different image, depending on when it pulled.
+//! each Kubernetes node of a cluster could have a different image, depending on when it pulled.
 
 use std::fmt;
 use std::str::FromStr;

@@ -17,7 +17,7 @@ const LEASE: Duration = Duration::from_secs(10);
 /// Returns why no Docker engine can apply a condition, and which alternative can.
 pub fn cannot(condition: &Condition) -> Option<String> {
     let placed = condition.needs_orchestrator().then(|| {
-        "its nodes are containers on one machine, without machines or controllers to change; \
+        "its nodes are containers on one machine, without Kubernetes nodes or controllers to change; \
          target kubernetes has both"
             .to_string()
     });

@@ -5,11 +5,11 @@ use std::time::Duration;
 use kube::Api;
 use kube::api::PatchParams;
 
-use super::agent::{OF_NETWORK, PREFIX, Place};
-use super::cluster::{is_forbidden, words};
+use super::agent::{AgentSpec, NAME_PREFIX, NETWORK_CAPABILITIES};
+use super::cluster::is_forbidden;
+use super::error::{SetupError, describe_error};
 use super::objects::Pod;
-use super::pod::State;
-use firedrill_target::Refused;
+use super::pod::PodState;
 
 /// The image of the agents, and their lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,21 +22,26 @@ pub struct AgentImage {
     pub lease: Duration,
 }
 
-/// Returns an error if the cluster refuses an agent of any necessary kind. `within` has the capabilities of the agent
-/// among the node's processes, if one is necessary.
-pub(super) async fn refusal(
+/// Returns an error if the cluster refuses an agent of any necessary kind. `process_capabilities` has the capabilities
+/// of the agent among the node's processes, if one is necessary.
+pub(super) async fn check_admission(
     pods: &Api<Pod>,
     namespace: &str,
-    pod: &State,
+    pod: &PodState,
     image: &AgentImage,
-    of_network: bool,
-    within: Option<&'static [&'static str]>,
-) -> Option<Refused> {
+    needs_network_agent: bool,
+    process_capabilities: Option<&'static [&'static str]>,
+) -> Option<SetupError> {
     let params = PatchParams { dry_run: true, ..PatchParams::default() };
-    let kinds = [(of_network.then_some(OF_NETWORK), None), (within, Some(()))];
-    let kinds = kinds.into_iter().filter_map(|(capabilities, joins)| Some((capabilities?, joins)));
-    for (capabilities, joins) in kinds {
-        let place = Place {
+    let kinds = [
+        (needs_network_agent.then_some(NETWORK_CAPABILITIES), None),
+        (process_capabilities, Some(())),
+    ];
+    let kinds = kinds
+        .into_iter()
+        .filter_map(|(capabilities, target_container)| Some((capabilities?, target_container)));
+    for (capabilities, target_container) in kinds {
+        let spec = AgentSpec {
             run: "planning".into(),
             image: image.name.clone(),
             pull_policy: image.pull_policy.clone(),
@@ -45,12 +50,15 @@ pub(super) async fn refusal(
             uid: pod.uid.clone(),
             command: "agent",
             capabilities,
-            joins: joins.map(|()| pod.container.name.clone()),
+            target_container: target_container.map(|()| pod.container.name.clone()),
         };
-        let patch = place.patch(format!("{PREFIX}planning"));
+        let patch = spec.patch(format!("{NAME_PREFIX}planning"));
         // The drill reports other errors, such as a deleted pod or a webhook that does not support dry runs.
         match pods.patch_ephemeral_containers(&pod.pod, &params, &patch).await {
-            Err(e) if is_forbidden(&e) => return Some(explained(&words(&e), namespace)),
+            Err(e) if is_forbidden(&e) => {
+                let (namespace, message) = (namespace.into(), describe_error(&e));
+                return Some(SetupError::AgentNotAdmitted { namespace, message });
+            }
             Ok(_) | Err(_) => {}
         }
     }
@@ -58,7 +66,7 @@ pub(super) async fn refusal(
 }
 
 /// The faults that need no agent, and therefore work in every namespace. `kill` works better with one.
-const WITHOUT_AGENT: [&str; 14] = [
+pub(super) const AGENTLESS_FAULTS: [&str; 14] = [
     "kill",
     "stop",
     "restart",
@@ -75,23 +83,6 @@ const WITHOUT_AGENT: [&str; 14] = [
     "command",
 ];
 
-fn explained(said: &str, namespace: &str) -> Refused {
-    let why = format!("the cluster does not let an agent join its pods: {said}");
-    let help = match said.contains("PodSecurity") {
-        true => format!(
-            "an agent needs capabilities that Pod Security withholds there: `kubectl label \
-             namespace {namespace} pod-security.kubernetes.io/enforce=privileged --overwrite`, or \
-             exempt firedrill's user in the cluster from it (`exemptions.usernames`); these \
-             faults need no agent: {}",
-            WITHOUT_AGENT.join(", ")
-        ),
-        false => "an admission controller of the cluster's says so: let it admit ephemeral \
-                  containers of the agent's image"
-            .to_string(),
-    };
-    Refused::for_want(why, help)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -106,7 +97,7 @@ mod tests {
         let node =
             |id: &str| Node { id: id.into(), zone: id.into(), endpoints: Default::default() };
         let inventory = Inventory::new(["n1", "n2", "n3"].map(node).into());
-        let needs = |fault: &str, parameters: &str| {
+        let needs_agent_for = |fault: &str, parameters: &str| {
             let text = format!(
                 "name: x\ntarget: {{kubernetes: {{statefulset: x, agent_image: x}}}}\nworkload: \
                  {{client: {{http: {{url: 'http://x/'}}}}, model: requests, rate: 9/s}}\nfaults: \
@@ -128,20 +119,27 @@ mod tests {
                 "nodes: one, down: 1s",
                 "inject: [a], prove: [a], heal: [a]",
             ];
-            let needs = parameters.iter().find_map(|given| needs(fault, given)).unwrap_or(true);
-            assert_eq!(!needs, WITHOUT_AGENT.contains(&fault), "{fault}");
+            let needs_agent_for = parameters
+                .iter()
+                .find_map(|parameters_text| needs_agent_for(fault, parameters_text))
+                .unwrap_or(true);
+            assert_eq!(!needs_agent_for, AGENTLESS_FAULTS.contains(&fault), "{fault}");
         }
     }
 
     #[test]
     fn explains_pod_security_and_webhook_refusals() {
+        let refusal = |message: &str, namespace: &str| {
+            let (namespace, message) = (namespace.into(), message.into());
+            firedrill_target::Refused::from(SetupError::AgentNotAdmitted { namespace, message })
+        };
         let pod_security = "pods \"etcd-0\" is forbidden: violates PodSecurity \"baseline:latest\"";
-        let refused = explained(pod_security, "db");
+        let refused = refusal(pod_security, "db");
         assert!(refused.why.ends_with(pod_security), "{refused:?}");
         let help = refused.help.unwrap();
         assert!(help.contains("namespace db pod-security.kubernetes.io/enforce"), "{help}");
         assert!(help.contains("need no agent: kill, stop, restart"), "{help}");
-        let other = explained("admission webhook \"x\" denied the request", "db").help.unwrap();
+        let other = refusal("admission webhook \"x\" denied the request", "db").help.unwrap();
         assert!(!other.contains("Pod Security") && other.contains("admission"), "{other}");
     }
 }

@@ -2,6 +2,10 @@
 //! stream closes, the agent exits and its faults end.
 //!
 //! Kubernetes cannot remove an ephemeral container. It stays in the pod's specification until the pod is deleted.
+//!
+//! The stream is a WebSocket through the API server and the kubelet. It does not contain earlier output, so the agent
+//! sends its greeting after a first line from firedrill. `stdinOnce` ends the agent's input with the stream. If an
+//! agent cannot start, the pod's status has the reason, except for an image that cannot be pulled.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -17,24 +21,25 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::io::ReaderStream;
 
-use super::cluster::words;
+use super::container_status::StatusReason;
+use super::error::AgentError;
 use super::objects::{Event, Pod};
-use super::pod::{RUN, State, helper, other_drill};
+use super::pod::{PodState, RUN_VARIABLE, find_agent, other_drill};
 use firedrill_agent::control::{AgentConnection, Input, Lines, Protocol, lines};
 
 /// Prefix of the names of the agents' containers.
-pub(super) const PREFIX: &str = "firedrill-";
+pub(super) const NAME_PREFIX: &str = "firedrill-";
 /// Capabilities of a network agent: NET_ADMIN to change the packet filter and devices of its namespace, MKNOD to
 /// create the device that it shapes traffic with, because Kubernetes containers do not have it.
-pub(super) const OF_NETWORK: &[&str] = &["NET_ADMIN", "MKNOD"];
+pub(super) const NETWORK_CAPABILITIES: &[&str] = &["NET_ADMIN", "MKNOD"];
 /// How long an agent's container may take to start, including the image pull.
-const STARTING: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait before looking for events that explain why the container does not run.
-const PATIENCE: Duration = Duration::from_secs(1);
+const EVENTS_DELAY: Duration = Duration::from_secs(1);
 
 /// Which agent to start, and in which pod.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct AgentSpec {
     pub run: String,
     pub image: String,
     pub pull_policy: String,
@@ -47,10 +52,10 @@ pub(super) struct Place {
     /// The capabilities of the agent's container.
     pub capabilities: &'static [&'static str],
     /// The container whose processes the agent joins. `None` for a network agent, which outlives the processes.
-    pub joins: Option<String>,
+    pub target_container: Option<String>,
 }
 
-impl Place {
+impl AgentSpec {
     /// The specification of the agent's container.
     pub fn container(&self, name: String) -> Value {
         let lease = format!("{}ms", self.lease.as_millis());
@@ -63,7 +68,7 @@ impl Place {
             "image": self.image,
             "imagePullPolicy": self.pull_policy,
             "command": ["/firedrill", self.command, "--after-a-line", "--lease", lease],
-            "env": [{"name": RUN, "value": self.run}],
+            "env": [{"name": RUN_VARIABLE, "value": self.run}],
             "stdin": true,
             "stdinOnce": true,
             "securityContext": {
@@ -76,10 +81,10 @@ impl Place {
                 "runAsNonRoot": false,
                 "seccompProfile": {"type": "RuntimeDefault"},
             },
-            // Puts the agent's last output into the pod's status, so that the runner needs no right to read logs.
+            // Puts the agent's last output into the pod's status, so that the runner needs no permission to read logs.
             "terminationMessagePolicy": "FallbackToLogsOnError",
         });
-        if let Some(joined) = &self.joins {
+        if let Some(joined) = &self.target_container {
             container["targetContainerName"] = json!(joined);
         }
         container
@@ -99,139 +104,132 @@ impl Place {
 pub(super) async fn start<S: Protocol>(
     pods: &Api<Pod>,
     events: &Api<Event>,
-    pod: watch::Receiver<State>,
-    place: &Place,
-) -> Result<AgentConnection<S>, String> {
-    let started = begin(pods, events, pod.clone(), place).await;
-    started.map_err(|why| match other_drill(&pod.borrow(), &place.run) {
-        Some(other) => format!("{why}; drill {other} has an agent there"),
-        None => why,
+    pod: watch::Receiver<PodState>,
+    spec: &AgentSpec,
+) -> Result<AgentConnection<S>, AgentError> {
+    let started = add_and_attach(pods, events, pod.clone(), spec).await;
+    started.map_err(|error| match other_drill(&pod.borrow(), &spec.run) {
+        Some(other) => AgentError::OtherDrill { cause: Box::new(error), run: other.into() },
+        None => error,
     })
 }
 
-async fn begin<S: Protocol>(
+async fn add_and_attach<S: Protocol>(
     pods: &Api<Pod>,
     events: &Api<Event>,
-    mut pod: watch::Receiver<State>,
-    place: &Place,
-) -> Result<AgentConnection<S>, String> {
-    let name = format!("{PREFIX}{:08x}", rand::random::<u32>());
-    let (params, patch) = (PatchParams::default(), place.patch(name.clone()));
-    let patched = pods.patch_ephemeral_containers(&place.pod, &params, &patch).await;
-    patched.map_err(|e| format!("its agent's container is refused: {}", words(&e)))?;
-    runs(events, &mut pod, place, &name).await?;
+    mut pod: watch::Receiver<PodState>,
+    spec: &AgentSpec,
+) -> Result<AgentConnection<S>, AgentError> {
+    let name = format!("{NAME_PREFIX}{:08x}", rand::random::<u32>());
+    let (params, patch) = (PatchParams::default(), spec.patch(name.clone()));
+    let patched = pods.patch_ephemeral_containers(&spec.pod, &params, &patch).await;
+    patched.map_err(|e| AgentError::Rejected(e.into()))?;
+    wait_until_running(events, &mut pod, spec, &name).await?;
     let params = AttachParams::default().container(name.as_str()).stdin(true);
     let params = params.stdout(true).stderr(true).tty(false);
-    let attached = pods.attach(&place.pod, &params).await;
-    let mut attached = attached.map_err(|e| format!("its agent's stream: {}", words(&e)))?;
+    let attached = pods.attach(&spec.pod, &params).await;
+    let mut attached = attached.map_err(|e| AgentError::Attach(e.into()))?;
     let (input, output) = (attached.stdin(), attached.stdout());
     let (Some(input), Some(output)) = (input, output) else {
-        return Err("its agent's stream has no ends".into());
+        return Err(AgentError::NoStreams);
     };
-    let lines = said(output, attached.stderr());
+    let lines = output_lines(output, attached.stderr());
     let mut input: Input = Box::pin(Stdin { input, _process: attached });
     // The agent sends its greeting only after this line, because output before the attach is lost.
-    let greeted = async {
+    let first_line = async {
         input.write_all(b"{}\n").await?;
         input.flush().await
     };
-    greeted.await.map_err(|e| format!("its agent's stream: {e}"))?;
-    let met = AgentConnection::handshake(lines, input, place.lease).await;
-    met.map_err(|why| match ended(&pod, &name) {
-        Some(how) => format!("its agent {how}"),
-        None => format!("its agent: {why}"),
+    first_line.await.map_err(AgentError::Write)?;
+    let handshake = AgentConnection::handshake(lines, input, spec.lease).await;
+    handshake.map_err(|error| match exit_reason(&pod, &name) {
+        Some(reason) => AgentError::Exited(reason),
+        None => AgentError::Handshake(error.into()),
     })
 }
 
 /// The agent's output lines; lines on stderr are errors.
-fn said(output: ReadHalf<SimplexStream>, errors: Option<ReadHalf<SimplexStream>>) -> Lines {
+fn output_lines(output: ReadHalf<SimplexStream>, errors: Option<ReadHalf<SimplexStream>>) -> Lines {
     let output = lines(ReaderStream::new(output).map(|part| part.map_err(|e| e.to_string())));
     let Some(errors) = errors else { return output };
-    let complaint = |line: Result<String, String>| Err(line.unwrap_or_else(|why| why));
+    let as_error = |line: Result<String, String>| Err(line.unwrap_or_else(|error| error));
     let errors =
-        lines(ReaderStream::new(errors).map(|part| part.map_err(|e| e.to_string()))).map(complaint);
+        lines(ReaderStream::new(errors).map(|part| part.map_err(|e| e.to_string()))).map(as_error);
     Box::pin(futures::stream::select(output, errors))
 }
 
 /// Waits until the agent's container runs.
-async fn runs(
+async fn wait_until_running(
     events: &Api<Event>,
-    pod: &mut watch::Receiver<State>,
-    place: &Place,
+    pod: &mut watch::Receiver<PodState>,
+    spec: &AgentSpec,
     name: &str,
-) -> Result<(), String> {
-    let refused = refusal(events, place, name);
-    let deadline = Instant::now() + STARTING;
-    let comes = async {
+) -> Result<(), AgentError> {
+    let warning = wait_for_warning(events, spec, name);
+    let deadline = Instant::now() + START_TIMEOUT;
+    let running = async {
         loop {
             {
-                let now = pod.borrow_and_update();
-                if now.uid != place.uid {
-                    return Err(format!("pod {} was made anew meanwhile", place.pod));
+                let current = pod.borrow_and_update();
+                if current.uid != spec.uid {
+                    return Err(AgentError::PodReplaced { pod: spec.pod.clone() });
                 }
-                match helper(&now, name) {
-                    Some(helper) if helper.running => return Ok(()),
-                    Some(helper) => {
-                        if let Some(how) = &helper.ended {
-                            return Err(format!("its agent {how}"));
+                match find_agent(&current, name) {
+                    Some(agent) if agent.running => return Ok(()),
+                    Some(agent) => {
+                        if let Some(reason) = &agent.exit_reason {
+                            return Err(AgentError::Exited(reason.clone()));
                         }
                     }
                     None => {}
                 }
             }
             if pod.changed().await.is_err() {
-                return Err("the cluster is not watched any more".into());
+                return Err(AgentError::WatchEnded);
             }
         }
     };
-    let late = || {
-        let (pod, image) = (&place.pod, &place.image);
-        format!(
-            "its agent does not run within {STARTING:?} (image {image}): see `kubectl describe \
-             pod {pod}`"
-        )
+    let timed_out = || AgentError::StartTimeout {
+        pod: spec.pod.clone(),
+        image: spec.image.clone(),
+        timeout: START_TIMEOUT,
     };
-    let comes = async {
+    let running = async {
         tokio::select! {
-            ran = comes => ran,
-            why = refused => Err(why),
+            result = running => result,
+            error = warning => Err(error),
         }
     };
-    timeout_at(deadline, comes).await.unwrap_or_else(|_| Err(late()))
+    timeout_at(deadline, running).await.unwrap_or_else(|_| Err(timed_out()))
 }
 
 /// Waits for an event that says why the agent cannot start. Only events report an image that cannot be pulled.
-async fn refusal(events: &Api<Event>, place: &Place, name: &str) -> String {
-    sleep(PATIENCE).await;
-    let of_pod = format!("involvedObject.uid={},type=Warning", place.uid);
-    let mut told = std::pin::pin!(watcher::watcher(
+async fn wait_for_warning(events: &Api<Event>, spec: &AgentSpec, name: &str) -> AgentError {
+    sleep(EVENTS_DELAY).await;
+    let field_selector = format!("involvedObject.uid={},type=Warning", spec.uid);
+    let mut warnings = std::pin::pin!(watcher::watcher(
         events.clone(),
-        watcher::Config::default().fields(&of_pod)
+        watcher::Config::default().fields(&field_selector)
     ));
     let field = format!("spec.ephemeralContainers{{{name}}}");
-    while let Some(event) = told.next().await {
+    while let Some(event) = warnings.next().await {
         let event = match event {
             Ok(watcher::Event::Apply(event) | watcher::Event::InitApply(event)) => event,
             Ok(_) => continue,
-            // Without the right to read events, the caller waits for the timeout.
+            // Without the permission to read events, the caller waits for the timeout.
             Err(_) => break,
         };
         if event.involved_object.field_path.as_deref() == Some(&field)
             && let Some(message) = event.message
         {
-            let image = &place.image;
-            return format!(
-                "its agent cannot be started from image {image}: {}; `firedrill image` makes it, \
-                 and the cluster's machines must be able to pull it (`agent_image`)",
-                message.trim()
-            );
+            return AgentError::Image { image: spec.image.clone(), message: message.trim().into() };
         }
     }
     std::future::pending().await
 }
 
-fn ended(pod: &watch::Receiver<State>, name: &str) -> Option<String> {
-    helper(&pod.borrow(), name)?.ended.clone()
+fn exit_reason(pod: &watch::Receiver<PodState>, name: &str) -> Option<StatusReason> {
+    find_agent(&pod.borrow(), name)?.exit_reason.clone()
 }
 
 /// The agent's input. It keeps the attach stream open.

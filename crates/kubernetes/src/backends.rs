@@ -2,25 +2,28 @@
 //! the drill, and replaced pods that still serve.
 //!
 //! Invariant: a deleted pod stays a backend while its Service lists it, as it does for kube-proxy.
+//!
+//! The HTTP client takes turns among these backends without a health check, because a Service has none. It limits its
+//! new connections per second, because local ports run out.
 
 use std::collections::BTreeMap;
-use std::sync::{MutexGuard, PoisonError};
 
+use parking_lot::MutexGuard;
 use tokio::sync::watch;
 
 use super::forward::Forwards;
-use super::pod::State;
-use super::reach::Candidate;
-use super::up::RunningTarget;
+use super::pod::PodState;
+use super::routing::Candidate;
+use super::running_target::RunningTarget;
 use firedrill_check::inventory::{Backend, Endpoints, NodeId};
 
 impl RunningTarget {
     fn candidates(&self) -> MutexGuard<'_, BTreeMap<String, Candidate>> {
-        self.reach.candidates.lock().unwrap_or_else(PoisonError::into_inner)
+        self.routing.candidates.lock()
     }
 
     /// Records the state of a selected pod.
-    pub(super) fn update_backend(&self, state: State) {
+    pub(super) fn update_backend(&self, state: PodState) {
         let mut candidates = self.candidates();
         match candidates.get_mut(&state.uid) {
             Some(candidate) => {
@@ -38,10 +41,10 @@ impl RunningTarget {
     }
 
     /// Records that the pods with these uids are gone.
-    pub(super) fn remove_backends(&self, is_gone: impl Fn(&str) -> bool) {
-        for (_, candidate) in self.candidates().iter_mut().filter(|(uid, _)| is_gone(uid)) {
-            candidate.state.leaving = true;
-            candidate.current.send_replace(State::default());
+    pub(super) fn remove_backends(&self, is_removed: impl Fn(&str) -> bool) {
+        for (_, candidate) in self.candidates().iter_mut().filter(|(uid, _)| is_removed(uid)) {
+            candidate.state.terminating = true;
+            candidate.current.send_replace(PodState::default());
         }
         self.publish_backends();
     }
@@ -49,11 +52,11 @@ impl RunningTarget {
     /// Writes the current backends to the address book.
     pub(super) fn publish_backends(&self) {
         let mut candidates = self.candidates();
-        candidates.retain(|uid, candidate| !candidate.is_gone() || self.reach.is_listed(uid));
-        let has_ports = !self.with.options.ports.is_empty();
-        if self.reach.note_pods(candidates.keys())
+        candidates.retain(|uid, candidate| !candidate.is_gone() || self.routing.is_listed(uid));
+        let has_ports = !self.context.options.ports.is_empty();
+        if self.routing.record_pods(candidates.keys())
             && has_ports
-            && self.reach.warning.set(()).is_ok()
+            && self.routing.warning.set(()).is_ok()
         {
             tracing::warn!(
                 "no Service of the pods forwards to a port in `ports`, so users may not reach them \
@@ -62,11 +65,11 @@ impl RunningTarget {
         }
         let nodes = self.members.values();
         let nodes: BTreeMap<String, &NodeId> =
-            nodes.map(|member| (member.now.borrow().uid.clone(), &member.id)).collect();
+            nodes.map(|member| (member.current.borrow().uid.clone(), &member.id)).collect();
         let mut backends = vec![];
         for (uid, candidate) in candidates.iter_mut() {
             let node = nodes.get(uid).copied();
-            if self.reach.routes_to(&candidate.state, node) {
+            if self.routing.routes_to(&candidate.state, node) {
                 let endpoints = self.backend_endpoints(candidate);
                 backends.push(Backend::new(candidate.state.pod.clone(), node.cloned(), endpoints));
             }
@@ -75,12 +78,12 @@ impl RunningTarget {
     }
 
     fn backend_endpoints(&self, candidate: &mut Candidate) -> Endpoints {
-        let options = &self.with.options;
+        let options = &self.context.options;
         if !options.forwarded {
             return self.pod_endpoints(&candidate.state);
         }
         if candidate.forwards.is_none() {
-            let forwards = Forwards::open(&self.with.pods, &options.ports, &candidate.current);
+            let forwards = Forwards::open(&self.context.pods, &options.ports, &candidate.current);
             let pod = &candidate.state.pod;
             let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
             candidate.forwards = forwards.inspect_err(warn).ok();
@@ -94,43 +97,51 @@ mod tests {
     use serde_json::json;
 
     use super::super::fake;
-    use super::super::reach::Slice;
+    use super::super::routing::Slice;
     use super::*;
 
-    fn pod(name: &str) -> State {
+    fn pod(name: &str) -> PodState {
         let addresses = ["10.0.0.1".parse().unwrap()].into();
-        State { pod: name.into(), uid: name.into(), ready: true, addresses, ..State::default() }
+        PodState {
+            pod: name.into(),
+            uid: name.into(),
+            ready: true,
+            addresses,
+            ..PodState::default()
+        }
     }
 
     #[tokio::test]
     async fn backends_are_the_ready_endpoints_including_added_pods() {
-        let up = fake::up(&fake::Server::new(), &[("web-1", pod("a"))]);
+        let target = fake::running_target(&fake::Server::new(), &[("web-1", pod("a"))]);
         let backends = || {
             let name = |backend: &Backend| match &backend.node {
                 Some(node) => node.to_string(),
                 None => backend.name.clone(),
             };
-            up.book.backends().unwrap().iter().map(name).collect::<Vec<_>>()
+            target.book.backends().unwrap().iter().map(name).collect::<Vec<_>>()
         };
         let list = |pods: &[(&str, bool)]| {
             let endpoint = |(uid, ready): &(&str, bool)| json!({"targetRef": {"uid": uid}, "conditions": {"ready": ready}});
             let slice = json!({"endpoints": pods.iter().map(endpoint).collect::<Vec<_>>()});
-            up.reach.update([Slice::of(&serde_json::from_value(slice).unwrap())].iter(), &[]);
-            up.members.values().for_each(|member| up.publish(member));
-            up.publish_backends();
+            target
+                .routing
+                .update([Slice::new(&serde_json::from_value(slice).unwrap())].iter(), &[]);
+            target.members.values().for_each(|member| target.publish(member));
+            target.publish_backends();
         };
-        up.update_backend(pod("a"));
-        up.update_backend(pod("b"));
-        up.update_backend(State { ready: false, ..pod("c") });
+        target.update_backend(pod("a"));
+        target.update_backend(pod("b"));
+        target.update_backend(PodState { ready: false, ..pod("c") });
         assert_eq!(backends(), ["web-1", "b"], "without a Service, readiness decides");
         list(&[("a", true), ("c", false), ("foreign", true)]);
         assert_eq!(backends(), ["web-1"], "b is not an endpoint yet");
         list(&[("a", false), ("b", true), ("c", true)]);
         assert_eq!(backends(), ["b", "c"]);
-        up.remove_backends(|uid| uid == "b");
+        target.remove_backends(|uid| uid == "b");
         assert_eq!(backends(), ["b", "c"], "the Service still lists b");
         list(&[("a", false), ("c", false)]);
         assert_eq!(backends(), [""; 0]);
-        assert_eq!(up.candidates().len(), 2);
+        assert_eq!(target.candidates().len(), 2);
     }
 }

@@ -6,34 +6,34 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kube::api::DynamicObject;
-use kube::config::{KubeConfigOptions, Kubeconfig};
+use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::core::ApiResource;
 use kube::runtime::utils::Backoff;
-use kube::runtime::watcher;
+
 use kube::{Api, Client, Config};
 
-use super::calls::{self, ANSWER, is_late};
+use super::error::{ConnectError, SetupError};
 use super::login;
 use super::objects::{
     Deployment, EndpointSlice, Event, Node, Pod, SelfSubjectAccessReview, ServiceAccount,
     StatefulSet,
 };
+use super::request_timeout::{self, REQUEST_TIMEOUT};
 use firedrill_http::proxy;
 pub use firedrill_target::restore_kubernetes::Which;
-use firedrill_target::{TargetError, api};
 
 /// Identifies the same cluster for another process or a later time, when the environment variable or the file's
 /// current context may have changed.
 pub(super) fn pinned(which: &Which) -> Which {
-    let named = std::env::var_os("KUBECONFIG").map(PathBuf::from);
-    let one = named.filter(|path| !path.to_string_lossy().contains(':'));
-    let path = which.kubeconfig.clone().or(one);
+    let from_environment = std::env::var_os("KUBECONFIG").map(PathBuf::from);
+    let single_file = from_environment.filter(|path| !path.to_string_lossy().contains(':'));
+    let path = which.kubeconfig.clone().or(single_file);
     let path = path.map(|path| std::path::absolute(&path).unwrap_or(path));
-    let read = match &path {
+    let config = match &path {
         Some(path) => Kubeconfig::read_from(path),
         None => Kubeconfig::read(),
     };
-    let current = read.ok().and_then(|config| config.current_context);
+    let current = config.ok().and_then(|config| config.current_context);
     let context = which.context.clone().or(current);
     Which { kubeconfig: path, context, namespace: which.namespace.clone() }
 }
@@ -43,7 +43,7 @@ pub(super) fn pinned(which: &Which) -> Which {
 pub(super) struct Cluster {
     client: Client,
     /// A client that returns a "too many requests" error. The other client retries after one.
-    once: Client,
+    client_without_retries: Client,
     namespace: String,
     /// The API server's release: 1.N, or 0 if it is unknown.
     pub release: u32,
@@ -57,9 +57,9 @@ impl fmt::Debug for Cluster {
 
 impl Cluster {
     #[cfg(test)]
-    pub fn of(client: Client) -> Cluster {
+    pub fn from_client(client: Client) -> Cluster {
         let namespace = client.default_namespace().to_string();
-        Cluster { once: client.clone(), client, namespace, release: 0 }
+        Cluster { client_without_retries: client.clone(), client, namespace, release: 0 }
     }
     pub fn namespace(&self) -> &str {
         &self.namespace
@@ -69,7 +69,7 @@ impl Cluster {
     }
     /// For evictions. Does not retry, because a refusal by a disruption budget is a result of the drill.
     pub fn evictions(&self) -> Api<Pod> {
-        Api::namespaced(self.once.clone(), &self.namespace)
+        Api::namespaced(self.client_without_retries.clone(), &self.namespace)
     }
     pub fn events(&self) -> Api<Event> {
         Api::namespaced(self.client.clone(), &self.namespace)
@@ -81,25 +81,25 @@ impl Cluster {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
     pub fn jobs(&self) -> Api<DynamicObject> {
-        self.unread("batch/v1", "Job", "jobs")
+        self.dynamic_api("batch/v1", "Job", "jobs")
     }
     pub fn config_maps(&self) -> Api<DynamicObject> {
-        self.unread("v1", "ConfigMap", "configmaps")
+        self.dynamic_api("v1", "ConfigMap", "configmaps")
     }
     pub fn secrets(&self) -> Api<DynamicObject> {
-        self.unread("v1", "Secret", "secrets")
+        self.dynamic_api("v1", "Secret", "secrets")
     }
     /// For objects that firedrill creates and deletes, but never reads.
-    fn unread(&self, version: &str, kind: &str, plural: &str) -> Api<DynamicObject> {
+    fn dynamic_api(&self, version: &str, kind: &str, plural: &str) -> Api<DynamicObject> {
         let (group, release) = version.split_once('/').unwrap_or(("", version));
-        let of = ApiResource {
+        let resource = ApiResource {
             group: group.into(),
             version: release.into(),
             api_version: version.into(),
             kind: kind.into(),
             plural: plural.into(),
         };
-        Api::namespaced_with(self.client.clone(), &self.namespace, &of)
+        Api::namespaced_with(self.client.clone(), &self.namespace, &resource)
     }
     pub fn accounts(&self) -> Api<ServiceAccount> {
         Api::namespaced(self.client.clone(), &self.namespace)
@@ -116,76 +116,68 @@ impl Cluster {
 }
 
 /// Connects to a cluster, and checks that its API server responds.
-pub(super) async fn connect(which: &Which) -> Result<Cluster, TargetError> {
+pub(super) async fn connect(which: &Which) -> Result<Cluster, SetupError> {
     let options = KubeConfigOptions { context: which.context.clone(), ..Default::default() };
     let mut config = match &which.kubeconfig {
-        Some(path) => from_file(path, &options).await.map_err(|why| no_cluster(&why))?,
+        Some(path) => from_file(path, &options)
+            .await
+            .map_err(|cause| ConnectError::File { path: path.clone(), cause })?,
         None => match Config::from_kubeconfig(&options).await {
             Ok(config) => config,
             // Do not replace a cluster that the user has named.
-            Err(why) if which.context.is_some() || std::env::var_os("KUBECONFIG").is_some() => {
-                return Err(no_cluster(&api::words(&why)));
+            Err(error) if which.context.is_some() || std::env::var_os("KUBECONFIG").is_some() => {
+                return Err(ConnectError::Selection(error).into());
             }
             // Without a kubeconfig file, firedrill may run in a pod.
-            Err(why) => Config::incluster().map_err(|_| no_cluster(&why.to_string()))?,
+            Err(error) => Config::incluster().map_err(|_| ConnectError::NoConfig(error))?,
         },
     };
-    let mut server = config.cluster_url.to_string();
-    if super::kubeconfig::is_in_a_file(which) {
-        let own = super::kubeconfig::proxy_url(which);
-        config.proxy_url = proxy::choose(own.as_deref(), &config.cluster_url, proxy::environment)
-            .map_err(|why| no_cluster(&why.to_string()))?;
+    let server = config.cluster_url.to_string();
+    if super::kubeconfig::is_in_file(which) {
+        let configured_proxy = super::kubeconfig::proxy_url(which);
+        config.proxy_url =
+            proxy::choose(configured_proxy.as_deref(), &config.cluster_url, proxy::environment)
+                .map_err(|e| ConnectError::Proxy(e.into()))?;
     }
-    if let Some(proxy) = config.proxy_url.as_ref().and_then(|proxy| proxy.host()) {
-        server += &format!(" (through the proxy {proxy})");
-    }
-    let mut once = config.clone();
-    once.default_retry = false;
-    let connect = |config| calls::client(config, ANSWER);
-    let of = |config| login::client(config, connect).map_err(|e| no_cluster(&words(&e)));
-    let (client, once) = (of(config)?, of(once)?);
+    let proxy = config.proxy_url.as_ref().and_then(|proxy| proxy.host()).map(String::from);
+    let mut client_without_retries = config.clone();
+    client_without_retries.default_retry = false;
+    let connect = |config| request_timeout::client(config, REQUEST_TIMEOUT);
+    let create_client =
+        |config| login::client(config, connect).map_err(|e| ConnectError::Client(e.into()));
+    let (client, client_without_retries) =
+        (create_client(config)?, create_client(client_without_retries)?);
     let namespace = which.namespace.clone();
     match client.apiserver_version().await {
-        Ok(info) => Ok(Cluster { client, once, namespace, release: number(&info.minor) }),
+        Ok(info) => Ok(Cluster {
+            client,
+            client_without_retries,
+            namespace,
+            release: parse_minor_version(&info.minor),
+        }),
         // The API server responds, but does not allow reading its version.
-        Err(e) if is_forbidden(&e) => Ok(Cluster { client, once, namespace, release: 0 }),
-        Err(e) => Err(no_cluster(&format!("{server}: {}", words(&e)))),
+        Err(e) if is_forbidden(&e) => {
+            Ok(Cluster { client, client_without_retries, namespace, release: 0 })
+        }
+        Err(e) => Err(ConnectError::Unreachable { server, proxy, cause: e.into() }.into()),
     }
 }
 
 /// Parses a minor version, such as `34`, or `34+` on some platforms.
-fn number(minor: &str) -> u32 {
+fn parse_minor_version(minor: &str) -> u32 {
     minor.trim_end_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or_default()
 }
 
-async fn from_file(path: &Path, options: &KubeConfigOptions) -> Result<Config, String> {
-    let file = Kubeconfig::read_from(path).map_err(|e| format!("{}: {e}", path.display()))?;
-    let config = Config::from_custom_kubeconfig(file, options).await;
-    config.map_err(|e| format!("{}: {e}", path.display()))
-}
-
-fn no_cluster(why: &str) -> TargetError {
-    TargetError::Other(format!(
-        "no Kubernetes cluster to drill: {why}; say where it is with KUBECONFIG, `kubeconfig` and \
-         `context`"
-    ))
-}
-
-/// Describes an error for use in a sentence, with the API server's message if there is one.
-pub(super) fn words(error: &kube::Error) -> String {
-    match error {
-        kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
-        late if is_late(late) => format!("the API server does not answer within {ANSWER:?}"),
-        other => api::words(other),
-    }
+async fn from_file(path: &Path, options: &KubeConfigOptions) -> Result<Config, KubeconfigError> {
+    Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, options).await
 }
 
 /// The pauses before a failed watch starts again. They are short, because the drill may have interrupted the watch
 /// itself, and does not see the nodes until it is back.
 #[derive(Debug, Default)]
-pub(super) struct WatchPauses(u32);
+pub(super) struct WatchBackoff(u32);
 
-impl Iterator for WatchPauses {
+impl Iterator for WatchBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
@@ -195,19 +187,9 @@ impl Iterator for WatchPauses {
     }
 }
 
-impl Backoff for WatchPauses {
+impl Backoff for WatchBackoff {
     fn reset(&mut self) {
         self.0 = 0;
-    }
-}
-
-/// Describes the error of a watch.
-pub(super) fn watch_words(error: &watcher::Error) -> String {
-    match error {
-        watcher::Error::InitialListFailed(e)
-        | watcher::Error::WatchStartFailed(e)
-        | watcher::Error::WatchFailed(e) => words(e),
-        other => api::words(other),
     }
 }
 
@@ -219,7 +201,7 @@ fn code(error: &kube::Error) -> Option<u16> {
 }
 
 /// Whether the object does not exist, or has changed or been replaced.
-pub(super) fn is_absent(error: &kube::Error) -> bool {
+pub(super) fn is_missing_or_conflict(error: &kube::Error) -> bool {
     matches!(code(error), Some(404 | 409))
 }
 
@@ -229,7 +211,7 @@ pub(super) fn is_missing(error: &kube::Error) -> bool {
 }
 
 /// Whether there were too many requests, or a disruption budget refused an eviction.
-pub(super) fn is_refused(error: &kube::Error) -> bool {
+pub(super) fn is_throttled(error: &kube::Error) -> bool {
     code(error) == Some(429)
 }
 
@@ -244,8 +226,8 @@ mod tests {
 
     #[test]
     fn interrupted_watch_is_soon_back() {
-        let mut pauses = WatchPauses::default();
-        let first = |pauses: &mut WatchPauses| {
+        let mut pauses = WatchBackoff::default();
+        let first = |pauses: &mut WatchBackoff| {
             pauses.take(5).map(|pause| pause.as_millis()).collect::<Vec<_>>()
         };
         assert_eq!(first(&mut pauses), [250, 500, 1000, 2000, 2000]);
@@ -255,6 +237,6 @@ mod tests {
 
     #[test]
     fn minor_version_may_have_a_suffix() {
-        assert_eq!(["35", "34+", "", "x"].map(number), [35, 34, 0, 0]);
+        assert_eq!(["35", "34+", "", "x"].map(parse_minor_version), [35, 34, 0, 0]);
     }
 }

@@ -1,6 +1,6 @@
-//! Confines the pods of a datacenter that is cut off: they reach only each other and their machine. Most of their
-//! traffic is with pods that are not nodes of the drill, directly or through Services, so a list of peers to cut would
-//! never be complete.
+//! Confines the pods of a datacenter that is cut off: they reach only each other and their Kubernetes node. Most of
+//! their traffic is with pods that are not nodes of the drill, directly or through Services, so a list of peers to cut
+//! would never be complete.
 //!
 //! Invariant: the kubelet's probes pass, because a liveness probe would otherwise restart the node.
 
@@ -11,9 +11,9 @@ use super::member::{Member, NodeState};
 use firedrill_core::condition::{Link, Links, Peer};
 
 /// The addresses from which a pod's kubelet may connect. Which one it uses depends on the network plugin.
-fn machine_addresses(known: &NodeState) -> BTreeSet<IpAddr> {
-    let gateways = known.node_network.alive().and_then(|agent| agent.hello.gateways.as_ref());
-    known.now.machine_addresses.iter().chain(gateways.into_iter().flatten()).copied().collect()
+fn machine_addresses(state: &NodeState) -> BTreeSet<IpAddr> {
+    let gateways = state.node_network.alive().and_then(|agent| agent.hello.gateways.as_ref());
+    state.current.machine_addresses.iter().chain(gateways.into_iter().flatten()).copied().collect()
 }
 
 fn cuts_clients(links: &Links) -> bool {
@@ -23,8 +23,8 @@ fn cuts_clients(links: &Links) -> bool {
 
 /// Removes the clients' cut if the confinement drops their traffic anyway. The measurement of the clients' link then
 /// proves the confinement.
-pub(super) fn without_covered(mut links: Links, known: &NodeState) -> Links {
-    let is_covered = || machine_addresses(known).is_disjoint(&known.place().clients);
+pub(super) fn without_covered_cut(mut links: Links, state: &NodeState) -> Links {
+    let is_covered = || machine_addresses(state).is_disjoint(&state.location().clients);
     if links.confined && cuts_clients(&links) && is_covered() {
         links.from.remove(&Peer::Clients);
         links.to.remove(&Peer::Clients);
@@ -32,22 +32,22 @@ pub(super) fn without_covered(mut links: Links, known: &NodeState) -> Links {
     links
 }
 
-/// The only addresses that a node or a guest may reach, given the nodes and guests of its zone. `None`: it is not
-/// confined.
+/// The only addresses that a node or an added pod may reach, given the nodes and added pods of its zone. `None`: it is
+/// not confined.
 pub(super) fn allowed<'a>(
-    known: &NodeState,
+    state: &NodeState,
     neighbours: impl Iterator<Item = &'a Member>,
 ) -> Option<BTreeSet<IpAddr>> {
-    let links = &known.node_network.links;
+    let links = &state.node_network.links;
     if !links.confined {
         return None;
     }
-    let mut allowed = machine_addresses(known);
+    let mut allowed = machine_addresses(state);
     for neighbour in neighbours {
-        allowed.extend(&neighbour.now.borrow().addresses);
+        allowed.extend(&neighbour.current.borrow().addresses);
     }
     if !cuts_clients(links) {
-        allowed.extend(known.place().clients); // they are located in this datacenter
+        allowed.extend(state.location().clients); // they are located in this datacenter
     }
     Some(allowed)
 }

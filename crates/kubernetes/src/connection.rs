@@ -24,25 +24,27 @@ pub(super) fn client(config: &Config) -> Result<Client, kube::Error> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
-    let Some(proxy) = &config.proxy_url else { return through(config, tcp) };
+    let Some(proxy) = &config.proxy_url else { return client_with_connector(config, tcp) };
     match proxy.scheme_str() {
-        Some("http") => through(config, proxy::tunnel(proxy, tcp)),
+        Some("http") => client_with_connector(config, proxy::tunnel(proxy, tcp)),
         Some("https") => {
             let tls = config.rustls_https_connector_with_connector(tcp)?;
-            through(config, proxy::tunnel(proxy, tls))
+            client_with_connector(config, proxy::tunnel(proxy, tls))
         }
         Some("socks5" | "socks5h") => {
             let socks = SocksV5::new(proxy.clone(), tcp);
             match proxy::login(proxy) {
-                Some((user, password)) => through(config, socks.with_auth(user, password)),
-                None => through(config, socks),
+                Some((user, password)) => {
+                    client_with_connector(config, socks.with_auth(user, password))
+                }
+                None => client_with_connector(config, socks),
             }
         }
         _ => Err(kube::Error::ProxyProtocolUnsupported { proxy_url: Box::new(proxy.clone()) }),
     }
 }
 
-fn through<C>(config: &Config, connector: C) -> Result<Client, kube::Error>
+fn client_with_connector<C>(config: &Config, connector: C) -> Result<Client, kube::Error>
 where
     C: Service<Uri> + Clone + Send + Sync + 'static,
     C::Response: Connection + Read + Write + Send + Unpin + 'static,
@@ -100,14 +102,14 @@ mod tests {
                 bound.set_nonblocking(true).unwrap();
                 TcpListener::from_std(bound).unwrap()
             });
-        let (at, proxy_at) = (server.local_addr().unwrap(), proxy.local_addr().unwrap());
-        let mut config = Config::new(format!("http://{at}").parse().unwrap());
-        config.proxy_url = Some(format!("http://me:p%40ss@{proxy_at}").parse().unwrap());
+        let (address, proxy_address) = (server.local_addr().unwrap(), proxy.local_addr().unwrap());
+        let mut config = Config::new(format!("http://{address}").parse().unwrap());
+        config.proxy_url = Some(format!("http://me:p%40ss@{proxy_address}").parse().unwrap());
         let proxied = tokio::spawn(async move {
             let (mut stream, lines) = accept(&proxy).await;
             stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
-            let mut on = TcpStream::connect(at).await.unwrap();
-            let _ = copy_bidirectional(&mut stream, &mut on).await;
+            let mut upstream = TcpStream::connect(address).await.unwrap();
+            let _ = copy_bidirectional(&mut stream, &mut upstream).await;
             lines
         });
         tokio::spawn(async move {
@@ -121,7 +123,7 @@ mod tests {
         assert_eq!(nodes.get("n1").await.unwrap().metadata.name.as_deref(), Some("n1"));
         drop(nodes);
         let lines = proxied.await.unwrap();
-        assert_eq!(lines[0], format!("CONNECT {at} HTTP/1.1"));
+        assert_eq!(lines[0], format!("CONNECT {address} HTTP/1.1"));
         let login = format!("Basic {}", BASE64_STANDARD.encode("me:p@ss"));
         assert!(lines.iter().any(|line| line.ends_with(&login)), "{lines:?}");
     }

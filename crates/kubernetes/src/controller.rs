@@ -9,7 +9,8 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, is_absent, is_missing, words};
+use super::cluster::{Cluster, is_missing, is_missing_or_conflict};
+use super::error::{ChangeError, Subject};
 use super::objects::{Deployment, StatefulSet};
 use super::ownership;
 use super::setting::{Lapses, Setting};
@@ -17,15 +18,15 @@ use firedrill_core::condition::Controller;
 pub use firedrill_target::restore_kubernetes::Kind;
 
 /// How many times to retry a patch after a conflicting change.
-pub(super) const TRIES: u32 = 5;
+pub(super) const PATCH_ATTEMPTS: u32 = 5;
 /// Pause between checks of a rollout.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The annotation that `kubectl rollout restart` sets in the pod template.
-const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// The state of a controller.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(super) struct Standing {
+pub(super) struct ControllerStatus {
     /// The requested number of pods.
     pub replicas: i32,
     /// The number of pods with the latest template.
@@ -33,13 +34,13 @@ pub(super) struct Standing {
     /// The number of ready pods.
     pub ready: i32,
     /// Whether the controller has seen the latest change of its specification.
-    pub seen: bool,
+    pub is_observed: bool,
     /// Whether the rollout is complete.
-    pub done: bool,
+    pub is_complete: bool,
     metadata: ObjectMeta,
 }
 
-impl Standing {
+impl ControllerStatus {
     /// Distinguishes the controller from earlier ones with the same name.
     pub fn uid(&self) -> &str {
         self.metadata.uid.as_deref().unwrap_or_default()
@@ -48,7 +49,7 @@ impl Standing {
 
 /// The changes of a controller.
 #[derive(Debug, Default)]
-pub(super) struct Steered {
+pub(super) struct ControllerChanges {
     replicas: Setting<Option<u32>>,
     /// Its number of replicas may be changed.
     scaled: bool,
@@ -56,30 +57,30 @@ pub(super) struct Steered {
     rolled_out: bool,
 }
 
-impl Steered {
+impl ControllerChanges {
     /// Applies the combined request.
-    pub async fn make(
+    pub async fn apply(
         &mut self,
         cluster: &Cluster,
         kind: Kind,
         name: &str,
         run: &str,
-        asked: &Controller,
+        requested: &Controller,
         lapses: &Lapses,
-    ) -> Result<(), String> {
-        if (asked.replicas.is_some() || self.scaled) && !self.replicas.is(&asked.replicas) {
+    ) -> Result<(), ChangeError> {
+        if (requested.replicas.is_some() || self.scaled) && !self.replicas.is(&requested.replicas) {
             self.scaled = true; // a failed request may have had an effect
-            let observe = |now: &Standing| self.observe(Instant::now(), name, now);
-            let scaled = scale(cluster, kind, name, run, asked.replicas, observe).await;
+            let observe = |current: &ControllerStatus| self.observe(Instant::now(), name, current);
+            let scaled = scale(cluster, kind, name, run, requested.replicas, observe).await;
             self.replicas.end(lapses);
             scaled?;
-            self.scaled = asked.replicas.is_some();
-            self.replicas.set(asked.replicas);
+            self.scaled = requested.replicas.is_some();
+            self.replicas.set(requested.replicas);
         }
-        if asked.rollout && !self.rolled_out {
+        if requested.rollout && !self.rolled_out {
             roll_out(cluster, kind, name).await?;
         }
-        self.rolled_out = asked.rollout;
+        self.rolled_out = requested.rollout;
         Ok(())
     }
 
@@ -89,48 +90,56 @@ impl Steered {
     }
 
     /// Records whether the controller still had that number at `read_at`.
-    pub fn observe(&mut self, read_at: Instant, name: &str, now: &Standing) {
+    pub fn observe(&mut self, read_at: Instant, name: &str, current: &ControllerStatus) {
         self.replicas.observe(read_at, |to| {
-            let (to, now) = ((*to)?, now.replicas);
-            (i64::from(now) != i64::from(to)).then(|| {
-                format!("an autoscaler or a user had scaled {name} from {to} to {now} replicas")
+            let (to, current) = ((*to)?, current.replicas);
+            (i64::from(current) != i64::from(to)).then(|| {
+                format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas")
             })
         });
     }
 }
 
 /// Reads the state of a controller.
-pub(super) async fn standing(
+pub(super) async fn read_status(
     cluster: &Cluster,
     kind: Kind,
     name: &str,
-) -> Result<Standing, kube::Error> {
+) -> Result<ControllerStatus, kube::Error> {
     Ok(match kind {
-        Kind::StatefulSet => of_set(cluster.stateful_sets().get(name).await?),
-        Kind::Deployment => of_deployment(cluster.deployments().get(name).await?),
+        Kind::StatefulSet => from_stateful_set(cluster.stateful_sets().get(name).await?),
+        Kind::Deployment => from_deployment(cluster.deployments().get(name).await?),
     })
 }
 
-fn of_set(set: StatefulSet) -> Standing {
+fn from_stateful_set(set: StatefulSet) -> ControllerStatus {
     let status = set.status.unwrap_or_default();
     let replicas = set.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let seen = status.observed_generation >= set.metadata.generation;
+    let is_observed = status.observed_generation >= set.metadata.generation;
     let (updated, ready) =
         (status.updated_replicas.unwrap_or_default(), status.ready_replicas.unwrap_or_default());
-    let one_kind = status.current_revision == status.update_revision;
-    let done = seen && one_kind && ready >= replicas && status.replicas == Some(replicas);
-    Standing { replicas, updated, ready, seen, done, metadata: set.metadata }
+    let has_one_revision = status.current_revision == status.update_revision;
+    let is_complete =
+        is_observed && has_one_revision && ready >= replicas && status.replicas == Some(replicas);
+    ControllerStatus { replicas, updated, ready, is_observed, is_complete, metadata: set.metadata }
 }
 
-fn of_deployment(own: Deployment) -> Standing {
-    let status = own.status.unwrap_or_default();
-    let replicas = own.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let seen = status.observed_generation >= own.metadata.generation;
+fn from_deployment(deployment: Deployment) -> ControllerStatus {
+    let status = deployment.status.unwrap_or_default();
+    let replicas = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
+    let is_observed = status.observed_generation >= deployment.metadata.generation;
     let count = |n: Option<i32>| n.unwrap_or_default();
     let (updated, ready) = (count(status.updated_replicas), count(status.ready_replicas));
     let all = count(status.replicas);
-    let done = seen && updated >= replicas && ready >= replicas && all == replicas;
-    Standing { replicas, updated, ready, seen, done, metadata: own.metadata }
+    let is_complete = is_observed && updated >= replicas && ready >= replicas && all == replicas;
+    ControllerStatus {
+        replicas,
+        updated,
+        ready,
+        is_observed,
+        is_complete,
+        metadata: deployment.metadata,
+    }
 }
 
 async fn patch(cluster: &Cluster, kind: Kind, name: &str, patch: Value) -> Result<(), kube::Error> {
@@ -160,64 +169,70 @@ pub(super) async fn scale(
     name: &str,
     run: &str,
     to: Option<u32>,
-    mut observe: impl FnMut(&Standing),
-) -> Result<bool, String> {
+    mut observe: impl FnMut(&ControllerStatus),
+) -> Result<bool, ChangeError> {
     let to = to.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
-    for _ in 0..TRIES {
-        let now = match standing(cluster, kind, name).await {
-            Ok(now) => now,
+    for _ in 0..PATCH_ATTEMPTS {
+        let current = match read_status(cluster, kind, name).await {
+            Ok(current) => current,
             Err(e) if is_missing(&e) && to.is_none() => return Ok(false),
-            Err(e) => return Err(format!("{name}: {}", words(&e))),
+            Err(e) => return Err(ChangeError::Api(subject(name), e.into())),
         };
-        observe(&now);
-        let change = ownership::of_controller(&now.metadata, now.replicas, run, to);
-        let Some(change) = change.map_err(|why| format!("{name}: {why}"))? else {
+        observe(&current);
+        let change = ownership::controller_patch(&current.metadata, current.replicas, run, to);
+        let Some(change) = change.map_err(|e| ChangeError::Mark(subject(name), e))? else {
             return Ok(false);
         };
         match patch(cluster, kind, name, change).await {
             Ok(()) => return Ok(true),
-            Err(e) if is_absent(&e) => {}
-            Err(e) => return Err(format!("{name}: {}", words(&e))),
+            Err(e) if is_missing_or_conflict(&e) => {}
+            Err(e) => return Err(ChangeError::Api(subject(name), e.into())),
         }
     }
-    Err(format!("{name} is changed by somebody else all the time"))
+    Err(ChangeError::Conflict(subject(name)))
 }
 
 /// Starts a rolling restart of all pods.
-pub(super) async fn roll_out(cluster: &Cluster, kind: Kind, name: &str) -> Result<(), String> {
-    let annotations = BTreeMap::from([(RESTARTED, humantime_now())]);
+pub(super) async fn roll_out(cluster: &Cluster, kind: Kind, name: &str) -> Result<(), ChangeError> {
+    let annotations = BTreeMap::from([(RESTARTED_AT, timestamp())]);
     let template = json!({"metadata": {"annotations": annotations}});
     let change = json!({"spec": {"template": template}});
-    patch(cluster, kind, name, change).await.map_err(|e| format!("{name}: {}", words(&e)))
+    patch(cluster, kind, name, change).await.map_err(|e| ChangeError::Api(subject(name), e.into()))
 }
 
-fn humantime_now() -> String {
+fn subject(name: &str) -> Subject {
+    Subject::Controller(name.into())
+}
+
+fn timestamp() -> String {
     humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string()
 }
 
 /// Waits until the rollout is complete.
-pub(super) async fn rolled_out(
+pub(super) async fn wait_for_rollout(
     cluster: &Cluster,
     kind: Kind,
     name: &str,
-    patience: Duration,
-) -> Result<(), String> {
-    let deadline = Instant::now() + patience;
+    time_limit: Duration,
+) -> Result<(), ChangeError> {
+    let deadline = Instant::now() + time_limit;
     loop {
-        let now = standing(cluster, kind, name).await;
-        if now.as_ref().is_ok_and(|now| now.done) {
+        let current = read_status(cluster, kind, name).await;
+        if current.as_ref().is_ok_and(|current| current.is_complete) {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            return Err(match now {
-                Ok(now) => format!(
-                    "{name}: the rollout is not over within {patience:?}: {} of {} are new, {} \
-                     are ready",
-                    now.updated, now.replicas, now.ready
-                ),
-                Err(e) => format!("{name}: {}", words(&e)),
+            return Err(match current {
+                Ok(current) => ChangeError::RolloutTimeout {
+                    name: name.into(),
+                    timeout: time_limit,
+                    updated: current.updated,
+                    replicas: current.replicas,
+                    ready: current.ready,
+                },
+                Err(e) => ChangeError::Api(subject(name), e.into()),
             });
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

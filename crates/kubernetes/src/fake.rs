@@ -1,34 +1,35 @@
-//! Test helpers: an API server that stores one machine in memory, and a running target without agents.
+//! Test helpers: an API server that stores one Kubernetes node in memory, and a running target without agents.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::{Method, Request, Response};
 use kube::Client;
 use kube::client::Body;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::Options;
-use super::chosen::{Chosen, Pods};
 use super::cluster::{Cluster, Which};
-use super::discover::Found;
-use super::life::Context;
-use super::machines::{Commands, Held};
+use super::discover::FoundNode;
+use super::lifecycle::Context;
+use super::machines::{Commands, MachineFaults};
 use super::member::Member;
 use super::objects::Node;
-use super::pod::State;
-use super::up::RunningTarget;
+use super::pod::PodState;
+use super::running_target::RunningTarget;
+use super::selection::{PodSelection, PodSelector};
 use firedrill_agent::network::probe::Prober;
 
-/// The server's only machine, and whether the server rejects changes.
+/// The server's only Kubernetes node, and whether the server rejects changes.
 #[derive(Debug, Default)]
 pub(super) struct Server {
     machine: Mutex<Value>,
-    pub refuses: AtomicBool,
+    pub rejects_changes: AtomicBool,
 }
 
 /// Applies a merge patch, as the API server does.
@@ -49,37 +50,37 @@ impl Server {
     pub fn new() -> Arc<Server> {
         let server = Arc::new(Server::default());
         server.change(json!({"metadata": {"name": "n1"}, "spec": {}}));
-        server.is_ready(true);
+        server.set_ready(true);
         server
     }
 
     pub fn change(&self, patch: Value) {
-        merge(&mut self.machine.lock().unwrap(), &patch);
+        merge(&mut self.machine.lock(), &patch);
     }
 
-    pub fn is_ready(&self, ready: bool) {
+    pub fn set_ready(&self, ready: bool) {
         let status = if ready { "True" } else { "False" };
         self.change(json!({"status": {"conditions": [{"type": "Ready", "status": status}]}}));
     }
 
     pub fn machine(&self) -> Node {
-        serde_json::from_value(self.machine.lock().unwrap().clone()).unwrap()
+        serde_json::from_value(self.machine.lock().clone()).unwrap()
     }
 
     pub fn cluster(self: &Arc<Server>) -> Cluster {
         let server = self.clone();
-        let answers = move |request: Request<Body>| server.clone().answer(request);
-        Cluster::of(Client::new(tower::service_fn(answers), "db"))
+        let service = move |request: Request<Body>| server.clone().respond(request);
+        Cluster::from_client(Client::new(tower::service_fn(service), "db"))
     }
 
-    async fn answer(
+    async fn respond(
         self: Arc<Server>,
         request: Request<Body>,
     ) -> Result<Response<Body>, kube::Error> {
         let changes = request.method() != Method::GET;
-        let there = request.uri().path() == "/api/v1/nodes/n1";
+        let exists = request.uri().path() == "/api/v1/nodes/n1";
         let body = request.into_body().collect().await?.to_bytes();
-        let code = match (there, changes && self.refuses.load(Ordering::Relaxed)) {
+        let code = match (exists, changes && self.rejects_changes.load(Ordering::Relaxed)) {
             (false, _) => 404,
             (true, true) => 500,
             (true, false) => 200,
@@ -87,29 +88,38 @@ impl Server {
         if code == 200 && changes {
             self.change(serde_json::from_slice(&body).unwrap());
         }
-        let said = match code {
-            200 => self.machine.lock().unwrap().clone(),
+        let response = match code {
+            200 => self.machine.lock().clone(),
             code => json!({"status": "Failure", "message": "not now", "reason": "", "code": code}),
         };
-        let body = Body::from(said.to_string().into_bytes());
+        let body = Body::from(response.to_string().into_bytes());
         Ok(Response::builder().status(code).body(body).unwrap())
     }
 }
 
 /// A running target with these nodes, whose shutdown has begun, so that it starts no agents.
-pub(super) fn up(server: &Arc<Server>, nodes: &[(&str, State)]) -> Arc<RunningTarget> {
+pub(super) fn running_target(
+    server: &Arc<Server>,
+    nodes: &[(&str, PodState)],
+) -> Arc<RunningTarget> {
     let cluster = server.cluster();
     let found = nodes.iter().map(|(name, state)| {
         let (node, zone) = ((*name).into(), "dc1".to_string());
-        Found { node, zone, passing: false, stuck: None, state: state.clone() }
+        FoundNode {
+            node,
+            zone,
+            has_generated_name: false,
+            pending_reason: None,
+            state: state.clone(),
+        }
     });
-    let member = |f: Found| (f.node.clone(), Member::new(f.node, f.zone, f.state));
+    let member = |f: FoundNode| (f.node.clone(), Member::new(f.node, f.zone, f.state));
     let options = Options {
         run: "drill-1".into(),
         folder: "/nowhere".into(),
         cluster: Which::default(),
-        pods: Pods {
-            chosen: Chosen::Names(vec![]),
+        pods: PodSelection {
+            selector: PodSelector::Names(vec![]),
             container: None,
             ports: vec![],
             zone_label: "zone".into(),
@@ -127,36 +137,36 @@ pub(super) fn up(server: &Arc<Server>, nodes: &[(&str, State)]) -> Arc<RunningTa
         commands: Commands::default(),
         guard: None,
     };
-    let ending = CancellationToken::new();
-    ending.cancel();
+    let shutdown = CancellationToken::new();
+    shutdown.cancel();
     Arc::new(RunningTarget {
-        began: tokio::time::Instant::now(),
-        board: Mutex::default(),
+        started_at: tokio::time::Instant::now(),
+        event_queue: Mutex::default(),
         members: found.map(member).collect(),
         addresses: Default::default(),
         forwards: Default::default(),
-        reach: Default::default(),
+        routing: Default::default(),
         book: Default::default(),
         pinned: Which::default(),
-        machines: Default::default(),
-        held: Held::none(None, options.ready_timeout),
-        steered: Default::default(),
-        selector: String::new(),
-        wired: AtomicBool::new(false),
-        ending,
-        watching: CancellationToken::new(),
-        blind: Default::default(),
+        machine_zones: Default::default(),
+        machine_faults: MachineFaults::new(None, options.ready_timeout),
+        controller_changes: Default::default(),
+        label_selector: String::new(),
+        network_agents_needed: AtomicBool::new(false),
+        shutdown,
+        watch_token: CancellationToken::new(),
+        watch_interrupted: Default::default(),
         runner: Default::default(),
         stop_requested: AtomicBool::new(false),
         prober: Prober::bind().unwrap(),
-        with: Context {
+        context: Context {
             pods: cluster.pods(),
             evictions: cluster.evictions(),
             events: cluster.events(),
             options,
             notices: mpsc::unbounded_channel().0,
             agents: mpsc::unbounded_channel().0,
-            guests: Default::default(),
+            added_pods: Default::default(),
         },
         cluster,
     })

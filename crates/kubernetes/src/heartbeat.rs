@@ -15,10 +15,10 @@ pub const MONITOR_LEASE: &str = "FIREDRILL_MONITOR_LEASE";
 /// Pause between two heartbeats, and before a new stream.
 const PERIOD: Duration = Duration::from_secs(1);
 /// How long the answer to a heartbeat may take before the stream counts as lost.
-const ANSWER: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends heartbeats until the task is aborted. One stream carries them all, because each command in a pod costs its
-/// machine processor time.
+/// Kubernetes node processor time.
 pub(super) async fn send(pods: Api<Pod>, pod: String) {
     loop {
         stream(&pods, &pod).await;
@@ -36,7 +36,7 @@ async fn stream(pods: &Api<Pod>, pod: &str) -> Option<()> {
             input.write_all(b"\n").await?;
             output.read_u8().await
         };
-        if !matches!(timeout(ANSWER, beat).await, Ok(Ok(_))) {
+        if !matches!(timeout(RESPONSE_TIMEOUT, beat).await, Ok(Ok(_))) {
             process.abort();
             return None;
         }
@@ -46,5 +46,5 @@ async fn stream(pods: &Api<Pod>, pod: &str) -> Option<()> {
 
 /// Whether the API server of the cluster that this pod runs in answers. Heartbeats cannot arrive without it.
 pub async fn is_api_server_up() -> bool {
-    matches!(timeout(ANSWER, cluster::connect(&Which::default())).await, Ok(Ok(_)))
+    matches!(timeout(RESPONSE_TIMEOUT, cluster::connect(&Which::default())).await, Ok(Ok(_)))
 }

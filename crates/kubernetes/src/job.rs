@@ -4,6 +4,10 @@
 //! Invariant: [`Job::remove`] removes all objects of the Job. If firedrill dies, the drill misses its heartbeats and
 //! stops, and the cluster removes the objects later. If the API server does not answer, firedrill retries until the
 //! drill's time limit, because the drill may still be running.
+//!
+//! The pod's first process starts the drill, and then waits until its record has been copied. The copy is an archive
+//! over exec, which firedrill itself writes because the image has no shell. Rejected: the record in the log (logs are
+//! rotated), and a volume (needs a claim).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,32 +18,33 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{self, Cluster, Which, is_absent, is_missing, words};
+use super::cluster::{self, Cluster, Which, is_missing, is_missing_or_conflict};
+use super::error::{ApiError, ExecError, JobError, JobStartError, ManifestError, SetupError};
 use super::heartbeat::{self, MONITOR_LEASE};
-use super::manifest::{Key, Scheduled, cron_job};
+use super::manifest::{DrillManifest, SecretKey, cron_job};
 use super::objects::{ContainerState, Pod};
-use super::pod::{HOPELESS, JOB_LABEL};
-use super::rights::{Need, roles};
-use super::survey::missing;
+use super::permissions::{Permission, roles};
+use super::pod::{IMAGE_PULL_FAILURES, JOB_LABEL};
+use super::survey::missing_permissions;
 use firedrill_target::Refused;
 
 /// How long the cluster may take to create a pod, or to report why it cannot.
-const POD: Duration = Duration::from_secs(30);
+const POD_CREATION_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the pod may take to start, unless the cluster reports an error that is permanent.
-const STARTED: Duration = Duration::from_secs(120);
+const POD_START_TIMEOUT: Duration = Duration::from_secs(120);
 /// Pause between checks of the pod.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the API server may take to answer a request.
-const ANSWER: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the output may be silent before it is requested again. The connection may have been lost without an
 /// error.
-const SILENT: Duration = Duration::from_secs(30);
+const LOG_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long removing a drill may take.
-const REMOVED: Duration = Duration::from_secs(20);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a command in the pod may take.
-const COMMAND: Duration = Duration::from_secs(60);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a finished drill waits for its record to be fetched, and how long the cluster keeps the Job after that.
-pub const KEPT: Duration = Duration::from_secs(600);
+pub const JOB_RETENTION: Duration = Duration::from_secs(600);
 /// The name of the role that allows starting and monitoring a drill in the cluster.
 const ROLE: &str = "firedrill-starter";
 
@@ -50,7 +55,7 @@ pub struct Job {
     name: String,
     pod: String,
     /// When the cluster ends the drill.
-    ends: Instant,
+    deadline: Instant,
     /// Whether the drill has its own Secret.
     has_secret: bool,
 }
@@ -59,33 +64,34 @@ pub struct Job {
 #[derive(Debug)]
 pub struct Output<'a> {
     job: &'a Job,
-    seen: usize,
+    lines_read: usize,
 }
 
 /// The permissions for starting and monitoring a drill.
-fn needs(secrets: bool) -> Vec<Need> {
-    let need = |verb, group, what, why: &str| Need::new(verb, group, what, why);
+fn required_permissions(secrets: bool) -> Vec<Permission> {
+    let permission =
+        |verb, group, resource, purpose: &str| Permission::new(verb, group, resource, purpose);
     let (start, watch, remove) = (
         "to start the drill",
         "to watch the drill and bring its record back",
         "to remove it again",
     );
-    let mut needs = vec![
-        need("create", "batch", "jobs", start),
-        need("create", "", "configmaps", start),
-        need("list", "", "pods", watch),
-        need("get", "", "pods", watch),
-        need("get", "", "pods/log", watch),
-        need("get", "", "pods/exec", watch),
-        need("create", "", "pods/exec", watch),
-        need("delete", "batch", "jobs", remove),
-        need("delete", "", "configmaps", remove),
+    let mut permissions = vec![
+        permission("create", "batch", "jobs", start),
+        permission("create", "", "configmaps", start),
+        permission("list", "", "pods", watch),
+        permission("get", "", "pods", watch),
+        permission("get", "", "pods/log", watch),
+        permission("get", "", "pods/exec", watch),
+        permission("create", "", "pods/exec", watch),
+        permission("delete", "batch", "jobs", remove),
+        permission("delete", "", "configmaps", remove),
     ];
     if secrets {
-        needs.push(need("create", "", "secrets", "to hand its secrets to the drill"));
-        needs.push(need("delete", "", "secrets", remove));
+        permissions.push(permission("create", "", "secrets", "to hand its secrets to the drill"));
+        permissions.push(permission("delete", "", "secrets", remove));
     }
-    needs
+    permissions
 }
 
 impl Job {
@@ -94,63 +100,53 @@ impl Job {
     /// After an error, no objects are left.
     pub async fn start(
         which: &Which,
-        drill: &Scheduled,
+        drill: &DrillManifest,
         account: &str,
         limit: Duration,
         lease: Duration,
     ) -> Result<Job, Refused> {
         let cluster = cluster::connect(which).await?;
-        let needs = needs(!drill.secrets.is_empty());
-        let missing = missing(&cluster, &needs).await?;
+        let permissions = required_permissions(!drill.secrets.is_empty());
+        let missing = missing_permissions(&cluster, &permissions).await?;
         if !missing.is_empty() {
-            let missing: Vec<String> =
-                missing.iter().map(|need| need.told(&which.namespace)).collect();
-            let why = format!(
-                "a drill in the cluster needs what it does not allow:\n    {}",
-                missing.join("\n    ")
-            );
-            let roles = roles(&needs, ROLE, &which.namespace);
-            return Err(Refused::for_want(why, format!("a role that allows it:\n{roles}")));
+            let (roles, namespace) =
+                (roles(&permissions, ROLE, &which.namespace), which.namespace.clone());
+            return Err(SetupError::MissingJobPermissions { missing, namespace, roles }.into());
         }
         match cluster.accounts().get(account).await {
             Err(e) if is_missing(&e) => {
-                let why = format!(
-                    "there is no service account {account} in namespace {}, as which it would \
-                     drill",
-                    which.namespace
-                );
-                let help = "`firedrill manifests rbac SCENARIO | kubectl apply -f -` makes one \
-                            with the rights of this scenario; or name another (--service-account)";
-                return Err(Refused::for_want(why, help));
+                let (account, namespace) = (account.into(), which.namespace.clone());
+                return Err(SetupError::NoServiceAccount { account, namespace }.into());
             }
-            // Without the right to read service accounts, continue. If the account does not exist, the cluster
+            // Without the permission to read service accounts, continue. If the account does not exist, the cluster
             // creates no pod.
             _ => {}
         }
         let name = format!("{}-{:04x}", drill.name, rand::random::<u16>());
-        let (job, scenario) = objects(drill, &name, account, limit, lease)
-            .map_err(|why| Refused::because(format!("no manifest of it: {why}")))?;
-        let made = cluster.jobs().create(&PostParams::default(), &job).await;
-        let made = made.map_err(|e| Refused::because(format!("job {name}: {}", words(&e))))?;
-        let (pod, ends) = (String::new(), Instant::now() + limit);
+        let (job, scenario) =
+            objects(drill, &name, account, limit, lease).map_err(JobStartError::Manifest)?;
+        let created = cluster.jobs().create(&PostParams::default(), &job).await;
+        let created = created.map_err(|e| not_created("job", &name, e))?;
+        let (pod, deadline) = (String::new(), Instant::now() + limit);
         let has_secret = !drill.secrets.is_empty();
-        let mut own = Job { cluster, name, pod, ends, has_secret };
-        match own.begin(scenario, &drill.secrets, &made).await {
-            Ok(()) => Ok(own),
-            Err(why) => {
-                let left = own.remove().await;
-                let why = left.map_or_else(|left| format!("{why}; {left}"), |()| why.clone());
-                Err(Refused::because(why))
-            }
+        let mut started = Job { cluster, name, pod, deadline, has_secret };
+        match started.create_objects(scenario, &drill.secrets, &created).await {
+            Ok(()) => Ok(started),
+            Err(cause) => match started.remove().await {
+                Ok(()) => Err(cause.into()),
+                Err(cleanup) => {
+                    Err(JobStartError::CleanupFailed { cause: Box::new(cause), cleanup }.into())
+                }
+            },
         }
     }
 
-    async fn begin(
+    async fn create_objects(
         &mut self,
         mut scenario: DynamicObject,
-        secrets: &[Key],
+        secrets: &[SecretKey],
         job: &DynamicObject,
-    ) -> Result<(), String> {
+    ) -> Result<(), JobStartError> {
         let uid = job.metadata.uid.clone().unwrap_or_default();
         let owner =
             json!([{"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": uid}]);
@@ -158,57 +154,70 @@ impl Job {
         scenario.metadata.owner_references = serde_json::from_value(owner).ok();
         // Create the Secret before the scenario, because the pod starts as soon as the scenario exists.
         if self.has_secret {
-            let mut secret = secret(&self.name, secrets).map_err(|e| e.to_string())?;
+            let mut secret = secret(&self.name, secrets).map_err(JobStartError::Secret)?;
             secret.metadata.owner_references.clone_from(&scenario.metadata.owner_references);
-            let made = self.cluster.secrets().create(&PostParams::default(), &secret).await;
-            made.map_err(|e| format!("secret {}: {}", self.name, words(&e)))?;
+            let created = self.cluster.secrets().create(&PostParams::default(), &secret).await;
+            created.map_err(|e| not_created("secret", &self.name, e))?;
         }
-        let made = self.cluster.config_maps().create(&PostParams::default(), &scenario).await;
-        made.map_err(|e| format!("config map {}: {}", self.name, words(&e)))?;
-        self.pod = self.made().await?;
-        self.started().await
+        let created = self.cluster.config_maps().create(&PostParams::default(), &scenario).await;
+        created.map_err(|e| not_created("config map", &self.name, e))?;
+        self.pod = self.wait_for_pod().await?;
+        self.wait_until_started().await
     }
 
     /// Waits until the cluster creates the Job's pod.
-    async fn made(&self) -> Result<String, String> {
-        let (began, api) = (Instant::now(), self.cluster.pods());
+    async fn wait_for_pod(&self) -> Result<String, JobStartError> {
+        let (started_at, api) = (Instant::now(), self.cluster.pods());
         let params = ListParams::default().labels(&format!("{JOB_LABEL}={}", self.name));
-        while began.elapsed() < POD {
-            let pods = insist("its pod", began + POD, || api.list(&params)).await?;
+        while started_at.elapsed() < POD_CREATION_TIMEOUT {
+            let pods = retry_request(JobError::ListPods, started_at + POD_CREATION_TIMEOUT, || {
+                api.list(&params)
+            })
+            .await?;
             if let Some(name) = pods.into_iter().find_map(|pod| pod.metadata.name) {
                 return Ok(name);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         let name = &self.name;
-        let said = ListParams::default().fields(&format!("involvedObject.name={name}"));
-        let said = self.cluster.events().list(&said).await.ok();
+        let events = ListParams::default().fields(&format!("involvedObject.name={name}"));
+        let events = self.cluster.events().list(&events).await.ok();
         // Include the cluster's reason, because the Job and its events will be gone when the user looks for them.
-        let why = said.and_then(|all| all.items.into_iter().rev().find_map(|event| event.message));
-        let why = why.unwrap_or_else(|| "the cluster does not say why".into());
-        let remedy = remedy(&why);
-        Err(format!("job {name} has no pod after {POD:?}: {why}{remedy}"))
+        let event =
+            events.and_then(|all| all.items.into_iter().rev().find_map(|event| event.message));
+        Err(JobStartError::NoPod { name: name.clone(), timeout: POD_CREATION_TIMEOUT, event })
     }
 
     /// Gets the pod. Retries until the API server answers. Fails if the pod is gone, or at the end of the drill's
     /// time limit.
-    async fn look(&self) -> Result<Pod, String> {
+    async fn get_pod(&self) -> Result<Pod, JobError> {
         let api = self.cluster.pods();
-        insist(&format!("pod {}", self.pod), self.ends, || api.get(&self.pod)).await
+        retry_request(
+            |e| JobError::GetPod(self.pod.clone(), e),
+            self.deadline,
+            || api.get(&self.pod),
+        )
+        .await
     }
 
-    async fn started(&self) -> Result<(), String> {
-        let began = Instant::now();
+    async fn wait_until_started(&self) -> Result<(), JobStartError> {
+        let started_at = Instant::now();
         loop {
-            let pod = self.look().await?;
+            let pod = self.get_pod().await?;
             if !is_waiting(&pod) {
                 return Ok(());
             }
-            let (reason, message) = waits_for(&pod);
-            if HOPELESS.contains(&reason.as_str()) || began.elapsed() >= STARTED {
-                return Err(format!("pod {} does not start: {reason}: {message}", self.pod));
+            let (reason, message) = waiting_reason(&pod);
+            if IMAGE_PULL_FAILURES.contains(&reason.as_str())
+                || started_at.elapsed() >= POD_START_TIMEOUT
+            {
+                return Err(JobStartError::PodNotStarted {
+                    pod: self.pod.clone(),
+                    reason,
+                    message,
+                });
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -219,66 +228,71 @@ impl Job {
 
     /// The output of the drill, from its start.
     pub fn output(&self) -> Output<'_> {
-        Output { job: self, seen: 0 }
+        Output { job: self, lines_read: 0 }
     }
 
     /// Runs a command in the pod, and returns its standard output.
-    pub async fn run(&self, command: &[&str]) -> Result<Vec<u8>, String> {
+    pub async fn run(&self, command: &[&str]) -> Result<Vec<u8>, JobError> {
         let params = AttachParams::default().stdin(false).stdout(true).stderr(true);
-        let ran = async {
-            let mut process =
+        let result = async {
+            let process =
                 self.cluster.pods().exec(&self.pod, command.iter().copied(), &params).await;
-            let process = process.as_mut().map_err(|e| words(e))?;
-            let (mut out, mut complaint) = (vec![], String::new());
+            let mut process = process.map_err(|e| ExecError::Api(e.into()))?;
+            let (mut out, mut error_output) = (vec![], String::new());
             let status = process.take_status();
             let (stdout, stderr) = (process.stdout(), process.stderr());
             let (Some(mut stdout), Some(mut stderr)) = (stdout, stderr) else {
-                return Err("it has no streams".to_string());
+                return Err(ExecError::NoStreams);
             };
             let read = futures::future::join(
                 stdout.read_to_end(&mut out),
-                stderr.read_to_string(&mut complaint),
+                stderr.read_to_string(&mut error_output),
             );
             let (read, _) = read.await;
-            read.map_err(|e| e.to_string())?;
+            read.map_err(ExecError::Read)?;
             match status {
                 Some(status) => match status.await {
                     Some(status) if status.status.as_deref() == Some("Success") => Ok(out),
-                    Some(status) => {
-                        Err(format!("{} {complaint}", status.message.unwrap_or_default()))
-                    }
-                    None => Err("its end is not known".into()),
+                    Some(status) => Err(ExecError::Failed {
+                        message: status.message.unwrap_or_default(),
+                        stderr: error_output,
+                    }),
+                    None => Err(ExecError::NoStatus),
                 },
                 None => Ok(out),
             }
         };
-        let ran = timeout(COMMAND, ran).await;
-        let ran = ran.unwrap_or_else(|_| Err(format!("not done within {COMMAND:?}")));
-        ran.map_err(|why| format!("`{}` in pod {}: {why}", command.join(" "), self.pod))
+        let result = timeout(COMMAND_TIMEOUT, result).await;
+        let result = result.unwrap_or(Err(ExecError::Timeout(COMMAND_TIMEOUT)));
+        result.map_err(|cause| JobError::Exec {
+            command: command.join(" "),
+            pod: self.pod.clone(),
+            cause,
+        })
     }
 
     /// Runs a command until it succeeds, because a failure is probably one of the connection. Fails if the pod has
     /// ended, or at the end of the drill's time limit.
-    pub async fn get(&self, command: &[&str]) -> Result<Vec<u8>, String> {
-        let mut told = false;
+    pub async fn run_with_retries(&self, command: &[&str]) -> Result<Vec<u8>, JobError> {
+        let mut warned = false;
         loop {
-            let why = match self.run(command).await {
+            let error = match self.run(command).await {
                 Ok(out) => return Ok(out),
-                Err(why) => why,
+                Err(error) => error,
             };
-            if !is_running(&self.look().await?) || Instant::now() >= self.ends {
-                return Err(why);
+            if !is_running(&self.get_pod().await?) || Instant::now() >= self.deadline {
+                return Err(error);
             }
-            if !std::mem::replace(&mut told, true) {
-                tracing::warn!("{why}; tried again until it is done");
+            if !std::mem::replace(&mut warned, true) {
+                tracing::warn!("{error}; tried again until it is done");
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Removes all objects of the drill.
-    pub async fn remove(&self) -> Result<(), String> {
-        let (name, until) = (&self.name, Instant::now() + REMOVED);
+    pub async fn remove(&self) -> Result<(), JobError> {
+        let (name, deadline) = (&self.name, Instant::now() + REMOVAL_TIMEOUT);
         let secrets = self.has_secret.then(|| (self.cluster.secrets(), DeleteParams::default()));
         let others = [
             (self.cluster.jobs(), DeleteParams::background()),
@@ -287,21 +301,25 @@ impl Job {
         for (api, params) in others.into_iter().chain(secrets) {
             let delete = || async {
                 match api.delete(name, &params).await {
-                    Err(e) if !is_absent(&e) => Err(e),
+                    Err(e) if !is_missing_or_conflict(&e) => Err(e),
                     _ => Ok(()),
                 }
             };
-            let deleted = insist(&format!("job {name} is not removed"), until, delete).await;
-            deleted.map_err(|why| format!("{why}; to remove it: {}", self.by_hand()))?;
+            let deleted =
+                retry_request(|e| JobError::Delete(name.clone(), e), deadline, delete).await;
+            deleted.map_err(|e| JobError::NotRemoved {
+                cause: Box::new(e),
+                command: self.removal_command(),
+            })?;
         }
         Ok(())
     }
 
     /// Describes the Job and the commands to inspect and remove it. Returns `None` if its pod is gone.
-    pub async fn left(&self) -> Option<String> {
+    pub async fn describe_leftovers(&self) -> Option<String> {
         let (name, pod) = (&self.name, &self.pod);
-        let look = timeout(ANSWER, self.cluster.pods().get(pod)).await;
-        if matches!(look, Ok(Err(e)) if is_missing(&e)) {
+        let response = timeout(REQUEST_TIMEOUT, self.cluster.pods().get(pod)).await;
+        if matches!(response, Ok(Err(e)) if is_missing(&e)) {
             return None;
         }
         let kubectl = format!("kubectl --namespace {}", self.cluster.namespace());
@@ -311,12 +329,12 @@ impl Job {
              its record, while it runs  {kubectl} exec {pod} -- /firedrill in-pod-fetch \
              >record.tar\n  \
              to remove it               {}",
-            KEPT.as_secs() / 60,
-            self.by_hand()
+            JOB_RETENTION.as_secs() / 60,
+            self.removal_command()
         ))
     }
 
-    fn by_hand(&self) -> String {
+    fn removal_command(&self) -> String {
         let (name, namespace) = (&self.name, self.cluster.namespace());
         let secret = if self.has_secret { ",secret" } else { "" };
         format!("kubectl --namespace {namespace} delete job,configmap{secret} {name}")
@@ -326,22 +344,25 @@ impl Job {
 impl Output<'_> {
     /// Calls `line` for each new line until it returns `false`, or until the pod has ended. Returns whether `line`
     /// ended the output. Resumes after a lost connection.
-    pub async fn each(&mut self, mut line: impl FnMut(&str) -> bool) -> Result<bool, String> {
+    pub async fn for_each_line(
+        &mut self,
+        mut line: impl FnMut(&str) -> bool,
+    ) -> Result<bool, JobError> {
         let api = self.job.cluster.pods();
         let params = LogParams { follow: true, ..LogParams::default() };
         loop {
             // Check this before reading, so that the last lines of a pod that ends in the meantime are read, too.
-            let runs = is_running(&self.job.look().await?);
-            let stream = timeout(ANSWER, api.log_stream(&self.job.pod, &params)).await;
-            let whole = match stream {
+            let was_running = is_running(&self.job.get_pod().await?);
+            let stream = timeout(REQUEST_TIMEOUT, api.log_stream(&self.job.pod, &params)).await;
+            let is_complete = match stream {
                 Ok(Ok(stream)) => {
                     let (mut lines, mut number) = (stream.lines(), 0);
                     loop {
-                        match timeout(SILENT, lines.try_next()).await {
+                        match timeout(LOG_IDLE_TIMEOUT, lines.try_next()).await {
                             Ok(Ok(Some(text))) => {
                                 number += 1;
-                                if number > self.seen {
-                                    self.seen = number;
+                                if number > self.lines_read {
+                                    self.lines_read = number;
                                     if !line(&text) {
                                         return Ok(true);
                                     }
@@ -354,35 +375,39 @@ impl Output<'_> {
                 }
                 Ok(Err(_)) | Err(_) => false,
             };
-            if whole && !runs {
+            if is_complete && !was_running {
                 return Ok(false);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Repeats a request until the API server answers, or until `until`. Only a "not found" answer is a failure before
+/// Repeats a request until the API server answers, or until `deadline`. Only a "not found" answer is a failure before
 /// that.
-async fn insist<T, A>(what: &str, until: Instant, ask: impl Fn() -> A) -> Result<T, String>
+async fn retry_request<T, A>(
+    wrap_error: impl Fn(ApiError) -> JobError,
+    deadline: Instant,
+    request: impl Fn() -> A,
+) -> Result<T, JobError>
 where
     A: Future<Output = Result<T, kube::Error>>,
 {
-    let mut told = false;
+    let mut warned = false;
     loop {
-        let why = match timeout(ANSWER, ask()).await {
+        let error = match timeout(REQUEST_TIMEOUT, request()).await {
             Ok(Ok(answer)) => return Ok(answer),
-            Ok(Err(e)) if is_missing(&e) => return Err(format!("{what}: {}", words(&e))),
-            Ok(Err(e)) => format!("{what}: {}", words(&e)),
-            Err(_) => format!("{what}: the API server does not answer within {ANSWER:?}"),
+            Ok(Err(e)) if is_missing(&e) => return Err(wrap_error(e.into())),
+            Ok(Err(e)) => wrap_error(e.into()),
+            Err(_) => wrap_error(ApiError::Timeout(REQUEST_TIMEOUT)),
         };
-        if Instant::now() >= until {
-            return Err(why);
+        if Instant::now() >= deadline {
+            return Err(error);
         }
-        if !std::mem::replace(&mut told, true) {
-            tracing::warn!("{why}; asked again until it is known");
+        if !std::mem::replace(&mut warned, true) {
+            tracing::warn!("{error}; asked again until it is known");
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -400,19 +425,21 @@ fn is_waiting(pod: &Pod) -> bool {
 }
 
 /// Why a pod is waiting: the cluster's reason, and its message.
-fn waits_for(pod: &Pod) -> (String, String) {
+fn waiting_reason(pod: &Pod) -> (String, Option<String>) {
     // A waiting init container blocks the other containers.
-    let heirs = pod.status.iter().flat_map(|s| s.init_container_statuses.iter().flatten());
-    let first = heirs.filter_map(|status| status.state.as_ref()).chain(statuses(pod));
+    let init_containers =
+        pod.status.iter().flat_map(|s| s.init_container_statuses.iter().flatten());
+    let first = init_containers.filter_map(|status| status.state.as_ref()).chain(statuses(pod));
     let waiting = first.filter_map(|state| state.waiting.clone()).next().unwrap_or_default();
-    let unplaced = pod.status.iter().flat_map(|s| s.conditions.iter().flatten());
-    let unplaced = unplaced.filter(|c| c.status == "False").find_map(|c| c.message.clone());
+    let failed_condition = pod.status.iter().flat_map(|s| s.conditions.iter().flatten());
+    let failed_condition =
+        failed_condition.filter(|c| c.status == "False").find_map(|c| c.message.clone());
     let reason = waiting.reason.unwrap_or_else(|| "Pending".into());
-    (reason, waiting.message.or(unplaced).unwrap_or_else(|| "the cluster does not say why".into()))
+    (reason, waiting.message.or(failed_condition))
 }
 
 /// The Secret of a Job.
-fn secret(name: &str, keys: &[Key]) -> Result<DynamicObject, serde_json::Error> {
+fn secret(name: &str, keys: &[SecretKey]) -> Result<DynamicObject, serde_json::Error> {
     let values: BTreeMap<&str, &str> = keys
         .iter()
         .map(|key| (key.name.as_str(), key.value.reveal().unwrap_or_default()))
@@ -424,33 +451,32 @@ fn secret(name: &str, keys: &[Key]) -> Result<DynamicObject, serde_json::Error> 
 
 /// The Job and its scenario, from the template that `manifests cronjob` prints.
 fn objects(
-    drill: &Scheduled,
+    drill: &DrillManifest,
     name: &str,
     account: &str,
     limit: Duration,
     lease: Duration,
-) -> Result<(DynamicObject, DynamicObject), String> {
-    let named = Scheduled { name: name.to_string(), ..drill.clone() };
+) -> Result<(DynamicObject, DynamicObject), ManifestError> {
+    let named = DrillManifest { name: name.to_string(), ..drill.clone() };
     let text = cron_job(&named);
-    let documents: Vec<Value> = serde_yaml::from_multiple(&text).map_err(|e| e.to_string())?;
-    let [scenario, cron] = &documents[..] else { return Err("not two objects".into()) };
+    let documents: Vec<Value> =
+        serde_yaml::from_multiple(&text).map_err(|e| ManifestError::Yaml(e.to_string()))?;
+    let [scenario, cron] = &documents[..] else { return Err(ManifestError::ObjectCount) };
     let mut spec = cron["spec"]["jobTemplate"]["spec"].clone();
-    spec["ttlSecondsAfterFinished"] = json!(KEPT.as_secs());
+    spec["ttlSecondsAfterFinished"] = json!(JOB_RETENTION.as_secs());
     spec["activeDeadlineSeconds"] = json!(limit.as_secs());
     spec["template"]["spec"]["serviceAccountName"] = json!(account);
     let env = spec["template"]["spec"]["containers"][0]["env"].as_array_mut();
     let lease = json!({"name": MONITOR_LEASE, "value": lease.as_secs().to_string()});
-    env.ok_or("no environment")?.push(lease);
+    env.ok_or(ManifestError::NoEnvironment)?.push(lease);
     let job = json!({
         "apiVersion": "batch/v1", "kind": "Job", "metadata": cron["metadata"], "spec": spec,
     });
-    let job = serde_json::from_value(job).map_err(|e| e.to_string())?;
-    let scenario = serde_json::from_value(scenario.clone()).map_err(|e| e.to_string())?;
+    let job = serde_json::from_value(job).map_err(ManifestError::Json)?;
+    let scenario = serde_json::from_value(scenario.clone()).map_err(ManifestError::Json)?;
     Ok((job, scenario))
 }
 
-/// What to do if a quota or a range of the namespace does not admit the drill's pod.
-fn remedy(refusal: &str) -> &'static str {
-    let is_of_resources = ["quota", " usage per "].iter().any(|words| refusal.contains(words));
-    if is_of_resources { "; `--requests` and `--limits` set the resources of its pod" } else { "" }
+fn not_created(kind: &'static str, name: &str, e: kube::Error) -> JobStartError {
+    JobStartError::Create { kind, name: name.into(), cause: e.into() }
 }

@@ -6,19 +6,19 @@ use kube::config::{AuthInfo, Cluster, Kubeconfig};
 use super::cluster::Which;
 
 /// The parts of a kubeconfig file that one context uses.
-struct Chosen {
+struct SelectedContext {
     context: String,
     cluster_name: String,
     cluster: Option<Cluster>,
     user: Option<AuthInfo>,
 }
 
-fn chosen(config: Kubeconfig, context: Option<&str>) -> Option<Chosen> {
+fn select_context(config: Kubeconfig, context: Option<&str>) -> Option<SelectedContext> {
     let name = context.map(String::from).or(config.current_context)?;
     let context = config.contexts.into_iter().find(|context| context.name == name)?.context?;
     let cluster = config.clusters.into_iter().find(|cluster| cluster.name == context.cluster);
     let user = config.auth_infos.into_iter().find(|user| Some(&user.name) == context.user.as_ref());
-    Some(Chosen {
+    Some(SelectedContext {
         context: name,
         cluster_name: context.cluster,
         cluster: cluster.and_then(|cluster| cluster.cluster),
@@ -38,13 +38,13 @@ fn login(user: AuthInfo) -> Option<Vec<String>> {
     )
 }
 
-fn selection(which: &Which) -> Option<Chosen> {
+fn selection(which: &Which) -> Option<SelectedContext> {
     let read = match &which.kubeconfig {
         Some(path) => Kubeconfig::read_from(path),
         None => Kubeconfig::read(),
     };
     // Connecting reports an unreadable file.
-    chosen(read.ok()?, which.context.as_deref())
+    select_context(read.ok()?, which.context.as_deref())
 }
 
 /// The program that obtains the credentials for this cluster, with its arguments, if there is one.
@@ -53,7 +53,7 @@ pub fn login_program(which: &Which) -> Option<Vec<String>> {
 }
 
 /// Whether a kubeconfig file selects this cluster. Otherwise firedrill runs in the cluster.
-pub(super) fn is_in_a_file(which: &Which) -> bool {
+pub(super) fn is_in_file(which: &Which) -> bool {
     selection(which).is_some()
 }
 
@@ -65,10 +65,10 @@ pub(super) fn proxy_url(which: &Which) -> Option<String> {
 /// Describes the context, cluster and namespace.
 pub fn describe_cluster(which: &Which) -> String {
     let namespace = &which.namespace;
-    let Some(chosen) = selection(which) else {
+    let Some(selected) = selection(which) else {
         return format!("the cluster that this pod runs in, namespace {namespace}");
     };
-    let Chosen { context, cluster_name, cluster, .. } = chosen;
+    let SelectedContext { context, cluster_name, cluster, .. } = selected;
     let server = cluster.and_then(|cluster| cluster.server).unwrap_or_default();
     format!("context {context}, cluster {cluster_name} ({server}), namespace {namespace}")
 }
@@ -95,16 +95,16 @@ users:
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config");
         std::fs::write(&path, FILE).unwrap();
-        let of = |context: Option<&str>| Which {
+        let cluster_for = |context: Option<&str>| Which {
             kubeconfig: Some(path.clone()),
             context: context.map(String::from),
             namespace: "db".into(),
         };
-        assert_eq!(login_program(&of(None)), None);
-        assert_eq!(login_program(&of(Some("b"))).unwrap(), ["aws", "eks", "get-token"]);
-        assert_eq!(login_program(&of(Some("c"))).unwrap(), ["gcloud", "config", "helper"]);
-        assert_eq!(login_program(&of(Some("d"))), None, "no such context");
-        let words = "context a, cluster lab (https://10.0.0.1:6443), namespace db";
-        assert_eq!(describe_cluster(&of(None)), words);
+        assert_eq!(login_program(&cluster_for(None)), None);
+        assert_eq!(login_program(&cluster_for(Some("b"))).unwrap(), ["aws", "eks", "get-token"]);
+        assert_eq!(login_program(&cluster_for(Some("c"))).unwrap(), ["gcloud", "config", "helper"]);
+        assert_eq!(login_program(&cluster_for(Some("d"))), None, "no such context");
+        let description = "context a, cluster lab (https://10.0.0.1:6443), namespace db";
+        assert_eq!(describe_cluster(&cluster_for(None)), description);
     }
 }

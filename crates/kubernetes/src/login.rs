@@ -6,7 +6,7 @@
 
 use std::io::IsTerminal;
 use std::process::Stdio;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine;
@@ -16,15 +16,18 @@ use k8s_openapi::jiff::Timestamp;
 use kube::client::{AuthError, Body};
 use kube::config::{AuthInfo, ExecConfig, ExecInteractiveMode};
 use kube::{Client, Config};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
+use super::error::{LoginError, PluginError};
+
 /// How long a plugin may take. A user may have to log in with a browser.
-const PLUGIN_LIMIT: Duration = Duration::from_secs(300);
+const PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
 /// The least time between two runs of a plugin.
-const PAUSE: Duration = Duration::from_secs(1);
+const MIN_RUN_INTERVAL: Duration = Duration::from_secs(1);
 /// The part of their lifetime after which credentials are renewed.
 const RENEWED_AFTER: f64 = 0.8;
 
@@ -84,8 +87,8 @@ impl Credentials {
 impl Plugin {
     fn shared(exec: ExecConfig, config: &Config) -> Arc<Plugin> {
         let key = json!([exec, config.cluster_url.to_string()]);
-        let mut plugins = PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, plugin)) = plugins.iter().find(|(own, _)| *own == key) {
+        let mut plugins = PLUGINS.lock();
+        if let Some((_, plugin)) = plugins.iter().find(|(cached, _)| *cached == key) {
             return plugin.clone();
         }
         let plugin = Arc::new(Plugin { exec, session: Default::default() });
@@ -97,33 +100,33 @@ impl Plugin {
     async fn credentials(
         &self,
         rejected: Option<&Arc<Credentials>>,
-    ) -> Result<Arc<Credentials>, String> {
+    ) -> Result<Arc<Credentials>, LoginError> {
         let mut session = self.session.lock().await;
         if let Some(Session { credentials, obtained_at, used_for }) = session.as_ref() {
             let age = obtained_at.elapsed();
             let is_rejected = rejected.is_some_and(|rejected| Arc::ptr_eq(rejected, credentials));
-            if age < PAUSE || !is_rejected && used_for.is_none_or(|limit| age < limit) {
+            if age < MIN_RUN_INTERVAL || !is_rejected && used_for.is_none_or(|limit| age < limit) {
                 return Ok(credentials.clone());
             }
         }
         let credentials = match (self.run().await, session.as_ref()) {
             (Ok(credentials), _) => Arc::new(credentials),
             // The old ones may still be valid.
-            (Err(why), Some(old)) if rejected.is_none() => {
-                tracing::warn!("{why}");
+            (Err(error), Some(old)) if rejected.is_none() => {
+                tracing::warn!("{error}");
                 old.credentials.clone()
             }
-            (Err(why), _) => return Err(why),
+            (Err(error), _) => return Err(error),
         };
         let (obtained_at, used_for) = (Instant::now(), credentials.used_for());
         *session = Some(Session { credentials: credentials.clone(), obtained_at, used_for });
         Ok(credentials)
     }
 
-    async fn run(&self) -> Result<Credentials, String> {
+    async fn run(&self) -> Result<Credentials, LoginError> {
         let exec = &self.exec;
         let program = exec.command.as_deref().unwrap_or_default();
-        let failed = |why: String| format!("the login plugin `{program}` {why}");
+        let failed = |cause| LoginError { program: program.into(), cause };
         let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never)
             && std::io::stdin().is_terminal();
         let mut spec = json!({"interactive": interactive});
@@ -140,19 +143,17 @@ impl Plugin {
             .stdin(if interactive { Stdio::inherit() } else { Stdio::null() })
             .stdout(Stdio::piped())
             .kill_on_drop(true);
-        let child = command.spawn().map_err(|e| {
-            let hint = exec.install_hint.as_ref().map(|hint| format!("; {}", hint.trim()));
-            failed(format!("cannot be started: {e}{}", hint.unwrap_or_default()))
+        let child = command.spawn().map_err(|cause| {
+            failed(PluginError::Spawn { cause, hint: exec.install_hint.clone() })
         })?;
-        let output = timeout(PLUGIN_LIMIT, child.wait_with_output()).await;
-        let output = output.map_err(|_| failed(format!("did not end within {PLUGIN_LIMIT:?}")))?;
-        let output = output.map_err(|e| failed(format!("failed: {e}")))?;
+        let output = timeout(PLUGIN_TIMEOUT, child.wait_with_output()).await;
+        let output = output.map_err(|_| failed(PluginError::Timeout(PLUGIN_TIMEOUT)))?;
+        let output = output.map_err(|e| failed(PluginError::Wait(e)))?;
         if !output.status.success() {
-            return Err(failed(format!("ended with {}", output.status)));
+            return Err(failed(PluginError::Exit(output.status)));
         }
-        // The parser's error would quote the credentials.
         let parsed = serde_yaml::from_str::<Output>(&String::from_utf8_lossy(&output.stdout));
-        parsed.map(|output| output.status).map_err(|_| failed("printed no ExecCredential".into()))
+        parsed.map(|output| output.status).map_err(|_| failed(PluginError::InvalidOutput))
     }
 }
 
@@ -167,8 +168,9 @@ struct Login<Connect> {
 
 impl<Connect: Fn(Config) -> Result<Client, kube::Error>> Login<Connect> {
     fn client(&self, credentials: &Arc<Credentials>) -> Result<Client, kube::Error> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, client)) = current.as_ref().filter(|(own, _)| Arc::ptr_eq(own, credentials))
+        let mut current = self.current.lock();
+        if let Some((_, client)) =
+            current.as_ref().filter(|(cached, _)| Arc::ptr_eq(cached, credentials))
         {
             return Ok(client.clone());
         }
@@ -181,7 +183,7 @@ impl<Connect: Fn(Config) -> Result<Client, kube::Error>> Login<Connect> {
 
     /// Sends a request, and repeats it with new credentials if the API server rejects the old ones.
     async fn send(&self, request: Request<Body>) -> Result<Response<Body>, kube::Error> {
-        let failed = |why| kube::Error::Auth(AuthError::AuthExec(why));
+        let failed = |e: LoginError| kube::Error::Auth(AuthError::AuthExec(e.to_string()));
         let (head, body) = request.into_parts();
         let copy = body.try_clone().map(|body| Request::from_parts(head.clone(), body));
         let used = self.plugin.credentials(None).await.map_err(failed)?;

@@ -8,35 +8,39 @@ use futures::future::join_all;
 use kube::api::LogParams;
 use tokio::time::{Instant, timeout_at};
 
-use super::cluster::words;
-use super::up::RunningTarget;
+use super::error::describe_error;
+use super::running_target::RunningTarget;
 use firedrill_target::node_log::{self, LINES, NodeLog, PATIENCE};
 
 /// Saves the logs since the start of the drill.
-pub(super) async fn save(up: &RunningTarget) {
-    let Some(folder) = node_log::folder(&up.with.options.folder) else { return };
+pub(super) async fn save(target: &RunningTarget) {
+    let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
     let deadline = Instant::now() + PATIENCE;
-    let since = i64::try_from(up.began.elapsed().as_secs()).unwrap_or(i64::MAX - 1) + 1;
-    let saved = up.members.values().map(|member| async {
-        let now = member.now.borrow().clone();
-        if now.uid.is_empty() {
+    let since = i64::try_from(target.started_at.elapsed().as_secs()).unwrap_or(i64::MAX - 1) + 1;
+    let saved = target.members.values().map(|member| async {
+        let current = member.current.borrow().clone();
+        if current.uid.is_empty() {
             return;
         }
         let params = LogParams {
-            container: Some(now.container.name.clone()),
+            container: Some(current.container.name.clone()),
             timestamps: true,
             since_seconds: Some(since),
             tail_lines: Some(LINES.into()),
             ..LogParams::default()
         };
-        let saved = match timeout_at(deadline, up.with.pods.log_stream(&now.pod, &params)).await {
-            Ok(Ok(stream)) => match NodeLog::create(&folder, member.id.as_str()) {
-                Ok(log) => read(stream, log, deadline).await,
-                Err(e) => Err(e),
-            },
-            Ok(Err(e)) => return tracing::info!("no log of {}: {}", member.id, words(&e)),
-            Err(_) => return tracing::info!("no log of {} within {PATIENCE:?}", member.id),
-        };
+        let saved =
+            match timeout_at(deadline, target.context.pods.log_stream(&current.pod, &params)).await
+            {
+                Ok(Ok(stream)) => match NodeLog::create(&folder, member.id.as_str()) {
+                    Ok(log) => read(stream, log, deadline).await,
+                    Err(e) => Err(e),
+                },
+                Ok(Err(e)) => {
+                    return tracing::info!("no log of {}: {}", member.id, describe_error(&e));
+                }
+                Err(_) => return tracing::info!("no log of {} within {PATIENCE:?}", member.id),
+            };
         if let Err(e) = saved {
             tracing::warn!("{}, log of {}: {e}", folder.display(), member.id);
         }

@@ -1,18 +1,21 @@
 //! Manifests for a cluster that runs a drill on a schedule: a service account, its roles and a CronJob, as YAML for
 //! `kubectl apply`. Pure.
+//!
+//! When a container's first process ends, the kernel ends all its others, including the watchdog. So a sidecar applies
+//! the journals of the drill's pod. Rejected: cleanup by the next drill, which may be a day away.
 
 use std::collections::BTreeSet;
 
+use super::permissions::{Permission, cluster_role, quoted, roles, scalar};
 use super::pod_resources::PodResources;
-use super::rights::{Need, cluster_role, quoted, roles, scalar};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{Taint, TaintEffect};
 use firedrill_core::secret::Secret;
 
 /// The path of the scenario file in a drill's pod.
-pub const SCENARIO: &str = "/scenario/scenario.yaml";
+pub const SCENARIO_PATH: &str = "/scenario/scenario.yaml";
 /// The path of the configuration file in a drill's pod.
-pub const CONFIG: &str = "/scenario/firedrill.yaml";
+pub const CONFIG_PATH: &str = "/scenario/firedrill.yaml";
 
 /// The security context of a drill's containers, without any privileges.
 const RESTRICTED: &str = "{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, \
@@ -20,7 +23,7 @@ const RESTRICTED: &str = "{allowPrivilegeEscalation: false, readOnlyRootFilesyst
 
 /// A drill that runs in the cluster on a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Scheduled {
+pub struct DrillManifest {
     /// The name of all its objects.
     pub name: String,
     /// The namespace of the nodes and of the drill.
@@ -36,7 +39,7 @@ pub struct Scheduled {
     /// The text of the configuration file, if there is one.
     pub config: Option<String>,
     /// Arguments before `run`, for a drill that is monitored from outside the cluster.
-    pub watched: Vec<String>,
+    pub monitor_arguments: Vec<String>,
     /// Further arguments of `firedrill run`.
     pub arguments: Vec<String>,
     /// The PersistentVolumeClaim for the drill's record. Without one, the record is lost with the pod.
@@ -44,43 +47,43 @@ pub struct Scheduled {
     /// What the drill's pod requests, and its limits.
     pub resources: PodResources,
     /// The keys that the drill reads from its Secret. The Secret has the name of the drill.
-    pub secrets: Vec<Key>,
-    /// The taints that the drill adds to machines. Its pod tolerates those that evict.
+    pub secrets: Vec<SecretKey>,
+    /// The taints that the drill adds to Kubernetes nodes. Its pod tolerates those that evict.
     pub taints: BTreeSet<Taint>,
 }
 
 /// A key of a drill's Secret. The drill gets its value as an environment variable.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Key {
+pub struct SecretKey {
     /// The name of the key and of the variable.
     pub name: String,
     /// The scenario's field that uses it.
-    pub of: String,
+    pub field: String,
     /// The value, if it is known.
     pub value: Secret,
 }
 
 /// A service account with exactly these permissions.
-pub fn rbac(needs: &[Need], name: &str, namespace: &str) -> String {
-    let own_namespace = scalar(namespace);
-    let here = format!("{{name: {name}, namespace: {own_namespace}}}");
-    let subject = format!("{{kind: ServiceAccount, name: {name}, namespace: {own_namespace}}}");
+pub fn rbac(permissions: &[Permission], name: &str, namespace: &str) -> String {
+    let quoted_namespace = scalar(namespace);
+    let metadata = format!("{{name: {name}, namespace: {quoted_namespace}}}");
+    let subject = format!("{{kind: ServiceAccount, name: {name}, namespace: {quoted_namespace}}}");
     let head = "apiVersion: rbac.authorization.k8s.io/v1\n";
     let role = |kind: &str, name: &str| {
         format!("roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: {kind}, name: {name}}}\n")
     };
     let mut text = format!(
-        "apiVersion: v1\nkind: ServiceAccount\nmetadata: {here}\n---\n{}---\n{head}\
-         kind: RoleBinding\nmetadata: {here}\n{}subjects: [{subject}]\n",
-        roles(needs, name, namespace),
+        "apiVersion: v1\nkind: ServiceAccount\nmetadata: {metadata}\n---\n{}---\n{head}\
+         kind: RoleBinding\nmetadata: {metadata}\n{}subjects: [{subject}]\n",
+        roles(permissions, name, namespace),
         role("Role", name)
     );
-    if needs.iter().any(|need| need.of_cluster) {
-        let own = cluster_role(name, namespace);
+    if permissions.iter().any(|permission| permission.cluster_wide) {
+        let role_name = cluster_role(name, namespace);
         text += &format!(
-            "---\n{head}kind: ClusterRoleBinding\nmetadata: {{name: {own}}}\n{}\
+            "---\n{head}kind: ClusterRoleBinding\nmetadata: {{name: {role_name}}}\n{}\
              subjects: [{subject}]\n",
-            role("ClusterRole", &own)
+            role("ClusterRole", &role_name)
         );
     }
     text
@@ -88,22 +91,21 @@ pub fn rbac(needs: &[Need], name: &str, namespace: &str) -> String {
 
 /// The scenario, and a CronJob that runs it. Drills never overlap, and a failed drill is not retried.
 ///
-/// If the drill's process dies, its whole container ends, including the watchdog. So a sidecar reverts the remaining
-/// changes. Kubernetes starts it before the drill and stops it afterwards.
-pub fn cron_job(drill: &Scheduled) -> String {
-    let Scheduled { name, namespace, schedule, image, pull_policy, scenario, .. } = drill;
+/// Kubernetes starts the cleanup sidecar before the drill, and stops it afterwards.
+pub fn cron_job(drill: &DrillManifest) -> String {
+    let DrillManifest { name, namespace, schedule, image, pull_policy, scenario, .. } = drill;
     let work = match &drill.claim {
         Some(claim) => format!("persistentVolumeClaim: {{claimName: {}}}", quoted(claim)),
         None => "emptyDir: {}".into(),
     };
     let mut command = vec!["/firedrill".to_string()];
-    command.extend(drill.watched.iter().cloned());
-    let run = ["run", SCENARIO, "--yes", "--out", "/record"];
+    command.extend(drill.monitor_arguments.iter().cloned());
+    let run = ["run", SCENARIO_PATH, "--yes", "--out", "/record"];
     command.extend(run.map(String::from));
     let config = drill.config.as_ref();
-    command.extend(config.iter().flat_map(|_| ["--config", CONFIG]).map(String::from));
+    command.extend(config.iter().flat_map(|_| ["--config", CONFIG_PATH]).map(String::from));
     command.extend(drill.arguments.iter().cloned());
-    let command: Vec<String> = command.iter().map(|word| quoted(word)).collect();
+    let command: Vec<String> = command.iter().map(|argument| quoted(argument)).collect();
     let mut env = vec!["{name: TMPDIR, value: /record}".to_string()];
     env.extend(drill.secrets.iter().map(|key| {
         let key = quoted(&key.name);
@@ -114,7 +116,7 @@ pub fn cron_job(drill: &Scheduled) -> String {
         format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
     });
     format!(
-        r#"{needed}apiVersion: v1
+        r#"{secret_comment}apiVersion: v1
 kind: ConfigMap
 metadata: {{name: {name}, namespace: {namespace}}}
 data:
@@ -168,28 +170,29 @@ spec:
           - {{name: work, {work}}}
 "#,
         namespace = scalar(namespace),
-        scenario = block(scenario),
-        config =
-            config.map(|text| format!("  firedrill.yaml: {}\n", block(text))).unwrap_or_default(),
+        scenario = yaml_block(scenario),
+        config = config
+            .map(|text| format!("  firedrill.yaml: {}\n", yaml_block(text)))
+            .unwrap_or_default(),
         schedule = quoted(schedule),
         image = quoted(image),
         command = command.join(", "),
         env = env.join(", "),
         tolerations = tolerations.collect::<Vec<_>>().join(", "),
-        needed = needed(drill),
+        secret_comment = secret_comment(drill),
         small = drill.resources.small().yaml(),
         resources = drill.resources.yaml(),
     )
 }
 
 /// A comment that describes the necessary Secret.
-fn needed(drill: &Scheduled) -> String {
-    let Scheduled { name, namespace, secrets, .. } = drill;
+fn secret_comment(drill: &DrillManifest) -> String {
+    let DrillManifest { name, namespace, secrets, .. } = drill;
     if secrets.is_empty() {
         return String::new();
     }
     let width = secrets.iter().map(|key| key.name.len()).max().unwrap_or_default();
-    let keys = secrets.iter().map(|key| format!("#   {:<width$}  {}\n", key.name, key.of));
+    let keys = secrets.iter().map(|key| format!("#   {:<width$}  {}\n", key.name, key.field));
     format!(
         "# The drill reads secrets from the Secret {name} in namespace {namespace}.\n\
          # It needs these keys, each for a field of the scenario:\n{}\
@@ -200,10 +203,11 @@ fn needed(drill: &Scheduled) -> String {
 }
 
 /// A readable YAML block for a multi-line string, or a quoted string if a block would not preserve the text.
-fn block(text: &str) -> String {
+fn yaml_block(text: &str) -> String {
     let plain = |c: char| c == '\n' || !c.is_control() && c != '\u{feff}' && c != '\u{2028}';
-    let ends_well = text.ends_with('\n') && !text.ends_with("\n\n") && text != "\n";
-    if !ends_well || !text.chars().all(|c| plain(c) && c != '\u{2029}' && c != '\u{85}') {
+    let has_one_final_newline = text.ends_with('\n') && !text.ends_with("\n\n") && text != "\n";
+    if !has_one_final_newline || !text.chars().all(|c| plain(c) && c != '\u{2029}' && c != '\u{85}')
+    {
         return quoted(text);
     }
     let indent = |line: &str| if line.is_empty() { String::new() } else { format!("    {line}") };
@@ -214,11 +218,11 @@ fn block(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chosen::Chosen;
-    use crate::rights::discovery;
+    use crate::permissions::discovery;
+    use crate::selection::PodSelector;
 
-    fn drill(scenario: &str) -> Scheduled {
-        Scheduled {
+    fn drill(scenario: &str) -> DrillManifest {
+        DrillManifest {
             name: "firedrill-x".into(),
             namespace: "db".into(),
             schedule: "0 3 * * *".into(),
@@ -226,10 +230,10 @@ mod tests {
             pull_policy: "IfNotPresent".into(),
             scenario: scenario.into(),
             config: None,
-            watched: vec![],
+            monitor_arguments: vec![],
             arguments: vec!["--set".into(), "workload.rate=\"9\"/s".into()],
             claim: None,
-            resources: PodResources::of_drill(&[], &[]),
+            resources: PodResources::for_drill(&[], &[]),
             secrets: vec![],
             taints: BTreeSet::new(),
         }
@@ -260,20 +264,21 @@ mod tests {
     #[test]
     fn configuration_file_reaches_the_pod() {
         let config = Some("probes: []\nnotify: []\n".to_string());
-        let objects = objects(&cron_job(&Scheduled { config, ..drill("name: x\n") }));
+        let objects = objects(&cron_job(&DrillManifest { config, ..drill("name: x\n") }));
         assert_eq!(objects[0]["data"]["scenario.yaml"], "name: x\n");
         assert_eq!(objects[0]["data"]["firedrill.yaml"], "probes: []\nnotify: []\n");
         let job = &objects[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"];
         let command = job["containers"][0]["command"].as_array().unwrap();
-        let option = command.iter().position(|word| word == "--config").unwrap();
-        assert_eq!(command[option + 1], CONFIG);
+        let option = command.iter().position(|argument| argument == "--config").unwrap();
+        assert_eq!(command[option + 1], CONFIG_PATH);
     }
 
     #[test]
     fn secret_values_are_not_printed() {
         let value = Secret::literal("kept-in-the-cluster");
-        let key = Key { name: "REDIS_PASSWORD".into(), of: "workload.client.x".into(), value };
-        let text = cron_job(&Scheduled { secrets: vec![key], ..drill("name: x\n") });
+        let key =
+            SecretKey { name: "REDIS_PASSWORD".into(), field: "workload.client.x".into(), value };
+        let text = cron_job(&DrillManifest { secrets: vec![key], ..drill("name: x\n") });
         assert!(!text.contains("kept-in-the-cluster"), "{text}");
         assert!(
             text.starts_with("# The drill reads secrets from the Secret firedrill-x"),
@@ -281,18 +286,18 @@ mod tests {
         );
         let container =
             &objects(&text)[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
-        let of = serde_json::json!({"name": "firedrill-x", "key": "REDIS_PASSWORD"});
-        assert_eq!(container["env"][1]["valueFrom"]["secretKeyRef"], of);
+        let source = serde_json::json!({"name": "firedrill-x", "key": "REDIS_PASSWORD"});
+        assert_eq!(container["env"][1]["valueFrom"]["secretKeyRef"], source);
     }
 
     #[test]
     fn record_goes_to_the_claim() {
         let volume = |claim: Option<&str>| {
-            let drill = Scheduled { claim: claim.map(String::from), ..drill("name: x\n") };
+            let drill = DrillManifest { claim: claim.map(String::from), ..drill("name: x\n") };
             let job = &objects(&cron_job(&drill))[1]["spec"]["jobTemplate"]["spec"];
             job["template"]["spec"]["volumes"][1].clone()
         };
-        let work = |key: &str, of| serde_json::json!({"name": "work", key: of});
+        let work = |key: &str, source| serde_json::json!({"name": "work", key: source});
         let claimed = serde_json::json!({"claimName": "records"});
         assert_eq!(volume(Some("records")), work("persistentVolumeClaim", claimed));
         assert_eq!(volume(None), work("emptyDir", serde_json::json!({})));
@@ -326,8 +331,8 @@ mod tests {
         let kinds = |machines: bool| -> Vec<String> {
             // YAML would read this namespace as a number.
             let namespace = "1";
-            let needs = discovery(&Chosen::StatefulSet("etcd".into()), machines);
-            let objects = objects(&rbac(&needs, "firedrill-x", namespace));
+            let permissions = discovery(&PodSelector::StatefulSet("etcd".into()), machines);
+            let objects = objects(&rbac(&permissions, "firedrill-x", namespace));
             assert_eq!(objects[0]["metadata"]["namespace"], namespace);
             objects.iter().map(|object| object["kind"].as_str().unwrap().to_string()).collect()
         };
@@ -340,7 +345,7 @@ mod tests {
     fn pod_tolerates_the_evicting_taints_of_its_drill() {
         let taint = |effect| Taint { key: "broken".into(), value: "1".into(), effect };
         let taints = [TaintEffect::NoSchedule, TaintEffect::NoExecute].map(taint).into();
-        let objects = objects(&cron_job(&Scheduled { taints, ..drill("name: x\n") }));
+        let objects = objects(&cron_job(&DrillManifest { taints, ..drill("name: x\n") }));
         let pod = &objects[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"];
         let expected = serde_json::json!([{"key": "broken", "value": "1", "effect": "NoExecute"}]);
         assert_eq!(pod["tolerations"], expected);

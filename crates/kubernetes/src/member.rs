@@ -5,25 +5,31 @@
 //! gap as a lapse.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::exit_cause::Causes;
-use super::pod::State;
+use super::error::NodeError;
+use super::exit_cause::ExitCauses;
+use super::pod::PodState;
 use firedrill_agent::control::{self, InjectedFaults, NodeNetwork, ProcessAgent, ProcessFaults};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
 use firedrill_target::TargetError;
 
 /// How long the cluster may take to complete an accepted request, in addition to the pod's grace period.
-pub(super) const SETTLED: Duration = Duration::from_secs(10);
+pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the cluster may take to report that a process ended.
-const HEARD: Duration = Duration::from_secs(2);
+const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Success, or why no agent can send SIGKILL.
+pub(super) type KillResult = Result<(), Arc<NodeError>>;
 
 /// One node of the drill.
 #[derive(Debug)]
@@ -34,71 +40,71 @@ pub(super) struct Member {
     /// Locked during a change of the node.
     pub state: tokio::sync::Mutex<NodeState>,
     /// The node's pod when the last condition was applied.
-    pub struck: Mutex<State>,
+    pub pod_at_injection: Mutex<PodState>,
     /// The node's current pod, as reported by the cluster.
-    pub now: watch::Sender<State>,
+    pub current: watch::Sender<PodState>,
     /// Reasons for which its process may end.
-    causes: Mutex<Causes>,
+    causes: Mutex<ExitCauses>,
     /// The node's requested link faults. Pods that are added to its zone get those that all nodes there have.
-    asked: Mutex<Links>,
-    /// Whether the drill expects the node to end: a fault on its controller or machine may end it at any time.
-    pub loose: AtomicBool,
+    requested_links: Mutex<Links>,
+    /// Whether the drill expects the node to end: a fault on its controller or Kubernetes node may end it at any time.
+    pub expects_termination: AtomicBool,
 }
 
 /// The known state of a node, and its requested condition.
 #[derive(Debug, Default, Clone)]
 pub(super) struct NodeState {
-    /// The pod at the last look.
-    pub now: State,
+    /// The pod at the last refresh.
+    pub current: PodState,
     pub life: Life,
     /// The node's network, and its network agent.
     pub node_network: NodeNetwork,
     /// The agent among the node's processes.
-    pub insider: Option<Arc<ProcessAgent>>,
+    pub process_agent: Option<Arc<ProcessAgent>>,
     /// The agents that can kill the pod's other containers, by container id.
     pub sidecar_agents: BTreeMap<String, Arc<ProcessAgent>>,
-    /// The capabilities that `insider` needs in this drill.
-    pub takes: &'static [&'static str],
+    /// The capabilities that `process_agent` needs in this drill.
+    pub capabilities: &'static [&'static str],
     /// The requested faults of its resources and clocks, and those that this agent injects.
-    pub asked: ProcessFaults,
-    pub within: InjectedFaults,
+    pub requested_faults: ProcessFaults,
+    pub injected_faults: InjectedFaults,
     /// The pod that was deleted, or whose container was killed or paused.
-    pub gone: State,
-    /// The requested state of its machine.
+    pub affected_pod: PodState,
+    /// The requested state of its Kubernetes node.
     pub machine: Machine,
-    /// The machine that this applies to. It stays the same until the fault is healed, even if the pod moves.
-    pub stood: Option<String>,
-    /// Machines that the last change stopped affecting, to be checked by the next proof.
+    /// The Kubernetes node that this applies to. It stays the same until the fault is healed, even if the pod moves.
+    pub faulted_machine: Option<String>,
+    /// Kubernetes nodes that the last change stopped affecting, to be checked by the next proof.
     pub released: BTreeSet<String>,
     /// The requested state of the node's controller.
     pub controller: Controller,
     /// Why the cluster refused to evict the pod, and how often it did.
-    pub refused: Option<(String, u32)>,
+    pub eviction_refusal: Option<(String, u32)>,
     /// Whether the scenario expects a refusal.
     pub expect_refusal: bool,
     /// Whether SIGKILL ended its process before its pod was deleted, or why not. `None`: there was no process.
-    pub killed: Option<Result<(), String>>,
-    /// The names of the containers that `killed` is about.
+    pub kill_result: Option<KillResult>,
+    /// The names of the containers that `kill_result` is about.
     pub killed_containers: Vec<String>,
     /// Whether an agent can kill its process, or why not. `None`: no fault kills it.
-    pub armed: Option<Result<(), String>>,
+    pub kill_readiness: Option<KillResult>,
     /// When the cluster was asked to end the pod.
-    pub asked_to_end: Option<Instant>,
+    pub termination_requested_at: Option<Instant>,
     /// Periods in which a requested fault was not in effect.
     pub lapses: Vec<String>,
     pub ready: bool,
     /// Whether a command of the user is in effect, which may stop the node or close its port.
-    pub commanded: bool,
+    pub has_active_command: bool,
 }
 
 impl NodeState {
     /// The node's place in the network.
-    pub fn place(&self) -> control::NetworkLocation {
-        let State { pod, machine, addresses, .. } = &self.now;
-        let from = addresses.iter().filter_map(|address| own_address(*address));
+    pub fn location(&self) -> control::NetworkLocation {
+        let PodState { pod, machine, addresses, .. } = &self.current;
+        let from = addresses.iter().filter_map(|address| local_address(*address));
         control::NetworkLocation {
             name: pod.clone(),
-            running: self.is_there(),
+            running: self.has_address(),
             paused: false, // its network keeps responding
             addresses: addresses.clone(),
             networks: Default::default(), // pods reach each other at every address
@@ -107,17 +113,18 @@ impl NodeState {
         }
     }
 
-    /// The machine that the pod runs on, or ran on last.
-    pub fn stands(&mut self) -> Option<String> {
-        let last = [&self.now.machine, &self.gone.machine].into_iter().find(|m| !m.is_empty());
-        self.stood = self.stood.take().or_else(|| last.cloned());
-        self.stood.clone()
+    /// The Kubernetes node that the pod runs on, or ran on last.
+    pub fn pin_machine(&mut self) -> Option<String> {
+        let last =
+            [&self.current.machine, &self.affected_pod.machine].into_iter().find(|m| !m.is_empty());
+        self.faulted_machine = self.faulted_machine.take().or_else(|| last.cloned());
+        self.faulted_machine.clone()
     }
 
     /// Describes the faults that ended because the agent is gone, if the node's processes still run.
-    pub fn is_let_go(&self) -> Option<&'static str> {
-        self.insider.as_ref().filter(|insider| insider.gone.is_cancelled())?;
-        match (self.life == Life::Paused, self.within.sent.is_healthy()) {
+    pub fn lost_process_faults(&self) -> Option<&'static str> {
+        self.process_agent.as_ref().filter(|process_agent| process_agent.gone.is_cancelled())?;
+        match (self.life == Life::Paused, self.injected_faults.sent.is_healthy()) {
             (true, _) => Some("its processes went on"),
             (false, false) => Some("nothing was taken from it"),
             (false, true) => None,
@@ -126,13 +133,13 @@ impl NodeState {
 
     /// Whether the cluster restarted the paused container because its liveness probe failed.
     pub fn is_restarted(&self) -> bool {
-        let (was, is) = (&self.gone, &self.now);
-        let ended = was.container.id != is.container.id || !is.container.running;
-        was.uid == is.uid && ended && is.container.may_be_probed_to_death()
+        let (before, after) = (&self.affected_pod, &self.current);
+        let ended = before.container.id != after.container.id || !after.container.running;
+        before.uid == after.uid && ended && after.container.may_be_liveness_kill()
     }
 
-    /// Whether a fault on its machine or controller may leave the node without a working pod.
-    pub fn may_be_away(&self) -> bool {
+    /// Whether a fault on its Kubernetes node or controller may leave the node without a working pod.
+    pub fn may_be_absent(&self) -> bool {
         self.machine.evicts()
             || self.machine.power != Power::On
             || self.controller.replicas.is_some()
@@ -140,13 +147,13 @@ impl NodeState {
     }
 
     /// Whether the node has a network.
-    pub fn is_there(&self) -> bool {
-        !self.now.addresses.is_empty()
+    pub fn has_address(&self) -> bool {
+        !self.current.addresses.is_empty()
     }
 }
 
 /// The local address of traffic to `to`. Sends nothing.
-fn own_address(to: IpAddr) -> Option<IpAddr> {
+fn local_address(to: IpAddr) -> Option<IpAddr> {
     let any: IpAddr = match to {
         IpAddr::V4(_) => [0, 0, 0, 0].into(),
         IpAddr::V6(_) => [0u16; 8].into(),
@@ -157,107 +164,114 @@ fn own_address(to: IpAddr) -> Option<IpAddr> {
 }
 
 impl Member {
-    pub fn new(id: NodeId, zone: String, now: State) -> Member {
-        let known = NodeState { now: now.clone(), ready: now.ready, ..NodeState::default() };
-        let state = tokio::sync::Mutex::new(known);
+    pub fn new(id: NodeId, zone: String, current: PodState) -> Member {
+        let initial =
+            NodeState { current: current.clone(), ready: current.ready, ..NodeState::default() };
+        let state = tokio::sync::Mutex::new(initial);
         Member {
             id,
             zones: Mutex::new((zone.clone(), zone)),
             state,
-            struck: Mutex::default(),
-            now: watch::Sender::new(now),
+            pod_at_injection: Mutex::default(),
+            current: watch::Sender::new(current),
             causes: Mutex::default(),
-            asked: Mutex::default(),
-            loose: AtomicBool::new(false),
+            requested_links: Mutex::default(),
+            expects_termination: AtomicBool::new(false),
         }
     }
 
-    pub fn causes(&self) -> MutexGuard<'_, Causes> {
-        self.causes.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn causes(&self) -> MutexGuard<'_, ExitCauses> {
+        self.causes.lock()
     }
 
-    pub fn ask(&self, links: &Links) {
-        *self.asked.lock().unwrap_or_else(PoisonError::into_inner) = links.clone();
+    pub fn request_links(&self, links: &Links) {
+        *self.requested_links.lock() = links.clone();
     }
 
-    pub fn asked(&self) -> Links {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn requested_links(&self) -> Links {
+        self.requested_links.lock().clone()
     }
 
-    pub fn failed(&self, why: impl Into<String>) -> TargetError {
-        TargetError::Node { node: self.id.clone(), why: why.into() }
+    /// Adds the node's name to an error.
+    pub fn failed(&self, error: impl Display) -> TargetError {
+        TargetError::Node { node: self.id.clone(), why: error.to_string() }
     }
 
     /// Joins all failures of this node into one error.
-    pub fn together(
+    pub fn join_errors(
         &self,
-        tried: impl IntoIterator<Item = Result<(), TargetError>>,
+        results: impl IntoIterator<Item = Result<(), TargetError>>,
     ) -> Result<(), TargetError> {
-        let failed = tried.into_iter().filter_map(Result::err).map(|e| match e {
+        let messages = results.into_iter().filter_map(Result::err).map(|e| match e {
             TargetError::Node { node, why } if node == self.id => why,
             other => other.to_string(),
         });
-        let failed: Vec<String> = failed.collect();
-        if failed.is_empty() { Ok(()) } else { Err(self.failed(failed.join("; "))) }
+        let messages: Vec<String> = messages.collect();
+        if messages.is_empty() { Ok(()) } else { Err(self.failed(messages.join("; "))) }
     }
 
     /// Updates the known state from the watch. Returns true if the node has a new pod or a new process.
-    pub fn look(&self, known: &mut NodeState) -> bool {
-        let mut now = self.now.borrow().clone();
-        if known.life == Life::Crashed && !known.gone.has_ended(&now) {
-            now.container.running = false; // the cluster has not reported the crash yet
+    pub fn refresh(&self, state: &mut NodeState) -> bool {
+        let mut current = self.current.borrow().clone();
+        if state.life == Life::Crashed && !state.affected_pod.has_ended(&current) {
+            current.container.running = false; // the cluster has not reported the crash yet
         }
-        let another = now.uid != known.now.uid;
-        if another {
-            known.lapses.extend(known.node_network.lease_lapses());
-            known.node_network.remove_agent();
+        let is_new_pod = current.uid != state.current.uid;
+        if is_new_pod {
+            state.lapses.extend(state.node_network.lease_lapses());
+            state.node_network.remove_agent();
         }
-        let anew = another || now.container.id != known.now.container.id;
-        if anew {
-            known.insider = None; // the agent exited with the processes that it joined
-            known.within.forget();
+        let is_new_process = is_new_pod || current.container.id != state.current.container.id;
+        if is_new_process {
+            state.process_agent = None; // the agent exited with the processes that it joined
+            state.injected_faults.forget();
         }
-        known.sidecar_agents.retain(|id, _| now.sidecars.iter().any(|sidecar| sidecar.id == *id));
-        known.ready &= !anew && now.container.running;
-        known.now = now;
-        anew
+        state
+            .sidecar_agents
+            .retain(|id, _| current.sidecars.iter().any(|sidecar| sidecar.id == *id));
+        state.ready &= !is_new_process && current.container.running;
+        state.current = current;
+        is_new_process
     }
 
     /// Call this when the agent among the node's processes is gone. Waits for the cluster to report whether it
     /// restarted the container, because that report arrives a little later.
-    pub async fn hear(&self, known: &mut NodeState) {
-        if !known.now.container.probed {
+    pub async fn wait_for_restart_report(&self, state: &mut NodeState) {
+        if !state.current.container.has_liveness_probe {
             return;
         }
-        let id = known.now.container.id.clone();
-        let mut now = self.now.subscribe();
-        let ended = now.wait_for(|now| now.container.id != id || !now.container.running);
-        let _ = timeout(HEARD, ended).await; // on a timeout, only the agent ended
-        self.look(known);
+        let id = state.current.container.id.clone();
+        let mut current = self.current.subscribe();
+        let ended =
+            current.wait_for(|current| current.container.id != id || !current.container.running);
+        let _ = timeout(EXIT_REPORT_TIMEOUT, ended).await; // on a timeout, only the agent ended
+        self.refresh(state);
     }
 
-    pub async fn until(
+    /// Waits until the pod with this uid is gone or replaced.
+    pub async fn wait_until_gone(
         &self,
-        known: &mut NodeState,
-        patience: Duration,
-        what: &str,
-        so: impl Fn(&State) -> bool,
+        state: &mut NodeState,
+        time_limit: Duration,
+        uid: &str,
     ) -> Result<(), TargetError> {
-        let mut now = self.now.subscribe();
-        let came = timeout(patience, now.wait_for(so)).await.is_ok_and(|came| came.is_ok());
-        self.look(known);
-        match came {
+        let mut current = self.current.subscribe();
+        let is_gone = timeout(time_limit, current.wait_for(|current| current.uid != uid))
+            .await
+            .is_ok_and(|is_gone| is_gone.is_ok());
+        self.refresh(state);
+        match is_gone {
             true => Ok(()),
             false => {
-                let pod = &known.now.pod;
-                Err(self.failed(format!("pod {pod} does not {what} within {patience:?}")))
+                let pod = state.current.pod.clone();
+                Err(self.failed(NodeError::TerminationTimeout { pod, timeout: time_limit }))
             }
         }
     }
 
     /// The address at which clients reach one of its ports.
-    pub fn endpoint(now: &State, port: u16) -> Option<String> {
-        let address = now.addresses.first()?;
+    pub fn endpoint(current: &PodState, port: u16) -> Option<String> {
+        let address = current.addresses.first()?;
         Some(SocketAddr::new(*address, port).to_string())
     }
 }
@@ -269,18 +283,18 @@ mod tests {
     /// Otherwise, an agent would try to join the dead process.
     #[tokio::test]
     async fn crashed_process_does_not_run_although_the_cluster_still_reports_it() {
-        let state = |id: &str| {
-            let mut state = State { uid: "u".into(), ..State::default() };
-            (state.container.id, state.container.running) = (id.into(), true);
-            state
+        let running_pod = |id: &str| {
+            let mut running_pod = PodState { uid: "u".into(), ..PodState::default() };
+            (running_pod.container.id, running_pod.container.running) = (id.into(), true);
+            running_pod
         };
-        let member = Member::new("a".into(), "z".into(), state("first"));
-        let mut known = member.state.lock().await;
-        (known.life, known.gone) = (Life::Crashed, state("first"));
-        member.look(&mut known);
-        assert!(!known.now.container.running);
-        member.now.send_replace(state("second"));
-        member.look(&mut known);
-        assert!(known.now.container.running);
+        let member = Member::new("a".into(), "z".into(), running_pod("first"));
+        let mut state = member.state.lock().await;
+        (state.life, state.affected_pod) = (Life::Crashed, running_pod("first"));
+        member.refresh(&mut state);
+        assert!(!state.current.container.running);
+        member.current.send_replace(running_pod("second"));
+        member.refresh(&mut state);
+        assert!(state.current.container.running);
     }
 }

@@ -40,13 +40,13 @@ macro_rules! resource {
 }
 
 macro_rules! objects {
-    ($($(#[$doc:meta])* $name:ident { $($(#[$of:meta])* $field:ident: $type:ty,)* })*) => {
+    ($($(#[$doc:meta])* $name:ident { $($(#[$field_meta:meta])* $field:ident: $type:ty,)* })*) => {
         $(
             $(#[$doc])*
             #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
             #[serde(rename_all = "camelCase", default)]
             pub(super) struct $name {
-                $($(#[$of])* pub $field: $type,)*
+                $($(#[$field_meta])* pub $field: $type,)*
             }
         )*
     };
@@ -83,7 +83,7 @@ objects! {
     }
     PodSpec {
         containers: Vec<Container>,
-        ephemeral_containers: Option<Vec<Ephemeral>>,
+        ephemeral_containers: Option<Vec<EphemeralContainer>>,
         host_network: Option<bool>,
         host_users: Option<bool>,
         image_pull_secrets: Option<Vec<Reference>>,
@@ -117,7 +117,7 @@ objects! {
         /// A number, or the name of a declared port.
         port: serde_json::Value,
     }
-    Ephemeral {
+    EphemeralContainer {
         name: String,
         env: Option<Vec<Variable>>,
     }
@@ -166,7 +166,7 @@ objects! {
         message: Option<String>,
         reason: Option<String>,
     }
-    /// A condition of a pod or a machine.
+    /// A condition of a pod or a Kubernetes node.
     Condition {
         #[serde(rename = "type")]
         type_: String,
@@ -191,7 +191,7 @@ objects! {
     NodeInfo {
         kernel_version: String,
     }
-    /// Has all fields of the API, because a patch writes back all taints of a machine.
+    /// Has all fields of the API, because a patch writes back all taints of a Kubernetes node.
     #[derive(Eq)]
     Taint {
         key: String,
@@ -208,16 +208,16 @@ objects! {
 
     StatefulSet {
         metadata: ObjectMeta,
-        spec: Option<Replicated>,
-        status: Option<Rolled>,
+        spec: Option<ControllerSpec>,
+        status: Option<RolloutStatus>,
     }
     Deployment {
         metadata: ObjectMeta,
-        spec: Option<Replicated>,
-        status: Option<Rolled>,
+        spec: Option<ControllerSpec>,
+        status: Option<RolloutStatus>,
     }
     /// The specification of a StatefulSet or Deployment.
-    Replicated {
+    ControllerSpec {
         replicas: Option<i32>,
         selector: LabelSelector,
         paused: Option<bool>,
@@ -229,7 +229,7 @@ objects! {
         type_: Option<String>,
     }
     /// The progress of a rollout. Only StatefulSets have revisions.
-    Rolled {
+    RolloutStatus {
         current_revision: Option<String>,
         observed_generation: Option<i64>,
         ready_replicas: Option<i32>,
@@ -293,11 +293,11 @@ objects! {
         api_version: String,
         kind: String,
         metadata: ObjectMeta,
-        spec: Asked,
+        spec: AccessReviewSpec,
         #[serde(skip_serializing)]
-        status: Option<Answered>,
+        status: Option<AccessReviewStatus>,
     }
-    Asked {
+    AccessReviewSpec {
         resource_attributes: Attributes,
     }
     Attributes {
@@ -308,7 +308,7 @@ objects! {
         subresource: String,
         verb: String,
     }
-    Answered {
+    AccessReviewStatus {
         allowed: bool,
     }
 }

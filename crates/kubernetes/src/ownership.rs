@@ -2,6 +2,10 @@
 //! label finds the object, and an annotation records the changes. Pure.
 //!
 //! Invariant: a patch reverts only changes that the same run recorded. Changes by others stay.
+//!
+//! Others can change these objects too. So each patch fails if the object has changed since it was read, and records
+//! the previous value. The run's name is then enough to restore the object, and a drill does not change one that
+//! another run has marked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,12 +13,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::objects::{Node, Taint as Own};
+use super::error::MarkError;
+use super::objects::{Node, Taint as ApiTaint};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{Taint, TaintEffect};
 
 /// The annotation that records the changes.
-const HELD: &str = "firedrill.held";
+pub(super) const MARK_ANNOTATION: &str = "firedrill.held";
 /// The API's maximum length of a label value.
 const LABEL_MAX: usize = 63;
 
@@ -24,10 +29,10 @@ const LABEL_MAX: usize = 63;
 pub(super) struct Mark {
     /// The run that made them.
     pub run: String,
-    /// The machine was cordoned.
+    /// The Kubernetes node was cordoned.
     #[serde(default, skip_serializing_if = "is_false")]
     pub closed: bool,
-    /// Taints that were added to the machine.
+    /// Taints that were added to the Kubernetes node.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub taints: BTreeSet<Taint>,
     /// The change of a controller's replicas.
@@ -49,18 +54,18 @@ fn is_false(closed: &bool) -> bool {
     !closed
 }
 
-/// The requested settings of a machine.
+/// The requested settings of a Kubernetes node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Asked {
+pub(super) struct MachineSettings {
     /// Whether it is cordoned.
     pub closed: bool,
     /// Taints to add.
     pub taints: BTreeSet<Taint>,
 }
 
-impl Asked {
-    /// Describes a machine with these settings.
-    pub fn words(&self) -> String {
+impl MachineSettings {
+    /// Describes a Kubernetes node with these settings.
+    pub fn describe(&self) -> String {
         let closed = self.closed.then(|| "cordoned".to_string());
         let taints = self.taints.iter().map(|taint| format!("tainted with {taint}"));
         let all: Vec<String> = closed.into_iter().chain(taints).collect();
@@ -68,9 +73,9 @@ impl Asked {
     }
 }
 
-/// Whether firedrill changed the machine and has not restored it.
+/// Whether firedrill changed the Kubernetes node and has not restored it.
 pub(super) fn is_marked(node: &Node) -> bool {
-    node.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(HELD))
+    node.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(MARK_ANNOTATION))
 }
 
 impl Mark {
@@ -79,48 +84,46 @@ impl Mark {
     }
 
     /// The run that changed an object with these annotations, if any.
-    pub fn whose(annotations: &BTreeMap<String, String>) -> Result<Option<String>, String> {
-        let Some(text) = annotations.get(HELD) else { return Ok(None) };
+    pub fn owner(annotations: &BTreeMap<String, String>) -> Result<Option<String>, MarkError> {
+        let Some(text) = annotations.get(MARK_ANNOTATION) else { return Ok(None) };
         Ok(Some(Mark::read(text)?.run))
     }
 
-    fn read(text: &str) -> Result<Mark, String> {
-        serde_json::from_str(text).map_err(|e| format!("its annotation {HELD} cannot be read: {e}"))
+    fn read(text: &str) -> Result<Mark, MarkError> {
+        serde_json::from_str(text).map_err(|e| MarkError::Unreadable { message: e.to_string() })
     }
 
     /// The recorded changes of an object. Fails if another run changed it, because only that run may revert its
     /// changes.
-    pub fn of(annotations: Option<&BTreeMap<String, String>>, run: &str) -> Result<Mark, String> {
+    pub fn from_annotations(
+        annotations: Option<&BTreeMap<String, String>>,
+        run: &str,
+    ) -> Result<Mark, MarkError> {
         let none = Mark { run: run.to_string(), ..Mark::default() };
-        let Some(text) = annotations.and_then(|all| all.get(HELD)) else { return Ok(none) };
+        let Some(text) = annotations.and_then(|all| all.get(MARK_ANNOTATION)) else {
+            return Ok(none);
+        };
         let mark = Mark::read(text)?;
         match mark.run == run || mark.is_empty() {
             true => Ok(Mark { run: run.to_string(), ..mark }),
-            false => {
-                let other = &mark.run;
-                Err(format!(
-                    "run {other} changed it, and has not given it back: if that drill is over, \
-                     `firedrill heal {other}` does where its folder is, and anywhere \
-                     `firedrill heal --cluster-of SCENARIO`"
-                ))
-            }
+            false => Err(MarkError::OtherRun { run: mark.run }),
         }
     }
 
     /// A patch of the object's metadata that sets the label and the annotation.
     fn metadata(&self, resource_version: Option<&str>) -> Value {
-        let (label, held) = match self.is_empty() {
+        let (label, recorded) = match self.is_empty() {
             true => (Value::Null, Value::Null),
             false => {
-                let held = serde_json::to_string(self).unwrap_or_default();
-                (Value::from(label_value(&self.run)), Value::from(held))
+                let recorded = serde_json::to_string(self).unwrap_or_default();
+                (Value::from(label_value(&self.run)), Value::from(recorded))
             }
         };
         json!({
             // The patch fails if the object was changed in the meantime. The caller then retries with the new object.
             "resourceVersion": resource_version,
             "labels": {RUN_LABEL: label},
-            "annotations": {HELD: held},
+            "annotations": {MARK_ANNOTATION: recorded},
         })
     }
 }
@@ -132,14 +135,18 @@ fn label_value(run: &str) -> &str {
     run[from.unwrap_or(0)..].trim_start_matches(|c: char| !c.is_ascii_alphanumeric())
 }
 
-/// A patch that gives a machine the requested settings, or `None` if it has them.
-pub(super) fn of_machine(node: &Node, run: &str, asked: &Asked) -> Result<Option<Value>, String> {
-    let before = Mark::of(node.metadata.annotations.as_ref(), run)?;
+/// A patch that gives a Kubernetes node the requested settings, or `None` if it has them.
+pub(super) fn machine_patch(
+    node: &Node,
+    run: &str,
+    requested: &MachineSettings,
+) -> Result<Option<Value>, MarkError> {
+    let before = Mark::from_annotations(node.metadata.annotations.as_ref(), run)?;
     let spec = node.spec.clone().unwrap_or_default();
     let was_closed = spec.unschedulable.unwrap_or_default();
     let mut mark = before.clone();
-    let closed = match (asked.closed, before.closed) {
-        // If a user has uncordoned the machine since then, it stays open.
+    let closed = match (requested.closed, before.closed) {
+        // If a user has uncordoned the Kubernetes node since then, it stays open.
         (true, true) => was_closed,
         (true, false) => {
             mark.closed = !was_closed;
@@ -151,24 +158,25 @@ pub(super) fn of_machine(node: &Node, run: &str, asked: &Asked) -> Result<Option
         }
         (false, false) => was_closed,
     };
-    let mut taints: Vec<Own> = spec.taints.clone().unwrap_or_default();
-    let gone: Vec<&Taint> = before.taints.difference(&asked.taints).collect();
-    taints.retain(|own| !gone.iter().any(|taint| is(own, taint)));
-    mark.taints.retain(|taint| asked.taints.contains(taint));
-    for taint in &asked.taints {
-        match taints.iter().find(|own| is_of_kind(own, taint)) {
+    let mut taints: Vec<ApiTaint> = spec.taints.clone().unwrap_or_default();
+    let withdrawn: Vec<&Taint> = before.taints.difference(&requested.taints).collect();
+    taints.retain(|existing| !withdrawn.iter().any(|taint| is_same(existing, taint)));
+    mark.taints.retain(|taint| requested.taints.contains(taint));
+    for taint in &requested.taints {
+        match taints.iter().find(|existing| has_same_key_and_effect(existing, taint)) {
             None if before.taints.contains(taint) => {} // a user has removed it
             None => {
-                taints.push(own(taint));
+                taints.push(to_api_taint(taint));
                 mark.taints.insert(taint.clone());
             }
-            Some(own) if is(own, taint) => {}
-            Some(own) => {
-                let other = own.value.as_deref().unwrap_or_default();
-                return Err(format!(
-                    "it has taint {}={other}:{} already, of another value",
-                    own.key, own.effect
-                ));
+            Some(existing) if is_same(existing, taint) => {}
+            Some(existing) => {
+                let ApiTaint { key, value, effect, .. } = existing.clone();
+                return Err(MarkError::TaintConflict {
+                    key,
+                    value: value.unwrap_or_default(),
+                    effect,
+                });
             }
         }
     }
@@ -185,18 +193,19 @@ pub(super) fn of_machine(node: &Node, run: &str, asked: &Asked) -> Result<Option
     })))
 }
 
-/// Whether key and effect are the same. A machine can only have one such taint.
-fn is_of_kind(own: &Own, taint: &Taint) -> bool {
-    own.key == taint.key && own.effect == effect(taint)
+/// Whether key and effect are the same. A Kubernetes node can only have one such taint.
+fn has_same_key_and_effect(existing: &ApiTaint, taint: &Taint) -> bool {
+    existing.key == taint.key && existing.effect == effect(taint)
 }
 
-fn is(own: &Own, taint: &Taint) -> bool {
-    is_of_kind(own, taint) && own.value.as_deref().unwrap_or_default() == taint.value
+fn is_same(existing: &ApiTaint, taint: &Taint) -> bool {
+    has_same_key_and_effect(existing, taint)
+        && existing.value.as_deref().unwrap_or_default() == taint.value
 }
 
-fn own(taint: &Taint) -> Own {
+fn to_api_taint(taint: &Taint) -> ApiTaint {
     let value = Some(taint.value.clone()).filter(|value| !value.is_empty());
-    Own { key: taint.key.clone(), value, effect: effect(taint).into(), time_added: None }
+    ApiTaint { key: taint.key.clone(), value, effect: effect(taint).into(), time_added: None }
 }
 
 fn effect(taint: &Taint) -> &'static str {
@@ -207,62 +216,76 @@ fn effect(taint: &Taint) -> &'static str {
     }
 }
 
-/// Describes the first setting of a machine that is not as requested.
-pub(super) fn differs(node: &Node, asked: &Asked) -> Option<String> {
+/// Describes the first setting of a Kubernetes node that is not as requested.
+pub(super) fn difference(node: &Node, requested: &MachineSettings) -> Option<String> {
     let spec = node.spec.clone().unwrap_or_default();
-    if asked.closed && spec.unschedulable != Some(true) {
+    if requested.closed && spec.unschedulable != Some(true) {
         return Some("is not cordoned".into());
     }
     let taints = spec.taints.unwrap_or_default();
-    let missing = asked.taints.iter().find(|taint| !taints.iter().any(|own| is(own, taint)))?;
+    let missing = requested
+        .taints
+        .iter()
+        .find(|taint| !taints.iter().any(|existing| is_same(existing, taint)))?;
     Some(format!("has no taint {missing}"))
 }
 
-/// Describes the first requested setting that a machine had before this run.
-pub(super) fn had_before(node: &Node, run: &str, asked: &Asked) -> Option<String> {
-    let mark = Mark::of(node.metadata.annotations.as_ref(), run).ok()?;
-    if asked.closed && !mark.closed {
+/// Describes the first requested setting that a Kubernetes node had before this run.
+pub(super) fn preexisting_setting(
+    node: &Node,
+    run: &str,
+    requested: &MachineSettings,
+) -> Option<String> {
+    let mark = Mark::from_annotations(node.metadata.annotations.as_ref(), run).ok()?;
+    if requested.closed && !mark.closed {
         return Some("was already cordoned, so the fault has no effect".into());
     }
-    let own = asked.taints.difference(&mark.taints).next()?;
-    Some(format!("already had taint {own}, so the fault has no effect"))
+    let existing = requested.taints.difference(&mark.taints).next()?;
+    Some(format!("already had taint {existing}, so the fault has no effect"))
 }
 
 /// A patch that sets a controller's number of replicas; `asked: None` restores the original one. Returns `None` if no
 /// change is necessary, and an error if the original number is the requested one.
-pub(super) fn of_controller(
+pub(super) fn controller_patch(
     metadata: &ObjectMeta,
     replicas: i32,
     run: &str,
-    asked: Option<i32>,
-) -> Result<Option<Value>, String> {
-    let owner = metadata.annotations.as_ref().map(Mark::whose).transpose()?.flatten();
-    if asked.is_none() && owner.is_some_and(|owner| owner != run) {
+    requested: Option<i32>,
+) -> Result<Option<Value>, MarkError> {
+    let owner = metadata.annotations.as_ref().map(Mark::owner).transpose()?.flatten();
+    if requested.is_none() && owner.is_some_and(|owner| owner != run) {
         return Ok(None); // the change belongs to another run, which has to revert it
     }
-    let before = Mark::of(metadata.annotations.as_ref(), run)?;
-    let (mark, wanted) = match (asked, before.replicas) {
+    let before = Mark::from_annotations(metadata.annotations.as_ref(), run)?;
+    let (mark, new_replicas) = match (requested, before.replicas) {
         // Someone else has scaled the controller since then. Keep that number.
-        (Some(asked), Some(held)) if asked == held.now && replicas != held.now => return Ok(None),
-        (Some(asked), None) if asked == replicas => {
-            return Err(format!("it already has {asked} replicas, so the fault has no effect"));
+        (Some(requested), Some(recorded))
+            if requested == recorded.now && replicas != recorded.now =>
+        {
+            return Ok(None);
         }
-        (Some(asked), held) => {
-            let held = Replicas { before: held.map_or(replicas, |held| held.before), now: asked };
-            (Mark { replicas: Some(held), ..before.clone() }, asked)
+        (Some(requested), None) if requested == replicas => {
+            return Err(MarkError::SameReplicas(requested));
         }
-        (None, Some(held)) => {
-            let wanted = if replicas == held.now { held.before } else { replicas };
-            (Mark { replicas: None, ..before.clone() }, wanted)
+        (Some(requested), recorded) => {
+            let recorded = Replicas {
+                before: recorded.map_or(replicas, |recorded| recorded.before),
+                now: requested,
+            };
+            (Mark { replicas: Some(recorded), ..before.clone() }, requested)
+        }
+        (None, Some(recorded)) => {
+            let new_replicas = if replicas == recorded.now { recorded.before } else { replicas };
+            (Mark { replicas: None, ..before.clone() }, new_replicas)
         }
         (None, None) => return Ok(None),
     };
-    if mark == before && wanted == replicas {
+    if mark == before && new_replicas == replicas {
         return Ok(None);
     }
     Ok(Some(json!({
         "metadata": mark.metadata(metadata.resource_version.as_deref()),
-        "spec": {"replicas": wanted},
+        "spec": {"replicas": new_replicas},
     })))
 }
 
@@ -284,17 +307,17 @@ mod tests {
         serde_json::from_value(json!({"metadata": metadata, "spec": spec})).unwrap()
     }
 
-    fn asked(closed: bool, taints: &[&str]) -> Asked {
+    fn settings_with(closed: bool, taints: &[&str]) -> MachineSettings {
         let taint = |value: &&str| Taint {
             key: "k".into(),
             value: value.to_string(),
             effect: TaintEffect::NoSchedule,
         };
-        Asked { closed, taints: taints.iter().map(taint).collect() }
+        MachineSettings { closed, taints: taints.iter().map(taint).collect() }
     }
 
-    fn after(node: &Node, run: &str, asked: &Asked) -> Node {
-        match of_machine(node, run, asked).unwrap() {
+    fn after(node: &Node, run: &str, requested: &MachineSettings) -> Node {
+        match machine_patch(node, run, requested).unwrap() {
             Some(patch) => patched(serde_json::to_value(node).unwrap(), &patch),
             None => node.clone(),
         }
@@ -304,21 +327,27 @@ mod tests {
     fn restores_a_machine_exactly() {
         let others = json!([{"key": "theirs", "effect": "NoExecute"}]);
         for spec in [json!({}), json!({"taints": others}), json!({"unschedulable": true})] {
-            let own = node(spec);
-            let held = after(&own, RUN, &asked(true, &["v"]));
-            assert_eq!(differs(&held, &asked(true, &["v"])), None);
-            assert_eq!(held.metadata.labels.as_ref().unwrap()[RUN_LABEL], RUN);
-            assert_eq!(of_machine(&held, RUN, &asked(true, &["v"])).unwrap(), None, "idempotent");
+            let existing = node(spec);
+            let changed = after(&existing, RUN, &settings_with(true, &["v"]));
+            assert_eq!(difference(&changed, &settings_with(true, &["v"])), None);
+            assert_eq!(changed.metadata.labels.as_ref().unwrap()[RUN_LABEL], RUN);
+            assert_eq!(
+                machine_patch(&changed, RUN, &settings_with(true, &["v"])).unwrap(),
+                None,
+                "idempotent"
+            );
             // Removes first the taint, then everything.
-            let less = after(&held, RUN, &asked(true, &[]));
-            assert_eq!(differs(&less, &asked(true, &[])), None);
-            assert!(differs(&less, &asked(true, &["v"])).unwrap().contains("k=v:NoSchedule"));
-            for held in [less, held] {
-                let back = after(&held, RUN, &Asked::default());
-                let same = Node { metadata: own.metadata.clone(), ..back.clone() };
-                assert_eq!(same, own);
-                assert_eq!(back.metadata.labels, own.metadata.labels);
-                assert_eq!(back.metadata.annotations.unwrap_or_default(), BTreeMap::new());
+            let less = after(&changed, RUN, &settings_with(true, &[]));
+            assert_eq!(difference(&less, &settings_with(true, &[])), None);
+            assert!(
+                difference(&less, &settings_with(true, &["v"])).unwrap().contains("k=v:NoSchedule")
+            );
+            for changed in [less, changed] {
+                let restored = after(&changed, RUN, &MachineSettings::default());
+                let same = Node { metadata: existing.metadata.clone(), ..restored.clone() };
+                assert_eq!(same, existing);
+                assert_eq!(restored.metadata.labels, existing.metadata.labels);
+                assert_eq!(restored.metadata.annotations.unwrap_or_default(), BTreeMap::new());
             }
         }
     }
@@ -331,63 +360,73 @@ mod tests {
             (json!({"unschedulable": true}), Some("was already cordoned")),
             (json!({"taints": [taint]}), Some("already had taint k=v:NoSchedule")),
         ] {
-            let held = after(&node(spec), RUN, &asked(true, &["v"]));
-            let found = had_before(&held, RUN, &asked(true, &["v"]));
+            let changed = after(&node(spec), RUN, &settings_with(true, &["v"]));
+            let found = preexisting_setting(&changed, RUN, &settings_with(true, &["v"]));
             assert_eq!(found.as_deref().and_then(|found| found.split(", so").next()), before);
         }
     }
 
     #[test]
     fn keeps_taints_of_others() {
-        let held = after(&node(json!({})), RUN, &asked(true, &["v"]));
-        let mut more = held.clone();
+        let changed = after(&node(json!({})), RUN, &settings_with(true, &["v"]));
+        let mut more = changed.clone();
         let spec = more.spec.as_mut().unwrap();
-        spec.taints.as_mut().unwrap().push(Own {
+        spec.taints.as_mut().unwrap().push(ApiTaint {
             key: "theirs".into(),
             effect: "NoSchedule".into(),
-            ..Own::default()
+            ..ApiTaint::default()
         });
-        let back = after(&more, RUN, &Asked::default());
-        let taints = back.spec.unwrap().taints.unwrap();
+        let restored = after(&more, RUN, &MachineSettings::default());
+        let taints = restored.spec.unwrap().taints.unwrap();
         assert_eq!(taints.iter().map(|t| t.key.as_str()).collect::<Vec<_>>(), ["theirs"]);
     }
 
     #[test]
     fn refuses_a_machine_of_another_run() {
-        let held = after(&node(json!({})), "other-run", &asked(true, &[]));
-        let why = of_machine(&held, RUN, &asked(true, &[])).unwrap_err();
-        for way in ["firedrill heal other-run", "firedrill heal --cluster-of"] {
-            assert!(why.contains(way), "{why}");
+        let changed = after(&node(json!({})), "other-run", &settings_with(true, &[]));
+        let error =
+            machine_patch(&changed, RUN, &settings_with(true, &[])).unwrap_err().to_string();
+        for command in ["firedrill heal other-run", "firedrill heal --cluster-of"] {
+            assert!(error.contains(command), "{error}");
         }
-        let own = node(json!({"taints": [{"key": "k", "value": "w", "effect": "NoSchedule"}]}));
-        let why = of_machine(&own, RUN, &asked(false, &["v"])).unwrap_err();
-        assert!(why.contains("k=w:NoSchedule"), "{why}");
+        let existing =
+            node(json!({"taints": [{"key": "k", "value": "w", "effect": "NoSchedule"}]}));
+        let error =
+            machine_patch(&existing, RUN, &settings_with(false, &["v"])).unwrap_err().to_string();
+        assert!(error.contains("k=w:NoSchedule"), "{error}");
     }
 
     #[test]
     fn restores_replicas_unless_scaled_by_others() {
         let mut set = node(json!({"replicas": 3}));
         let metadata = set.metadata.clone();
-        let patch = of_controller(&metadata, 3, RUN, Some(1)).unwrap().unwrap();
+        let patch = controller_patch(&metadata, 3, RUN, Some(1)).unwrap().unwrap();
         assert_eq!(patch["spec"]["replicas"], 1);
         set = patched(serde_json::to_value(&set).unwrap(), &patch);
-        assert_eq!(of_controller(&set.metadata, 1, RUN, Some(1)).unwrap(), None, "idempotent");
+        assert_eq!(controller_patch(&set.metadata, 1, RUN, Some(1)).unwrap(), None, "idempotent");
         // While several nodes are healed one by one, the others still request the same number.
-        assert_eq!(of_controller(&set.metadata, 5, RUN, Some(1)).unwrap(), None);
-        let lower = of_controller(&set.metadata, 1, RUN, Some(0)).unwrap().unwrap();
-        let held: Mark =
-            serde_json::from_str(lower["metadata"]["annotations"][HELD].as_str().unwrap()).unwrap();
-        assert_eq!(held.replicas, Some(Replicas { before: 3, now: 0 }));
-        for (now, back) in [(1, 3), (5, 5)] {
-            let patch = of_controller(&set.metadata, now, RUN, None).unwrap().unwrap();
-            assert_eq!(patch["spec"]["replicas"], back);
-            assert_eq!(patch["metadata"]["annotations"][HELD], Value::Null);
+        assert_eq!(controller_patch(&set.metadata, 5, RUN, Some(1)).unwrap(), None);
+        let lower = controller_patch(&set.metadata, 1, RUN, Some(0)).unwrap().unwrap();
+        let recorded: Mark = serde_json::from_str(
+            lower["metadata"]["annotations"][MARK_ANNOTATION].as_str().unwrap(),
+        )
+        .unwrap();
+        assert_eq!(recorded.replicas, Some(Replicas { before: 3, now: 0 }));
+        for (now, restored) in [(1, 3), (5, 5)] {
+            let patch = controller_patch(&set.metadata, now, RUN, None).unwrap().unwrap();
+            assert_eq!(patch["spec"]["replicas"], restored);
+            assert_eq!(patch["metadata"]["annotations"][MARK_ANNOTATION], Value::Null);
         }
-        assert_eq!(of_controller(&metadata, 3, RUN, None).unwrap(), None);
+        assert_eq!(controller_patch(&metadata, 3, RUN, None).unwrap(), None);
         // Another run is refused, and has nothing to restore.
-        assert!(of_controller(&set.metadata, 1, "other", Some(2)).is_err());
-        assert_eq!(of_controller(&set.metadata, 1, "other", None), Ok(None));
-        assert!(of_controller(&metadata, 3, RUN, Some(3)).unwrap_err().contains("already has 3"));
+        assert!(controller_patch(&set.metadata, 1, "other", Some(2)).is_err());
+        assert_eq!(controller_patch(&set.metadata, 1, "other", None), Ok(None));
+        assert!(
+            controller_patch(&metadata, 3, RUN, Some(3))
+                .unwrap_err()
+                .to_string()
+                .contains("already has 3")
+        );
     }
 
     #[test]

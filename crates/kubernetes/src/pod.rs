@@ -4,32 +4,34 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::objects::{ContainerState, ContainerStatus, Ephemeral, Pod};
+use super::container_status::StatusReason;
+use super::error::NodeError;
+use super::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
 
 /// The API's default grace period, for a pod that does not set one.
-pub(super) const GRACE: Duration = Duration::from_secs(30);
+pub(super) const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Reasons for waiting that do not go away: the image is not available.
-pub(super) const HOPELESS: &[&str] =
+pub(super) const IMAGE_PULL_FAILURES: &[&str] =
     &["ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"];
 /// The label that holds the name of a pod's Job.
 pub(super) const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
 
 /// The current state of a node's pod. The default stands for a node without a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct State {
+pub(super) struct PodState {
     /// The pod's name and uid. A replacement may have the same name, but has another uid.
     pub pod: String,
     pub uid: String,
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
-    pub leaving: bool,
+    pub terminating: bool,
     /// The pod's termination grace period.
     pub grace: Duration,
-    /// The machine that the pod runs on. Empty until the pod is scheduled.
+    /// The Kubernetes node that the pod runs on. Empty until the pod is scheduled.
     pub machine: String,
     pub machine_addresses: BTreeSet<IpAddr>,
     pub sandbox: Sandbox,
     pub addresses: BTreeSet<IpAddr>,
-    /// The pod uses the machine's network, so that a network fault would affect the whole machine.
+    /// The pod uses the Kubernetes node's network, so that a network fault would affect the whole Kubernetes node.
     pub host_network: bool,
     /// The pod's containers see each other's processes.
     pub shares_processes: bool,
@@ -42,15 +44,15 @@ pub(super) struct State {
     /// The other containers that run, including init containers.
     pub sidecars: Vec<Container>,
     /// The agents in the pod, by container name.
-    pub helpers: Vec<(String, Helper)>,
+    pub agents: Vec<(String, AgentContainer)>,
 }
 
-/// How a pod's containers are isolated from the machine's kernel.
+/// How a pod's containers are isolated from the Kubernetes node's kernel.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Sandbox {
-    /// The runtime class, if it is not the machine's default. Such a runtime may use its own kernel.
+    /// The runtime class, if it is not the Kubernetes node's default. Such a runtime may use its own kernel.
     pub runtime_class: Option<String>,
-    /// `false`: root in the container is not root on the machine.
+    /// `false`: root in the container is not root on the Kubernetes node.
     pub host_users: Option<bool>,
     /// The secrets for pulling the pod's images.
     pub pull_secrets: Vec<String>,
@@ -65,92 +67,74 @@ pub(super) struct Container {
     pub running: bool,
     pub restarts: i32,
     /// How the container ended, or why it does not run.
-    pub why: String,
+    pub reason: StatusReason,
     /// Whether the last exit looks like a requested one: exit code 0, SIGTERM or SIGKILL, and not out of memory.
-    pub asked_to_end: bool,
+    pub exit_was_requested: bool,
     /// Whether the container has a liveness probe.
-    pub probed: bool,
+    pub has_liveness_probe: bool,
 }
 
-impl State {
+impl PodState {
     /// The names of the containers that run, without the agents.
     pub fn running_containers(&self) -> Vec<String> {
         let all = std::iter::once(&self.container).chain(&self.sidecars);
         all.filter(|container| container.running).map(|container| container.name.clone()).collect()
     }
 
-    /// Whether the process of this earlier state has ended. `now` is the current state of the same node.
-    pub fn has_ended(&self, now: &State) -> bool {
-        let (was, is) = (&self.container, &now.container);
-        now.uid != self.uid || !is.running || is.id != was.id || is.restarts != was.restarts
+    /// Whether the process of this earlier state has ended. `current` is the current state of the same node.
+    pub fn has_ended(&self, current: &PodState) -> bool {
+        let (before, after) = (&self.container, &current.container);
+        current.uid != self.uid
+            || !after.running
+            || after.id != before.id
+            || after.restarts != before.restarts
     }
 }
 
 impl Container {
-    /// How the container ended, for use after "died of".
-    pub fn how(&self) -> String {
-        match self.why.trim_start_matches("ended ") {
-            "" => "unknown".into(),
-            how => how.trim_start_matches("by ").trim_start_matches("with ").into(),
-        }
-    }
-
     /// Whether the cluster may have ended the container because of its liveness probe.
-    pub fn may_be_probed_to_death(&self) -> bool {
-        self.probed && self.asked_to_end
+    pub fn may_be_liveness_kill(&self) -> bool {
+        self.has_liveness_probe && self.exit_was_requested
     }
 }
 
 /// The environment variable of an agent's container that holds its drill's id.
-pub(super) const RUN: &str = "FIREDRILL_RUN";
+pub(super) const RUN_VARIABLE: &str = "FIREDRILL_RUN";
 
 /// The state of an agent's container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Helper {
+pub(super) struct AgentContainer {
     /// The drill that the agent belongs to.
     pub run: String,
     pub running: bool,
     /// How the agent ended, if it has.
-    pub ended: Option<String>,
+    pub exit_reason: Option<StatusReason>,
 }
 
 /// The agent with this container name.
-pub(super) fn helper<'a>(state: &'a State, name: &str) -> Option<&'a Helper> {
-    state.helpers.iter().find(|(own, _)| own == name).map(|(_, helper)| helper)
+pub(super) fn find_agent<'a>(state: &'a PodState, name: &str) -> Option<&'a AgentContainer> {
+    state.agents.iter().find(|(container, _)| container == name).map(|(_, agent)| agent)
 }
 
 /// The id of another drill that has a running agent in the pod.
-pub(super) fn other_drill<'a>(state: &'a State, run: &str) -> Option<&'a str> {
-    let runs = state.helpers.iter().filter(|(_, helper)| helper.running);
-    runs.map(|(_, helper)| helper.run.as_str()).find(|other| !other.is_empty() && *other != run)
+pub(super) fn other_drill<'a>(state: &'a PodState, run: &str) -> Option<&'a str> {
+    let running = state.agents.iter().filter(|(_, agent)| agent.running);
+    running.map(|(_, agent)| agent.run.as_str()).find(|other| !other.is_empty() && *other != run)
 }
 
-/// Returns an error message if no controller would replace the pod after a deletion.
-pub(super) fn never_returns(state: &State) -> Option<String> {
-    let pod = &state.pod;
-    (!state.controlled).then(|| {
-        format!(
-            "pod {pod} has no controller (StatefulSet, Deployment), so that nothing would bring it \
-             back once it is deleted"
-        )
-    })
+/// Returns an error if no controller would replace the pod after a deletion.
+pub(super) fn deletion_blocker(state: &PodState) -> Option<NodeError> {
+    (!state.controlled).then(|| NodeError::NoController { pod: state.pod.clone() })
 }
 
 /// Returns the reason if agents cannot join the pod's processes.
-pub(super) fn mixes_processes(state: &State) -> Option<&'static str> {
-    state.shares_processes.then_some(
-        "its containers see each other's processes (`shareProcessNamespace`), so that nobody could \
-         tell its own from theirs",
-    )
+pub(super) fn process_agent_blocker(state: &PodState) -> Option<NodeError> {
+    state.shares_processes.then_some(NodeError::SharedProcesses)
 }
 
 /// Returns the reason if agents cannot change the pod's network.
-pub(super) fn is_the_machines(state: &State) -> Option<String> {
-    state.host_network.then(|| {
-        "its pod shares its machine's network (`hostNetwork`), so that cutting it off would cut \
-         off the machine; give it a network of its own"
-            .to_string()
-    })
+pub(super) fn network_agent_blocker(state: &PodState) -> Option<NodeError> {
+    state.host_network.then_some(NodeError::HostNetwork)
 }
 
 /// The annotation that names a pod's default container, for kubectl commands without `--container`.
@@ -161,10 +145,11 @@ const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 pub(super) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let annotated = || pod.metadata.annotations.as_ref()?.get(DEFAULT_CONTAINER).cloned();
-    let there = |name: &String| spec.containers.iter().any(|c| c.name == *name);
+    let exists = |name: &String| spec.containers.iter().any(|c| c.name == *name);
     let declaring = ports.iter().find_map(|port| {
         let mut containers = spec.containers.iter();
-        containers.find(|c| c.ports.iter().flatten().any(|own| own.container_port == *port))
+        containers
+            .find(|c| c.ports.iter().flatten().any(|declared| declared.container_port == *port))
     });
     let probing = ports.iter().find_map(|port| {
         spec.containers.iter().find(|c| {
@@ -174,8 +159,8 @@ pub(super) fn main_container(pod: &Pod, named: Option<&str>, ports: &[u16]) -> O
     });
     let otherwise = || Some(declaring.or(probing).or(spec.containers.first())?.name.clone());
     match named {
-        Some(name) => Some(name.to_string()).filter(there),
-        None => annotated().filter(there).or_else(otherwise),
+        Some(name) => Some(name.to_string()).filter(exists),
+        None => annotated().filter(exists).or_else(otherwise),
     }
 }
 
@@ -187,12 +172,12 @@ pub(super) fn has_ended(pod: &Pod) -> bool {
 }
 
 /// Whether a pod has ended for good or is being deleted.
-pub(super) fn is_over(pod: &Pod) -> bool {
+pub(super) fn is_terminating(pod: &Pod) -> bool {
     pod.metadata.deletion_timestamp.is_some() || has_ended(pod)
 }
 
 /// Reasons for waiting that someone has to fix before the container can start.
-const STUCK: &[&str] = &[
+const PENDING_FAILURES: &[&str] = &[
     "CreateContainerConfigError",
     "CreateContainerError",
     "ErrImageNeverPull",
@@ -205,48 +190,54 @@ const STUCK: &[&str] = &[
 
 /// Why a pending pod cannot start, if the cluster reports it: the pod cannot be scheduled, or a container cannot be
 /// created.
-pub(super) fn stuck(pod: &Pod) -> Option<String> {
+pub(super) fn pending_reason(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref().filter(|s| s.phase.as_deref() == Some("Pending"))?;
-    let said = |reason: &str, message: Option<&String>| match message {
+    let describe = |reason: &str, message: Option<&String>| match message {
         Some(message) => format!("{reason}: {}", message.trim()),
         None => reason.to_string(),
     };
-    let placed = status.conditions.iter().flatten().find(|c| c.type_ == "PodScheduled");
-    let unplaced = placed.filter(|placed| placed.status == "False");
-    if let Some(reason) = unplaced.and_then(|unplaced| unplaced.reason.as_ref()) {
-        return Some(said(reason, unplaced.and_then(|unplaced| unplaced.message.as_ref())));
+    let scheduled = status.conditions.iter().flatten().find(|c| c.type_ == "PodScheduled");
+    let unscheduled = scheduled.filter(|scheduled| scheduled.status == "False");
+    if let Some(reason) = unscheduled.and_then(|unscheduled| unscheduled.reason.as_ref()) {
+        return Some(describe(
+            reason,
+            unscheduled.and_then(|unscheduled| unscheduled.message.as_ref()),
+        ));
     }
     let containers = [&status.init_container_statuses, &status.container_statuses];
     containers.into_iter().flatten().flatten().find_map(|container| {
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        let reason = waiting.reason.as_ref().filter(|reason| STUCK.contains(&reason.as_str()))?;
-        Some(said(reason, waiting.message.as_ref()))
+        let reason =
+            waiting.reason.as_ref().filter(|reason| PENDING_FAILURES.contains(&reason.as_str()))?;
+        Some(describe(reason, waiting.message.as_ref()))
     })
 }
 
 /// Reads the state of a pod. `container` is the name from the scenario of the container that runs the node's process.
-pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
+pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
     let (spec, status) =
         (pod.spec.clone().unwrap_or_default(), pod.status.clone().unwrap_or_default());
     let name = main_container(pod, container, &[]).unwrap_or_default();
     let statuses = status.container_statuses.unwrap_or_default();
-    let own = statuses.iter().find(|status| status.name == name);
+    let found = statuses.iter().find(|status| status.name == name);
     let others = statuses.iter().chain(status.init_container_statuses.iter().flatten());
     let others = others.filter(|other| other.name != name);
-    let others = others.map(|other| of_container(&other.name, other));
+    let others = others.map(|other| read_container(&other.name, other));
     let sidecars = others.filter(|other| other.running).collect();
     let ips = status.pod_ips.unwrap_or_default().into_iter().map(|ip| ip.ip);
     let host_ips = status.host_ips.into_iter().flatten().map(|ip| ip.ip).chain(status.host_ip);
     let conditions = status.conditions.unwrap_or_default();
-    let helpers = status.ephemeral_container_statuses.unwrap_or_default();
+    let agents = status.ephemeral_container_statuses.unwrap_or_default();
     let secrets = spec.image_pull_secrets.into_iter().flatten();
     let owners = pod.metadata.owner_references.iter().flatten();
-    let agents = spec.ephemeral_containers.unwrap_or_default();
-    State {
+    let agent_specs = spec.ephemeral_containers.unwrap_or_default();
+    PodState {
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
-        leaving: is_over(pod),
-        grace: spec.termination_grace_period_seconds.map_or(GRACE, Duration::from_secs),
+        terminating: is_terminating(pod),
+        grace: spec
+            .termination_grace_period_seconds
+            .map_or(DEFAULT_GRACE_PERIOD, Duration::from_secs),
         machine: spec.node_name.unwrap_or_default(),
         machine_addresses: host_ips.filter_map(|ip| ip.parse().ok()).collect(),
         sandbox: Sandbox {
@@ -260,74 +251,63 @@ pub(super) fn state(pod: &Pod, container: Option<&str>) -> State {
         controlled: owners.into_iter().any(|owner| owner.controller == Some(true)),
         ready: conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"),
         container: Container {
-            probed: spec.containers.iter().any(|c| c.name == name && c.liveness_probe.is_some()),
-            ..own.map(|own| of_container(&name, own)).unwrap_or_else(|| Container {
+            has_liveness_probe: spec
+                .containers
+                .iter()
+                .any(|c| c.name == name && c.liveness_probe.is_some()),
+            ..found.map(|found| read_container(&name, found)).unwrap_or_else(|| Container {
                 name,
-                why: stuck(pod)
-                    .map_or("has not been started".into(), |why| format!("waits: {why}")),
+                reason: pending_reason(pod).map_or(StatusReason::NotStarted, StatusReason::Waiting),
                 ..Container::default()
             })
         },
         sidecars,
-        helpers: helpers.iter().map(|own| (own.name.clone(), of_helper(own, &agents))).collect(),
+        agents: agents
+            .iter()
+            .map(|found| (found.name.clone(), read_agent(found, &agent_specs)))
+            .collect(),
     }
 }
 
-fn of_container(name: &str, status: &ContainerStatus) -> Container {
+fn read_container(name: &str, status: &ContainerStatus) -> Container {
     let state = status.state.clone().unwrap_or_default();
     Container {
         name: name.to_string(),
         id: status.container_id.clone().unwrap_or_default(),
         running: state.running.is_some(),
         restarts: status.restart_count,
-        why: why(&state).or_else(|| why(&status.last_state.clone()?)).unwrap_or_default(),
-        asked_to_end: asked_to_end(&state)
-            .or_else(|| asked_to_end(status.last_state.as_ref()?))
+        reason: StatusReason::from_state(&state)
+            .or_else(|| StatusReason::from_state(status.last_state.as_ref()?))
             .unwrap_or_default(),
-        probed: false,
+        exit_was_requested: exit_was_requested(&state)
+            .or_else(|| exit_was_requested(status.last_state.as_ref()?))
+            .unwrap_or_default(),
+        has_liveness_probe: false,
     }
 }
 
 /// Whether a container that ended exited with code 0, or because of SIGTERM or SIGKILL.
-fn asked_to_end(state: &ContainerState) -> Option<bool> {
+fn exit_was_requested(state: &ContainerState) -> Option<bool> {
     let ended = state.terminated.as_ref()?;
     let code = ended.signal.filter(|signal| *signal > 0).map_or(ended.exit_code, |s| 128 + s);
     Some(matches!(code, 0 | 137 | 143) && ended.reason.as_deref() != Some("OOMKilled"))
 }
 
-fn of_helper(status: &ContainerStatus, agents: &[Ephemeral]) -> Helper {
+fn read_agent(status: &ContainerStatus, specs: &[EphemeralContainer]) -> AgentContainer {
     let state = status.state.clone().unwrap_or_default();
-    let own = agents.iter().find(|agent| agent.name == status.name);
-    let mut told = own.into_iter().flat_map(|own| own.env.iter().flatten());
-    Helper {
-        run: told.find(|v| v.name == RUN).and_then(|v| v.value.clone()).unwrap_or_default(),
+    let spec = specs.iter().find(|agent| agent.name == status.name);
+    let mut variables = spec.into_iter().flat_map(|spec| spec.env.iter().flatten());
+    AgentContainer {
+        run: variables
+            .find(|v| v.name == RUN_VARIABLE)
+            .and_then(|v| v.value.clone())
+            .unwrap_or_default(),
         running: state.running.is_some(),
-        ended: state.terminated.is_some().then(|| why(&state).unwrap_or_default()),
+        exit_reason: state
+            .terminated
+            .is_some()
+            .then(|| StatusReason::from_state(&state).unwrap_or_default()),
     }
-}
-
-/// How a container ended, or why it waits.
-pub(super) fn why(state: &ContainerState) -> Option<String> {
-    if let Some(ended) = &state.terminated {
-        let said = ended.message.as_deref().map(str::trim).filter(|said| !said.is_empty());
-        let code = match (ended.exit_code, ended.signal) {
-            (_, Some(signal)) if signal > 0 => format!("ended by signal {signal}"),
-            (137, _) => "ended by signal 9".to_string(),
-            (code, _) => format!("ended with exit code {code}"),
-        };
-        let reason = ended.reason.as_deref().filter(|r| !matches!(*r, "Error" | "Completed"));
-        let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
-        return Some(match said {
-            Some(said) => format!("{code}{reason}: {said}"),
-            None => format!("{code}{reason}"),
-        });
-    }
-    let waiting = state.waiting.as_ref()?;
-    let reason = waiting.reason.clone()?;
-    Some(match waiting.message.as_deref() {
-        Some(message) => format!("waits: {reason}: {message}"),
-        None => format!("waits: {reason}"),
-    })
 }
 
 #[cfg(test)]
@@ -362,14 +342,17 @@ mod tests {
                  "state": {"terminated": {"exitCode": 1, "reason": "Error", "message": "cannot claim\n"}}},
             ],
         });
-        let state = state(&pod(status), Some("etcd"));
-        assert!(state.ready && state.controlled && !state.leaving && !state.host_network);
+        let state = read_state(&pod(status), Some("etcd"));
+        assert!(state.ready && state.controlled && !state.terminating && !state.host_network);
         assert_eq!((state.machine.as_str(), state.addresses.len()), ("m2", 2));
         assert_eq!(state.grace, Duration::from_secs(90));
         assert!(state.container.running && state.container.restarts == 2);
-        assert_eq!(state.container.why, "ended by signal 9 (OOMKilled)");
-        let helper = helper(&state, "firedrill-1").unwrap();
-        assert_eq!(helper.ended.as_deref(), Some("ended with exit code 1: cannot claim"));
+        assert_eq!(state.container.reason.to_string(), "ended by signal 9 (OOMKilled)");
+        let agent = find_agent(&state, "firedrill-1").unwrap();
+        assert_eq!(
+            agent.exit_reason.as_ref().unwrap().to_string(),
+            "ended with exit code 1: cannot claim"
+        );
         assert_eq!(other_drill(&state, "r"), None, "nobody's agent runs");
     }
 
@@ -379,35 +362,41 @@ mod tests {
             {"name": "proxy", "image": "", "imageID": "", "ready": false, "restartCount": 0,
              "state": {"waiting": {"reason": "CrashLoopBackOff", "message": "back-off 10s"}}},
         ]});
-        let state = state(&pod(waits), None);
+        let state = read_state(&pod(waits), None);
         assert_eq!(state.container.name, "proxy");
-        assert_eq!(state.container.why, "waits: CrashLoopBackOff: back-off 10s");
+        assert_eq!(state.container.reason.to_string(), "waits: CrashLoopBackOff: back-off 10s");
         assert!(!state.container.running);
-        assert_eq!(super::state(&pod(json!({})), None).container.why, "has not been started");
+        assert_eq!(
+            super::read_state(&pod(json!({})), None).container.reason.to_string(),
+            "has not been started"
+        );
     }
 
     #[test]
     fn stuck_pod_has_a_reason() {
-        let unplaced = json!({"phase": "Pending", "conditions": [
+        let unscheduled = json!({"phase": "Pending", "conditions": [
             {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3 nodes"},
         ]});
-        assert_eq!(stuck(&pod(unplaced.clone())).as_deref(), Some("Unschedulable: 0/3 nodes"));
-        let waits = state(&pod(unplaced), None).container.why;
+        assert_eq!(
+            pending_reason(&pod(unscheduled.clone())).as_deref(),
+            Some("Unschedulable: 0/3 nodes")
+        );
+        let waits = read_state(&pod(unscheduled), None).container.reason.to_string();
         assert_eq!(waits, "waits: Unschedulable: 0/3 nodes");
         let waiting = |reason: &str| {
             let state = json!({"waiting": {"reason": reason}});
             let statuses = json!([{"name": "proxy", "restartCount": 0, "state": state}]);
-            stuck(&pod(json!({"phase": "Pending", "containerStatuses": statuses})))
+            pending_reason(&pod(json!({"phase": "Pending", "containerStatuses": statuses})))
         };
         assert_eq!(waiting("ErrImagePull").as_deref(), Some("ErrImagePull"));
         assert_eq!(waiting("ContainerCreating"), None, "it is starting");
     }
 
     #[test]
-    fn finished_pod_is_leaving() {
-        let leaving = |phase: &str| state(&pod(json!({"phase": phase})), None).leaving;
+    fn finished_pod_is_terminating() {
+        let terminating = |phase: &str| read_state(&pod(json!({"phase": phase})), None).terminating;
         let phases = ["Succeeded", "Failed", "Running", "Pending"];
-        assert_eq!(phases.map(leaving), [true, true, false, false]);
+        assert_eq!(phases.map(terminating), [true, true, false, false]);
     }
 
     #[test]
@@ -435,9 +424,10 @@ mod tests {
         let mut pod = pod(json!({"ephemeralContainerStatuses": [
             {"name": "firedrill-1", "restartCount": 0, "state": {"running": {}}},
         ]}));
-        let agents = json!([{"name": "firedrill-1", "env": [{"name": RUN, "value": "first"}]}]);
+        let agents =
+            json!([{"name": "firedrill-1", "env": [{"name": RUN_VARIABLE, "value": "first"}]}]);
         pod.spec.as_mut().unwrap().ephemeral_containers = serde_json::from_value(agents).unwrap();
-        let state = state(&pod, None);
+        let state = read_state(&pod, None);
         assert_eq!(other_drill(&state, "second"), Some("first"));
         assert_eq!(other_drill(&state, "first"), None);
     }
@@ -445,18 +435,18 @@ mod tests {
     #[test]
     fn default_container_declares_the_port() {
         let declares = |name, port| json!({"name": name, "ports": [{"containerPort": port}]});
-        let runs = |name| json!({"name": name, "state": {"running": {}}});
+        let running = |name| json!({"name": name, "state": {"running": {}}});
         let pod: Pod = serde_json::from_value(json!({
             "spec": {"containers": [declares("metrics", 9100), declares("web", 80)]},
             "status": {
-                "containerStatuses": [runs("metrics"), runs("web")],
-                "initContainerStatuses": [{"name": "migration"}, runs("proxy")],
+                "containerStatuses": [running("metrics"), running("web")],
+                "initContainerStatuses": [{"name": "migration"}, running("proxy")],
             },
         }))
         .unwrap();
         assert_eq!(main_container(&pod, None, &[80, 9100]).as_deref(), Some("web"));
         assert_eq!(main_container(&pod, None, &[81]).as_deref(), Some("metrics"));
-        let sidecars = state(&pod, Some("web")).sidecars;
+        let sidecars = read_state(&pod, Some("web")).sidecars;
         assert_eq!(sidecars.iter().map(|c| &c.name).collect::<Vec<_>>(), ["metrics", "proxy"]);
     }
 }

@@ -2,6 +2,17 @@
 //!
 //! Invariant: the runner is connected to at most one agent of each kind. Each new agent is sent to `Context::agents`,
 //! which replaces it when it is gone.
+//!
+//! A pod keeps one network agent for the whole drill, because ephemeral containers cannot be removed. That agent names
+//! no target container, or it would die with the node's process. It creates `/dev/net/tun`, which a pod does not have,
+//! with MKNOD.
+//!
+//! Crashes and pauses use ptrace(2), because the first process of a namespace ignores SIGKILL and SIGSTOP from within,
+//! and a pod offers no other access. A process seized with EXITKILL dies with the tracing thread, and an interrupted
+//! one continues when that thread ends.
+//!
+//! Rejected: exec (needs tools in the node's image), a privileged pod on each Kubernetes node, and a patch of the pod's
+//! image to keep it down (graceful, and the journal would have to revert it).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,173 +20,193 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::timeout;
 
-use super::agent::{self, OF_NETWORK, Place};
-use super::life::Context;
+use super::agent::{self, AgentSpec, NETWORK_CAPABILITIES};
+use super::error::{AgentError, NodeError};
+use super::lifecycle::Context;
 use super::member::{Member, NodeState};
-use super::pod::{State, is_the_machines, mixes_processes};
-use super::up::RunningTarget;
-use super::within::OF_PROCESSES;
+use super::pod::{PodState, network_agent_blocker, process_agent_blocker};
+use super::resource_faults::PROCESS_CAPABILITIES;
+use super::running_target::RunningTarget;
 use firedrill_agent::control::{Agent, ProcessAgent};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
 use firedrill_target::TargetError;
 
 /// How long to wait for an API server that does not answer at the end of a drill.
-const AWAY: Duration = Duration::from_secs(60);
+const API_OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many times the watch may be interrupted, and come back, during that time.
-const INTERRUPTIONS: usize = 10;
+const MAX_INTERRUPTIONS: usize = 10;
 
 impl Member {
     /// Returns the agent among the node's processes. Starts one if there is none.
-    pub async fn insider(
+    pub async fn process_agent(
         &self,
-        with: &Context,
-        known: &mut NodeState,
-    ) -> Result<Arc<ProcessAgent>, TargetError> {
-        self.look(known);
-        if !known.now.container.running {
-            let why = &known.now.container.why;
-            return Err(self.failed(format!("its container does not run ({why})")));
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<Arc<ProcessAgent>, NodeError> {
+        self.refresh(state);
+        if !state.current.container.running {
+            return Err(NodeError::ContainerNotRunning(state.current.container.reason.clone()));
         }
-        if let Some(why) = mixes_processes(&known.now) {
-            return Err(self.failed(why));
+        if let Some(error) = process_agent_blocker(&state.current) {
+            return Err(error);
         }
-        if let Some(insider) = known.insider.as_ref().filter(|i| !i.gone.is_cancelled()) {
-            return Ok(insider.clone());
+        if let Some(process_agent) = state.process_agent.as_ref().filter(|i| !i.gone.is_cancelled())
+        {
+            return Ok(process_agent.clone());
         }
-        self.accepts_agents(known)?;
-        let joins = Some(known.now.container.name.clone());
-        let place = self.agent_place(with, known, "agent-within", known.takes, joins);
-        let insider = agent::start(&with.pods, &with.events, self.now.subscribe(), &place).await;
-        let insider = Arc::new(insider.map_err(|why| self.failed(why))?);
+        self.check_accepts_agents(state)?;
+        let target_container = Some(state.current.container.name.clone());
+        let spec =
+            self.agent_spec(context, state, "agent-within", state.capabilities, target_container);
+        let process_agent =
+            agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
+        let process_agent = Arc::new(process_agent?);
         // The receiver is gone after the drill.
-        let _ = with.agents.send((self.id.clone(), insider.gone.clone()));
-        self.look(known); // the processes that the old agent joined may be gone, too
+        let _ = context.agents.send((self.id.clone(), process_agent.gone.clone()));
+        self.refresh(state); // the processes that the old agent joined may be gone, too
         // Pauses the processes again if the old agent had paused them. The first caller to notice the gap records it.
-        if let Some(what) = known.is_let_go() {
-            known.lapses.push(format!("its agent was gone: {what} until a new agent came"));
-            if known.life == Life::Paused {
-                insider
+        if let Some(effect) = state.lost_process_faults() {
+            state.lapses.push(format!("its agent was gone: {effect} until a new agent came"));
+            if state.life == Life::Paused {
+                process_agent
                     .request(Order::Halt(true))
                     .await
-                    .map_err(|why| self.failed(why.to_string()))?;
+                    .map_err(|e| AgentError::Request(e.into()))?;
             }
         }
-        known.within.forget(); // the new agent has not injected anything else yet
-        known.insider = Some(insider.clone());
-        Ok(insider)
+        state.injected_faults.forget(); // the new agent has not injected anything else yet
+        state.process_agent = Some(process_agent.clone());
+        Ok(process_agent)
     }
 
     /// Starts an agent in each of the pod's other containers that has none, because each has its own processes.
     pub async fn join_sidecars(
         &self,
-        with: &Context,
-        known: &mut NodeState,
-    ) -> Result<(), TargetError> {
-        self.accepts_agents(known)?;
-        known.sidecar_agents.retain(|_, agent| !agent.gone.is_cancelled());
-        let sidecars = known.now.sidecars.iter();
-        let bare = sidecars.filter(|sidecar| !known.sidecar_agents.contains_key(&sidecar.id));
-        let started = bare.cloned().map(|sidecar| {
-            let joins = Some(sidecar.name.clone());
-            let place = self.agent_place(with, known, "agent-within", OF_PROCESSES, joins);
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), NodeError> {
+        self.check_accepts_agents(state)?;
+        state.sidecar_agents.retain(|_, agent| !agent.gone.is_cancelled());
+        let sidecars = state.current.sidecars.iter();
+        let without_agent =
+            sidecars.filter(|sidecar| !state.sidecar_agents.contains_key(&sidecar.id));
+        let started = without_agent.cloned().map(|sidecar| {
+            let target_container = Some(sidecar.name.clone());
+            let spec = self.agent_spec(
+                context,
+                state,
+                "agent-within",
+                PROCESS_CAPABILITIES,
+                target_container,
+            );
             async move {
-                let now = self.now.subscribe();
-                (sidecar, agent::start(&with.pods, &with.events, now, &place).await)
+                let current = self.current.subscribe();
+                (sidecar, agent::start(&context.pods, &context.events, current, &spec).await)
             }
         });
         let started: Vec<_> = started.collect();
         let mut failures = vec![];
         for (sidecar, agent) in join_all(started).await {
             match agent {
-                Ok(agent) => drop(known.sidecar_agents.insert(sidecar.id, Arc::new(agent))),
-                Err(why) => {
-                    failures.push(Err(self.failed(format!("container {}: {why}", sidecar.name))));
-                }
+                Ok(agent) => drop(state.sidecar_agents.insert(sidecar.id, Arc::new(agent))),
+                Err(cause) => failures.push(NodeError::Sidecar { container: sidecar.name, cause }),
             }
         }
-        self.together(failures)
+        if failures.is_empty() { Ok(()) } else { Err(NodeError::Several(failures)) }
     }
 
     /// Fails if the pod has ended. The agent could not start, but would stay in the pod's specification.
-    fn accepts_agents(&self, known: &NodeState) -> Result<(), TargetError> {
-        match known.now.leaving {
-            true => Err(self.failed("its pod has ended or is being deleted")),
+    fn check_accepts_agents(&self, state: &NodeState) -> Result<(), NodeError> {
+        match state.current.terminating {
+            true => Err(NodeError::PodTerminating),
             false => Ok(()),
         }
     }
 
-    fn agent_place(
+    fn agent_spec(
         &self,
-        with: &Context,
-        known: &NodeState,
+        context: &Context,
+        state: &NodeState,
         command: &'static str,
         capabilities: &'static [&'static str],
-        joins: Option<String>,
-    ) -> Place {
-        let options = &with.options;
-        Place {
+        target_container: Option<String>,
+    ) -> AgentSpec {
+        let options = &context.options;
+        AgentSpec {
             run: options.run.clone(),
             image: options.agent_image.clone(),
             pull_policy: options.pull_policy.clone(),
             lease: options.lease,
-            pod: known.now.pod.clone(),
-            uid: known.now.uid.clone(),
+            pod: state.current.pod.clone(),
+            uid: state.current.uid.clone(),
             command,
             capabilities,
-            joins,
+            target_container,
         }
     }
 
     /// Returns the agent of the node's network. Starts one if there is none.
-    pub async fn agent(
+    pub async fn network_agent(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
     ) -> Result<Arc<Agent>, TargetError> {
-        if let Some(agent) = known.node_network.alive() {
+        if let Some(agent) = state.node_network.alive() {
             return Ok(agent.clone());
         }
-        if let Some(node_network) = with.guests.gives_up(&known.now.uid, &self.id).await {
-            known.node_network.take_over(node_network);
-            if let Some(agent) = known.node_network.alive() {
-                let _ = with.agents.send((self.id.clone(), agent.gone.clone()));
+        if let Some(node_network) = context.added_pods.promote(&state.current.uid, &self.id).await {
+            state.node_network.take_over(node_network);
+            if let Some(agent) = state.node_network.alive() {
+                let _ = context.agents.send((self.id.clone(), agent.gone.clone()));
                 return Ok(agent.clone());
             }
         }
-        if let Some(why) = is_the_machines(&known.now) {
-            return Err(self.failed(why));
+        if let Some(error) = network_agent_blocker(&state.current) {
+            return Err(self.failed(error));
         }
-        self.accepts_agents(known)?;
-        let place = self.agent_place(with, known, "agent", OF_NETWORK, None);
-        let agent = agent::start(&with.pods, &with.events, self.now.subscribe(), &place).await;
-        let agent = Arc::new(agent.map_err(|why| self.failed(why))?);
+        self.check_accepts_agents(state).map_err(|e| self.failed(e))?;
+        let spec = self.agent_spec(context, state, "agent", NETWORK_CAPABILITIES, None);
+        let agent =
+            agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
+        let agent = Arc::new(agent.map_err(|error| self.failed(error))?);
         // The receiver is gone after the drill.
-        let _ = with.agents.send((self.id.clone(), agent.gone.clone()));
-        known.node_network.set_agent(agent.clone());
+        let _ = context.agents.send((self.id.clone(), agent.gone.clone()));
+        state.node_network.set_agent(agent.clone());
         Ok(agent)
     }
 
-    /// Waits until no agent of this drill runs in the pod. Returns a message if one still runs after `patience`. While
-    /// the watch of the pods is interrupted, the time does not count, up to [`AWAY`].
-    pub async fn emptied(&self, up: &RunningTarget, patience: Duration) -> Option<String> {
-        let (mut now, mut blind) = (self.now.subscribe(), up.blind.subscribe());
-        let run = &up.with.options.run;
-        let runs = |now: &State| now.helpers.iter().any(|(_, own)| own.running && own.run == *run);
-        let late = async {
-            for _ in 0..INTERRUPTIONS {
-                let limit = if *blind.borrow_and_update() { AWAY } else { patience };
-                if !matches!(timeout(limit, blind.changed()).await, Ok(Ok(()))) {
+    /// Waits until no agent of this drill runs in the pod. Returns a message if one still runs after `time_limit`.
+    /// While the watch of the pods is interrupted, the time does not count, up to [`API_OUTAGE_TIMEOUT`].
+    pub async fn wait_for_agents_to_exit(
+        &self,
+        target: &RunningTarget,
+        time_limit: Duration,
+    ) -> Option<String> {
+        let (mut current, mut watch_interrupted) =
+            (self.current.subscribe(), target.watch_interrupted.subscribe());
+        let run = &target.context.options.run;
+        let has_agent = |current: &PodState| {
+            current.agents.iter().any(|(_, agent)| agent.running && agent.run == *run)
+        };
+        let timed_out = async {
+            for _ in 0..MAX_INTERRUPTIONS {
+                let limit = if *watch_interrupted.borrow_and_update() {
+                    API_OUTAGE_TIMEOUT
+                } else {
+                    time_limit
+                };
+                if !matches!(timeout(limit, watch_interrupted.changed()).await, Ok(Ok(()))) {
                     break;
                 }
             }
         };
         tokio::select! {
             biased;
-            _ = now.wait_for(|now| !runs(now)) => return None,
-            () = late => {}
+            _ = current.wait_for(|current| !has_agent(current)) => return None,
+            () = timed_out => {}
         }
-        let pod = &self.now.borrow().pod;
+        let pod = &self.current.borrow().pod;
         Some(format!(
             "an agent still runs in pod {pod}, and ends with its lease; if not, \
              `kubectl delete pod {pod}` ends it"
@@ -186,38 +217,39 @@ impl Member {
 #[cfg(test)]
 mod tests {
     use super::super::fake;
-    use super::super::pod::Helper;
+    use super::super::pod::AgentContainer;
     use super::*;
 
-    /// How long `emptied` waits for an agent that ends after `ends` s, and whether it finds one left. The watch is
-    /// interrupted for the first `blind` s.
-    async fn waits(ends: u64, blind: u64) -> (u64, bool) {
-        let agent = Helper { running: true, run: "drill-1".into(), ..Helper::default() };
-        let busy = State { helpers: vec![("agent".into(), agent)], ..State::default() };
-        let up = fake::up(&fake::Server::new(), &[("web-1", busy)]);
-        up.blind.send_replace(blind > 0);
-        let began = tokio::time::Instant::now();
-        let member = up.member(&"web-1".into()).unwrap();
+    /// How long `wait_for_agents_to_exit` waits for an agent that ends after `exit_after` s, and whether it finds one
+    /// left. The watch is interrupted for the first `outage` s.
+    async fn wait_outcome(exit_after: u64, outage: u64) -> (u64, bool) {
+        let agent =
+            AgentContainer { running: true, run: "drill-1".into(), ..AgentContainer::default() };
+        let busy = PodState { agents: vec![("agent".into(), agent)], ..PodState::default() };
+        let target = fake::running_target(&fake::Server::new(), &[("web-1", busy)]);
+        target.watch_interrupted.send_replace(outage > 0);
+        let started_at = tokio::time::Instant::now();
+        let member = target.member(&"web-1".into()).unwrap();
         let events = async {
-            tokio::time::sleep(Duration::from_secs(blind)).await;
-            up.blind.send_if_modified(std::mem::take);
-            tokio::time::sleep(Duration::from_secs(ends.saturating_sub(blind))).await;
-            member.now.send_replace(State::default());
+            tokio::time::sleep(Duration::from_secs(outage)).await;
+            target.watch_interrupted.send_if_modified(std::mem::take);
+            tokio::time::sleep(Duration::from_secs(exit_after.saturating_sub(outage))).await;
+            member.current.send_replace(PodState::default());
             std::future::pending::<()>().await;
         };
-        let left = tokio::select! {
-            left = member.emptied(&up, Duration::from_secs(17)) => left,
+        let leftover = tokio::select! {
+            leftover = member.wait_for_agents_to_exit(&target, Duration::from_secs(17)) => leftover,
             () = events => None,
         };
-        (began.elapsed().as_secs(), left.is_some())
+        (started_at.elapsed().as_secs(), leftover.is_some())
     }
 
     #[tokio::test(start_paused = true)]
     async fn waiting_for_agents_outlasts_an_outage_of_the_api_server() {
-        assert_eq!(waits(5, 0).await, (5, false));
-        assert_eq!(waits(20, 0).await, (17, true));
-        assert_eq!(waits(30, 25).await, (30, false));
-        assert_eq!(waits(50, 25).await, (42, true));
-        assert_eq!(waits(900, 900).await, (60, true));
+        assert_eq!(wait_outcome(5, 0).await, (5, false));
+        assert_eq!(wait_outcome(20, 0).await, (17, true));
+        assert_eq!(wait_outcome(30, 25).await, (30, false));
+        assert_eq!(wait_outcome(50, 25).await, (42, true));
+        assert_eq!(wait_outcome(900, 900).await, (60, true));
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::rights::quoted;
+use super::permissions::quoted;
 
 /// What a drill's pod gets: at least for the load of a usual drill, at most for the checks of a long one.
 const REQUESTS: [(&str, &str); 2] = [("cpu", "250m"), ("memory", "128Mi")];
@@ -19,14 +19,14 @@ pub struct PodResources {
     limits: BTreeMap<String, String>,
 }
 
-fn map(of: &[(&str, &str)]) -> BTreeMap<String, String> {
-    of.iter().map(|(name, quantity)| (name.to_string(), quantity.to_string())).collect()
+fn map(quantities: &[(&str, &str)]) -> BTreeMap<String, String> {
+    quantities.iter().map(|(name, quantity)| (name.to_string(), quantity.to_string())).collect()
 }
 
 impl PodResources {
     /// The resources of a drill: the defaults, replaced by these quantities. A resource with a given limit and no given
     /// request requests the whole limit, as the cluster does it.
-    pub fn of_drill(requests: &[(String, String)], limits: &[(String, String)]) -> PodResources {
+    pub fn for_drill(requests: &[(String, String)], limits: &[(String, String)]) -> PodResources {
         let mut all = PodResources { requests: map(&REQUESTS), limits: map(&LIMITS) };
         all.requests.retain(|name, _| limits.iter().all(|(limited, _)| limited != name));
         all.requests.extend(requests.iter().cloned());
@@ -44,10 +44,11 @@ impl PodResources {
 
     /// The container's field `resources`, in YAML and JSON.
     pub(super) fn yaml(&self) -> String {
-        let all = |of: &BTreeMap<String, String>| {
-            let each =
-                of.iter().map(|(name, amount)| format!("{}: {}", quoted(name), quoted(amount)));
-            each.collect::<Vec<_>>().join(", ")
+        let all = |quantities: &BTreeMap<String, String>| {
+            let entries = quantities
+                .iter()
+                .map(|(name, amount)| format!("{}: {}", quoted(name), quoted(amount)));
+            entries.collect::<Vec<_>>().join(", ")
         };
         format!("{{requests: {{{}}}, limits: {{{}}}}}", all(&self.requests), all(&self.limits))
     }
@@ -65,10 +66,10 @@ mod tests {
     #[test]
     fn given_quantities_replace_the_defaults() {
         let pair = |name: &str, quantity: &str| (name.to_string(), quantity.to_string());
-        let drill = PodResources::of_drill(&[], &[]);
+        let drill = PodResources::for_drill(&[], &[]);
         assert_eq!(drill.json()["requests"], serde_json::json!({"cpu": "250m", "memory": "128Mi"}));
-        let given = [pair("cpu", "100m"), pair("ephemeral-storage", "1Gi")];
-        let drill = PodResources::of_drill(&[pair("memory", "1Gi")], &given);
+        let overrides = [pair("cpu", "100m"), pair("ephemeral-storage", "1Gi")];
+        let drill = PodResources::for_drill(&[pair("memory", "1Gi")], &overrides);
         let limits =
             serde_json::json!({"cpu": "100m", "memory": "1Gi", "ephemeral-storage": "1Gi"});
         let requests = serde_json::json!({"memory": "1Gi"});

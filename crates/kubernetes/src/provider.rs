@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::error::{SetupError, UnsupportedFault};
 use crate::{
-    self as kubernetes, AgentImage, Chosen, Clients, Commands, Kubernetes, Pair, Pods, Survey,
-    Which,
+    self as kubernetes, AgentImage, ClientAccess, CommandPair, Commands, Kubernetes, PodSelection,
+    PodSelector, Survey, Which,
 };
 use clients::ready_port;
 use firedrill_agent::control::{self, is_networked, is_shaped};
@@ -57,7 +58,7 @@ impl Provider for KubernetesProvider {
             PlatformChange::Docker(_) => None,
         });
         let reverted = kubernetes::revert_all(&restores.collect::<Vec<_>>());
-        reverted.into_iter().map(|result| result.map_err(TargetError::Other)).collect()
+        reverted.into_iter().map(|result| result.map_err(TargetError::platform)).collect()
     }
 }
 
@@ -67,19 +68,19 @@ pub fn survey_of(prepared: &Prepared) -> Option<&Survey> {
     platform.downcast_ref::<KubernetesPlatform>().map(|platform| &platform.survey)
 }
 
-/// Checks that the cluster permits the planned faults. With `first`, also checks the permissions for all faults that
+/// Checks that the cluster permits the planned faults. With `is_first`, also checks the permissions for all faults that
 /// any seed could draw.
-fn allow(
+fn check_plan(
     platform: &KubernetesPlatform,
     prepared: &mut Prepared,
-    first: bool,
+    is_first: bool,
 ) -> Result<(), Refused> {
     let KubernetesPlatform { spec, survey, .. } = platform;
-    survey.cannot_suffer(&prepared.plan.upcoming()).map_or(Ok(()), Err)?;
-    prepared.scenario.client().map_or(Ok(()), |client| clients::has_port(client, spec))?;
-    survey.cannot_start(spec.ready.timeout.0).map_or(Ok(()), Err)?;
-    if first {
-        prepared.notes = ask(&prepared.scenario, spec, survey)?;
+    survey.unsupported_fault(&prepared.plan.upcoming()).map_or(Ok(()), Err)?;
+    prepared.scenario.client().map_or(Ok(()), |client| clients::check_port(client, spec))?;
+    survey.pending_pod(spec.ready.timeout.0).map_or(Ok(()), Err)?;
+    if is_first {
+        prepared.notes = check_permissions(&prepared.scenario, spec, survey)?;
     }
     Ok(())
 }
@@ -90,18 +91,18 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
     prepared.notes.extend(clients::note(prepared));
     let KubernetesPlatform { spec: pods, survey, .. } = platform;
     let Prepared { scenario, plan, .. } = &*prepared;
-    if let Some(refused) = survey.cannot_start(Duration::ZERO) {
+    if let Some(refused) = survey.pending_pod(Duration::ZERO) {
         return Err(refused.diagnose(scenario));
     }
     let upcoming = plan.upcoming();
-    let old = match upcoming.values().any(is_networked) {
+    let on_old_kernels = match upcoming.values().any(is_networked) {
         true => runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_old_kernels()),
         false => BTreeSet::new(),
     };
-    let is_asked = |node: &NodeId, condition: &Condition| {
-        is_shaped(condition) || is_networked(condition) && old.contains(node)
+    let needs_test = |node: &NodeId, condition: &Condition| {
+        is_shaped(condition) || is_networked(condition) && on_old_kernels.contains(node)
     };
-    let shaped = upcoming.into_iter().filter(|(node, condition)| is_asked(node, condition));
+    let shaped = upcoming.into_iter().filter(|(node, condition)| needs_test(node, condition));
     let shaped: BTreeSet<NodeId> = shaped.map(|(node, _)| node).collect();
     if shaped.is_empty() {
         return Ok(());
@@ -118,9 +119,9 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
 fn survey(
     spec: &scenario::Kubernetes,
     file: &Path,
-    programs: &dyn LoginPolicy,
+    login: &dyn LoginPolicy,
 ) -> Result<Survey, Refused> {
-    let (which, pods) = (may_log_in(spec, file, programs)?, pods(spec));
+    let (which, pods) = (may_log_in(spec, file, login)?, pods(spec));
     let (clients, ports) = (clients(spec), spec.ports.values().copied().collect());
     runtime()?.block_on(kubernetes::survey(&which, &pods, clients, ports))
 }
@@ -132,14 +133,18 @@ fn inventory(survey: &Survey) -> Inventory {
 }
 
 /// Checks the permissions for all faults that any seed could draw. Returns remarks for the plan.
-fn ask(
+fn check_permissions(
     scenario: &Scenario,
     spec: &scenario::Kubernetes,
     survey: &Survey,
 ) -> Result<Vec<String>, Refused> {
     let image = image(scenario, spec);
     let faults = faults(scenario, survey);
-    runtime()?.block_on(survey.ask(&faults, &object_name(&scenario.name), image.as_ref()))
+    runtime()?.block_on(survey.check_permissions(
+        &faults,
+        &object_name(&scenario.name),
+        image.as_ref(),
+    ))
 }
 
 /// Runs throwaway pods to find out how the links of these nodes can be shaped.
@@ -167,28 +172,28 @@ pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<(String, Condition)> 
     conceivable.map(|c| (format!("{} (line {})", c.fault, c.line), c.condition)).collect()
 }
 
-/// Restores what runs changed in the scenario's cluster. `lives` returns whether a run is still in progress; its
-/// changes are kept.
+/// Restores what runs changed in the scenario's cluster. `is_run_active` returns whether a run is still in progress;
+/// its changes are kept.
 pub fn sweep(
     spec: &scenario::Kubernetes,
     file: &Path,
-    programs: &dyn LoginPolicy,
-    lives: &dyn Fn(&str) -> bool,
+    login: &dyn LoginPolicy,
+    is_run_active: &dyn Fn(&str) -> bool,
 ) -> Result<kubernetes::Swept, Refused> {
-    let which = may_log_in(spec, file, programs)?;
-    runtime()?.block_on(kubernetes::sweep(&which, lives))
+    let which = may_log_in(spec, file, login)?;
+    runtime()?.block_on(kubernetes::sweep(&which, is_run_active))
 }
 
 /// Finds the drills that have agents in the scenario's namespace, or `only` that of one run. `stop`: asks them to stop.
 pub fn running_drills(
     spec: &scenario::Kubernetes,
     file: &Path,
-    programs: &dyn LoginPolicy,
+    login: &dyn LoginPolicy,
     only: Option<&str>,
     lease: Duration,
     stop: bool,
 ) -> Result<RunningDrills, Refused> {
-    let which = may_log_in(spec, file, programs)?;
+    let which = may_log_in(spec, file, login)?;
     runtime()?.block_on(kubernetes::running_drills(&which, only, lease, stop))
 }
 
@@ -196,17 +201,17 @@ pub fn running_drills(
 fn may_log_in(
     spec: &scenario::Kubernetes,
     file: &Path,
-    programs: &dyn LoginPolicy,
+    login: &dyn LoginPolicy,
 ) -> Result<Which, Refused> {
     let which = which(spec, file);
-    programs.may_log_in(spec, file, which.kubeconfig.as_deref(), &|| {
+    login.may_log_in(spec, file, which.kubeconfig.as_deref(), &|| {
         kubernetes::login_program(&which)
     })?;
     Ok(which)
 }
 
 fn runtime() -> Result<Runtime, Refused> {
-    Runtime::current_thread().map_err(|e| Refused { why: e.to_string(), help: None })
+    Runtime::current_thread().map_err(|e| SetupError::Runtime(e).into())
 }
 
 /// The name of the scenario's Kubernetes objects: lower-case letters, digits and `-`. If the name has to be changed
@@ -226,26 +231,26 @@ pub fn object_name(scenario: &str) -> String {
 
 /// The scenario's cluster and namespace.
 pub fn which(spec: &scenario::Kubernetes, file: &Path) -> Which {
-    let beside = file.parent().unwrap_or(Path::new(""));
+    let scenario_folder = file.parent().unwrap_or(Path::new(""));
     Which {
-        kubeconfig: spec.kubeconfig.as_ref().map(|path| beside.join(path)),
+        kubeconfig: spec.kubeconfig.as_ref().map(|path| scenario_folder.join(path)),
         context: spec.context.clone(),
         namespace: spec.namespace.clone(),
     }
 }
 
-fn pods(spec: &scenario::Kubernetes) -> Pods {
-    let chosen = match (&spec.statefulset, &spec.deployment, &spec.pods) {
-        (Some(name), _, _) => Chosen::StatefulSet(name.value.clone()),
-        (_, Some(name), _) => Chosen::Deployment(name.value.clone()),
-        (_, _, Some(names)) => Chosen::Names(names.value.clone()),
+fn pods(spec: &scenario::Kubernetes) -> PodSelection {
+    let selector = match (&spec.statefulset, &spec.deployment, &spec.pods) {
+        (Some(name), _, _) => PodSelector::StatefulSet(name.value.clone()),
+        (_, Some(name), _) => PodSelector::Deployment(name.value.clone()),
+        (_, _, Some(names)) => PodSelector::Names(names.value.clone()),
         // Validation ensures that there is a selector in this case.
-        _ => Chosen::Selector(spec.selector.as_deref().cloned().unwrap_or_default()),
+        _ => PodSelector::Labels(spec.selector.as_deref().cloned().unwrap_or_default()),
     };
     let preferred = ["client", spec.ready.port.as_str()].into_iter();
     let preferred = preferred.filter_map(|name| spec.ports.get(name));
-    Pods {
-        chosen,
+    PodSelection {
+        selector,
         container: spec.container.clone(),
         ports: preferred.chain(spec.ports.values()).copied().collect(),
         zone_label: spec.zone_label.clone(),
@@ -299,10 +304,7 @@ impl Platform for KubernetesPlatform {
     fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
         let spec = &self.spec;
         undefined_port(spec.ports.keys(), condition)
-            .or_else(|| kubernetes::cannot(condition))
-            .or_else(|| unpowered(spec, condition))
-            .or_else(|| uncontrolled(spec, condition))
-            .or_else(|| unmade(spec, condition))
+            .or_else(|| Some(unsupported_fault(spec, condition)?.to_string()))
             .or_else(|| {
                 let support = self.shaping.get(node)?.as_ref().ok()?;
                 Some(format!("{node}: {}", control::cannot_shape(condition, support)?))
@@ -326,7 +328,7 @@ impl Platform for KubernetesPlatform {
     }
 
     fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
-        allow(self, prepared, is_first).map_err(|refused| refused.diagnose(&prepared.scenario))
+        check_plan(self, prepared, is_first).map_err(|refused| refused.diagnose(&prepared.scenario))
     }
 
     fn dry_run(&self, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
@@ -339,61 +341,56 @@ impl Platform for KubernetesPlatform {
 
     fn shaping(&self) -> Option<String> {
         let all: BTreeSet<String> = self.shaping.values().map(describe_shaping).collect();
-        let of = |how: &String| {
-            let nodes =
-                self.shaping.iter().filter(|(_, support)| describe_shaping(support) == *how);
+        let describe_group = |description: &String| {
+            let nodes = self
+                .shaping
+                .iter()
+                .filter(|(_, support)| describe_shaping(support) == *description);
             let nodes: Vec<&str> = nodes.map(|(node, _)| node.as_str()).collect();
-            format!("{how} ({})", nodes.join(", "))
+            format!("{description} ({})", nodes.join(", "))
         };
         match all.len() {
             0 | 1 => all.into_iter().next(),
-            _ => Some(all.iter().map(of).collect::<Vec<_>>().join("; ")),
+            _ => Some(all.iter().map(describe_group).collect::<Vec<_>>().join("; ")),
         }
     }
 }
 
-/// Rejects a condition that needs an agent if the scenario names no agent image.
-fn unmade(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
-    (spec.agent_image.is_none() && kubernetes::needs_agent(condition)).then(|| {
-        "this fault needs an agent in the pod, and `agent_image` is not set: build an image with \
-         `firedrill image`, and name it in `agent_image`"
-            .to_string()
-    })
-}
-
-/// Rejects a machine fault for which the scenario has no command. The loss of a whole zone needs none, because the
-/// Kubernetes API does the rest.
-fn unpowered(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
-    let (known, names) = match condition.machine.power {
-        Power::On => return None,
-        Power::Cut => (spec.node_commands.cut.is_some(), "`cut` and `join`"),
-        Power::Off => (spec.node_commands.off.is_some(), "`kill` and `start`"),
+/// Why the scenario's pods cannot have a condition.
+fn unsupported_fault(
+    spec: &scenario::Kubernetes,
+    condition: &Condition,
+) -> Option<UnsupportedFault> {
+    let power = condition.machine.power;
+    let has_commands = match power {
+        Power::On => true,
+        Power::Cut => spec.node_commands.cut.is_some(),
+        Power::Off => spec.node_commands.off.is_some(),
     };
-    (!known && condition.machine.closed != Closed::Zone).then(|| {
-        format!(
-            "the Kubernetes API cannot do this to a machine: define {names} in the target's \
-             `node_commands`"
-        )
-    })
+    let has_controller = spec.statefulset.is_some() || spec.deployment.is_some();
+    if condition.load.has_limits() {
+        Some(UnsupportedFault::Limits)
+    } else if !has_commands && condition.machine.closed != Closed::Zone {
+        // The loss of a whole zone needs no commands, because the Kubernetes API does the rest.
+        Some(UnsupportedFault::NoCommands(power))
+    } else if !has_controller && !condition.controller.is_healthy() {
+        Some(UnsupportedFault::NoController)
+    } else if spec.agent_image.is_none() && kubernetes::needs_agent(condition) {
+        Some(UnsupportedFault::NoAgentImage)
+    } else {
+        None
+    }
 }
 
-/// Rejects a controller fault if the scenario names no controller.
-fn uncontrolled(spec: &scenario::Kubernetes, condition: &Condition) -> Option<String> {
-    let named = spec.statefulset.is_some() || spec.deployment.is_some();
-    (!named && !condition.controller.is_healthy()).then(|| {
-        "the controller is unknown: select the pods by `statefulset` or `deployment`".to_string()
-    })
+fn pair((inject, heal): &(Argv, Argv)) -> CommandPair {
+    CommandPair { inject: inject.to_vec(), heal: heal.to_vec() }
 }
 
-fn pair((inject, heal): &(Argv, Argv)) -> Pair {
-    Pair { inject: inject.to_vec(), heal: heal.to_vec() }
-}
-
-fn clients(spec: &scenario::Kubernetes) -> Clients {
+fn clients(spec: &scenario::Kubernetes) -> ClientAccess {
     match spec.clients {
-        PodClients::Auto => Clients::Auto,
-        PodClients::Direct => Clients::Direct,
-        PodClients::PortForward => Clients::Forward,
+        PodClients::Auto => ClientAccess::Auto,
+        PodClients::Direct => ClientAccess::Direct,
+        PodClients::PortForward => ClientAccess::Forward,
     }
 }
 
@@ -416,8 +413,11 @@ mod tests {
         let long = "x".repeat(100);
         let names = ["Leader.Lost", "leader.lost", "leader_lost", "_", &long].map(object_name);
         for name in &names {
-            let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-            assert!(name.len() <= 52 && name.chars().all(fine) && !name.ends_with('-'), "{name}");
+            let is_valid_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+            assert!(
+                name.len() <= 52 && name.chars().all(is_valid_char) && !name.ends_with('-'),
+                "{name}"
+            );
         }
         let different: std::collections::BTreeSet<&String> = names.iter().collect();
         assert_eq!(different.len(), names.len(), "{names:?}");

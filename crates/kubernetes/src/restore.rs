@@ -1,45 +1,52 @@
-//! Restores machines and controllers from a journal entry alone, for the watchdog and for `firedrill heal`. Succeeds
-//! if the change was never made, or is already restored.
+//! Restores Kubernetes nodes and controllers from a journal entry alone, for the watchdog and for `firedrill heal`.
+//! Succeeds if the change was never made, or is already restored.
+//!
+//! Each request has a timeout. If the API server is unreachable, the watchdog retries for a quarter of an hour.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use tokio::time::sleep;
+use tower::BoxError;
 
 use super::cluster::{self, Cluster, Which};
 use super::controller;
+use super::error::{ChangeError, RestoreError, SetupError};
 use super::machines;
-use super::ownership::Asked;
+use super::ownership::MachineSettings;
 use firedrill_target::api;
 pub use firedrill_target::restore_kubernetes::{Restore, What};
 
 /// How long to look for changes that a killed runner had requested just before its end.
-const UNDERWAY: Duration = Duration::from_secs(2);
+const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between these attempts.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Restores all entries concurrently, and returns their results in the same order. `Ok(None)` means that there was
 /// nothing to restore. Blocks, for callers without an async runtime.
-pub fn revert_all(all: &[&Restore]) -> Vec<Result<Option<String>, String>> {
+pub fn revert_all(all: &[&Restore]) -> Vec<Result<Option<String>, RestoreError>> {
     if all.is_empty() {
         return vec![];
     }
-    let restored = api::block_on(|| in_clusters(all));
-    restored.unwrap_or_else(|why| all.iter().map(|_| Err(why.clone())).collect())
+    let restored = api::block_on(|| restore_all(all));
+    restored
+        .unwrap_or_else(|e| vec![Err(RestoreError::Runtime(BoxError::from(e).into())); all.len()])
 }
 
 /// Returns `Ok(None)` if there was nothing to restore.
-async fn within(restore: &Restore, cluster: &Cluster) -> Result<Option<String>, String> {
+async fn restore_one(restore: &Restore, cluster: &Cluster) -> Result<Option<String>, ChangeError> {
     // The runner itself has received all responses to its requests.
-    let own = restore.runner == std::process::id();
-    let (began, patience) = (Instant::now(), if own { Duration::ZERO } else { UNDERWAY });
+    let is_runner = restore.runner == std::process::id();
+    let (started_at, time_limit) =
+        (Instant::now(), if is_runner { Duration::ZERO } else { IN_FLIGHT_TIMEOUT });
     loop {
-        let (changed, told) = match &restore.what {
+        let (changed, description) = match &restore.what {
             What::Machine(name) => {
-                let (api, nothing) = (cluster.machines(), Asked::default());
-                let changed = machines::set(&api, name, &restore.run, &nothing, |_| ()).await?;
-                (changed, format!("gave machine {name} back"))
+                let (api, healthy) = (cluster.machines(), MachineSettings::default());
+                let changed = machines::set(&api, name, &restore.run, &healthy, |_| ()).await?;
+                (changed, format!("gave Kubernetes node {name} back"))
             }
             What::Replicas { kind, name } => {
                 let changed =
@@ -48,25 +55,25 @@ async fn within(restore: &Restore, cluster: &Cluster) -> Result<Option<String>, 
             }
         };
         match changed {
-            true => return Ok(Some(told)),
-            false if began.elapsed() >= patience => return Ok(None),
-            false => sleep(LOOK).await,
+            true => return Ok(Some(description)),
+            false if started_at.elapsed() >= time_limit => return Ok(None),
+            false => sleep(POLL_INTERVAL).await,
         }
     }
 }
 
-async fn in_clusters(all: &[&Restore]) -> Vec<Result<Option<String>, String>> {
-    let mut clusters: BTreeMap<&Which, Result<Cluster, String>> = BTreeMap::new();
+async fn restore_all(all: &[&Restore]) -> Vec<Result<Option<String>, RestoreError>> {
+    let mut clusters: BTreeMap<&Which, Result<Cluster, Arc<SetupError>>> = BTreeMap::new();
     for Restore { cluster, .. } in all {
         if !clusters.contains_key(cluster) {
-            let connected = cluster::connect(cluster).await.map_err(|e| e.to_string());
+            let connected = cluster::connect(cluster).await.map_err(Arc::new);
             clusters.insert(cluster, connected);
         }
     }
     let restored = all.iter().map(|restore| async {
         match clusters.get(&restore.cluster) {
-            Some(Ok(cluster)) => within(restore, cluster).await,
-            Some(Err(why)) => Err(why.clone()),
+            Some(Ok(cluster)) => Ok(restore_one(restore, cluster).await?),
+            Some(Err(e)) => Err(RestoreError::Connect(e.clone())),
             None => Ok(None), // unreachable: the loop above connects to each cluster
         }
     });

@@ -1,12 +1,13 @@
-//! The pod in which firedrill itself runs. A fault of its machine could end the drill, and leave no process to heal it.
+//! The pod in which firedrill itself runs. A fault of its Kubernetes node could end the drill, and leave no process to
+//! heal it.
 
 use kube::api::ListParams;
 
-use super::cluster::{Cluster, words};
-use super::discover::own_pod;
+use super::cluster::Cluster;
+use super::discover::runner_pod_name;
+use super::error::{NodeError, SetupError};
 use super::objects::{PodSpec, Toleration};
 use firedrill_core::condition::{Machine, Taint, TaintEffect};
-use firedrill_target::TargetError;
 
 /// The specification of firedrill's own pod. The default stands for a runner outside the drilled namespace.
 #[derive(Debug, Default)]
@@ -14,39 +15,43 @@ pub(super) struct RunnerPod(PodSpec);
 
 impl RunnerPod {
     /// Reads the pod, with the permission that finds the nodes.
-    pub async fn find(cluster: &Cluster) -> Result<RunnerPod, TargetError> {
-        let Some(name) = own_pod(cluster.namespace()) else { return Ok(RunnerPod::default()) };
+    pub async fn find(cluster: &Cluster) -> Result<RunnerPod, SetupError> {
+        let Some(name) = runner_pod_name(cluster.namespace()) else {
+            return Ok(RunnerPod::default());
+        };
         let params = ListParams::default().fields(&format!("metadata.name={name}"));
-        let pods = cluster.pods().list(&params).await.map_err(|e| {
-            TargetError::Other(format!("cannot read firedrill's own pod {name}: {}", words(&e)))
-        })?;
+        let pods = cluster
+            .pods()
+            .list(&params)
+            .await
+            .map_err(|e| SetupError::RunnerPodUnreadable { pod: name, cause: e.into() })?;
         Ok(RunnerPod(pods.into_iter().find_map(|pod| pod.spec).unwrap_or_default()))
     }
 
-    /// Why a fault of this machine would end the runner, if it would. `commanded`: a command takes the machine away.
-    pub fn refuses(&self, machine: &str, fault: &Machine, commanded: bool) -> Option<String> {
+    /// Why a fault of this Kubernetes node would end the runner, if it would. `has_active_command`: a command takes the
+    /// Kubernetes node away.
+    pub fn fault_blocker(
+        &self,
+        machine: &str,
+        fault: &Machine,
+        has_active_command: bool,
+    ) -> Option<NodeError> {
         if self.0.node_name.as_deref() != Some(machine) {
             return None;
         }
-        if commanded {
-            return Some(format!(
-                "firedrill's own pod runs on machine {machine}, and could not heal it: run this \
-                 drill from outside the cluster"
-            ));
+        if has_active_command {
+            return Some(NodeError::HostsRunner { machine: machine.into() });
         }
         let evicts = |taint: &&Taint| {
             let mut tolerations = self.0.tolerations.iter().flatten();
             taint.effect == TaintEffect::NoExecute && !tolerations.any(|t| tolerates(t, taint))
         };
         let taint = fault.taints.iter().find(evicts)?;
-        Some(format!(
-            "taint {taint} would evict firedrill's own pod from machine {machine}: give the pod a \
-             toleration, as `firedrill manifests cronjob` does"
-        ))
+        Some(NodeError::EvictsRunner { taint: taint.clone(), machine: machine.into() })
     }
 }
 
-/// Whether a toleration keeps a pod on a machine with this NoExecute taint, without a time limit.
+/// Whether a toleration keeps a pod on a Kubernetes node with this NoExecute taint, without a time limit.
 fn tolerates(toleration: &Toleration, taint: &Taint) -> bool {
     let Toleration { key, operator, value, effect, toleration_seconds } = toleration;
     ["", "NoExecute"].contains(&effect.as_str())
@@ -77,9 +82,13 @@ mod tests {
             (json!({"key": "k", "operator": "Exists", "tolerationSeconds": 5}), true),
         ] {
             let pod = pod(toleration.clone());
-            assert_eq!(pod.refuses("n1", &tainted, false).is_some(), is_refused, "{toleration}");
-            assert_eq!(pod.refuses("n2", &tainted, true), None);
-            assert!(pod.refuses("n1", &Machine::default(), true).is_some());
+            assert_eq!(
+                pod.fault_blocker("n1", &tainted, false).is_some(),
+                is_refused,
+                "{toleration}"
+            );
+            assert!(pod.fault_blocker("n2", &tainted, true).is_none());
+            assert!(pod.fault_blocker("n1", &Machine::default(), true).is_some());
         }
     }
 }

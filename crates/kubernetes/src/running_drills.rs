@@ -1,5 +1,8 @@
 //! Finds drills that still have agents in a namespace, and asks them to stop. Only a drill can end its agents' faults
 //! for good, because it replaces an agent that is gone.
+//!
+//! So the request is an annotation on its pods. A drill without agents cannot be seen, so the user has to confirm that
+//! it has ended.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +11,30 @@ use kube::api::{Patch, PatchParams};
 use serde_json::json;
 use tokio::time::{Duration, Instant, sleep};
 
-use super::cluster::{self, Cluster, Which, is_missing, words};
-use super::discover::listed;
+use super::cluster::{self, Cluster, Which, is_missing};
+use super::discover::list_pods;
+use super::error::describe_error;
 use super::objects::Pod;
-use super::pod::{is_over, state};
+use super::pod::{is_terminating, read_state};
 use firedrill_target::Refused;
 use firedrill_target::restore_kubernetes::RunningDrills;
 
 /// The annotation of a pod that names the runs that have to stop, separated by commas.
-const STOP: &str = "firedrill.stop";
+const STOP_ANNOTATION: &str = "firedrill.stop";
 /// How long the cluster may take to report that an agent has exited.
-const REPORTED: Duration = Duration::from_secs(5);
+const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a drill may take to heal its faults and end its agents.
-const STOPPING: Duration = Duration::from_secs(90);
+const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 /// Pause between lists of the pods.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The names of the pods in which agents run, by run.
 type Agents = BTreeMap<String, Vec<String>>;
 
 /// Whether a pod carries a request to stop this run.
-pub(super) fn asks_to_stop(pod: &Pod, run: &str) -> bool {
-    let runs = pod.metadata.annotations.as_ref().and_then(|all| all.get(STOP));
-    runs.is_some_and(|runs| runs.split(',').any(|own| own == run))
+pub(super) fn has_stop_request(pod: &Pod, run: &str) -> bool {
+    let runs = pod.metadata.annotations.as_ref().and_then(|all| all.get(STOP_ANNOTATION));
+    runs.is_some_and(|runs| runs.split(',').any(|listed_run| listed_run == run))
 }
 
 /// Waits until no agent runs, or until those of a killed drill would have ended with their `lease`. `only`: ignores
@@ -46,7 +50,7 @@ pub async fn running_drills(
     let mut running = match agents(&cluster, only).await {
         Ok(running) => running,
         Err(e) => {
-            found.errors.push(format!("cannot look for agents: {}", words(&e)));
+            found.errors.push(format!("cannot look for agents: {}", describe_error(&e)));
             return Ok(found);
         }
     };
@@ -56,22 +60,27 @@ pub async fn running_drills(
     for pod in requested.values().flatten() {
         match annotate(&pods, pod, Some(&runs)).await {
             Ok(()) => annotated.push(pod),
-            Err(why) => found.errors.push(format!("cannot ask its drill to stop: {why}")),
+            Err(e) => found
+                .errors
+                .push(format!("cannot ask its drill to stop: pod {pod}: {}", describe_error(&e))),
         }
     }
-    let patience = lease + if annotated.is_empty() { REPORTED } else { STOPPING };
-    let deadline = Instant::now() + patience;
+    let time_limit = lease + if annotated.is_empty() { EXIT_REPORT_TIMEOUT } else { STOP_TIMEOUT };
+    let deadline = Instant::now() + time_limit;
     if !running.is_empty() {
-        tracing::warn!("agents still run; waiting up to {patience:?} for their end");
+        tracing::warn!("agents still run; waiting up to {time_limit:?} for their end");
     }
     while !running.is_empty() && Instant::now() < deadline {
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
         // Without an answer, the agents count as running.
         running = agents(&cluster, only).await.unwrap_or(running);
     }
     for pod in annotated {
-        if let Err(why) = annotate(&pods, pod, None).await {
-            found.errors.push(format!("cannot remove the annotation {STOP}: {why}"));
+        if let Err(e) = annotate(&pods, pod, None).await {
+            found.errors.push(format!(
+                "cannot remove the annotation {STOP_ANNOTATION}: pod {pod}: {}",
+                describe_error(&e)
+            ));
         }
     }
     found.stopped = requested.keys().filter(|run| !running.contains_key(*run)).cloned().collect();
@@ -79,11 +88,11 @@ pub async fn running_drills(
 }
 
 async fn agents(cluster: &Cluster, only: Option<&str>) -> Result<Agents, kube::Error> {
-    // The status of a deleted pod on a lost machine never changes.
-    let pods = listed(cluster, "", |pod| !is_over(pod)).await?;
+    // The status of a deleted pod on a lost Kubernetes node never changes.
+    let pods = list_pods(cluster, "", |pod| !is_terminating(pod)).await?;
     let mut agents = Agents::new();
-    for pod in pods.iter().map(|pod| state(pod, None)) {
-        for (_, agent) in pod.helpers.iter().filter(|(_, agent)| agent.running) {
+    for pod in pods.iter().map(|pod| read_state(pod, None)) {
+        for (_, agent) in pod.agents.iter().filter(|(_, agent)| agent.running) {
             if !agent.run.is_empty() && only.is_none_or(|run| run == agent.run) {
                 agents.entry(agent.run.clone()).or_default().push(pod.pod.clone());
             }
@@ -94,10 +103,10 @@ async fn agents(cluster: &Cluster, only: Option<&str>) -> Result<Agents, kube::E
 }
 
 /// Sets or removes the request to stop. Ignores a pod that is gone.
-async fn annotate(pods: &Api<Pod>, pod: &str, runs: Option<&str>) -> Result<(), String> {
-    let patch = Patch::Merge(json!({"metadata": {"annotations": {STOP: runs}}}));
+async fn annotate(pods: &Api<Pod>, pod: &str, runs: Option<&str>) -> Result<(), kube::Error> {
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {STOP_ANNOTATION: runs}}}));
     match pods.patch(pod, &PatchParams::default(), &patch).await {
-        Err(e) if !is_missing(&e) => Err(format!("pod {pod}: {}", words(&e))),
+        Err(e) if !is_missing(&e) => Err(e),
         _ => Ok(()),
     }
 }

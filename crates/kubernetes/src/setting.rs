@@ -1,10 +1,11 @@
-//! A setting of a machine or controller that a fault has changed. An autoscaler or a user may change it back, which
-//! ends the fault early.
+//! A setting of a Kubernetes node or controller that a fault has changed. An autoscaler or a user may change it back,
+//! which ends the fault early.
 //!
 //! Invariant: firedrill reports such an end, and does not apply the setting again.
+//!
+//! Applying it again would fight the autoscaler or the user. The target checks each setting once a second.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The value that firedrill has set. The default value stands for a healthy object.
@@ -22,7 +23,7 @@ pub(super) struct Lapses(Mutex<Vec<String>>);
 
 impl Lapses {
     pub fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.0.lock())
     }
 }
 
@@ -48,9 +49,9 @@ impl<T: Default + PartialEq> Setting<T> {
     pub fn observe(&mut self, read_at: Instant, difference: impl FnOnce(&T) -> Option<String>) {
         let applied = self.applied.as_ref().filter(|(_, since)| *since <= read_at);
         let Some((value, since)) = applied.filter(|_| self.is_active()) else { return };
-        let Some(how) = difference(value) else { return };
+        let Some(description) = difference(value) else { return };
         let after = (read_at - *since).as_secs_f64();
-        let lapse = format!("the fault ended early: after {after:.1} s, {how}");
+        let lapse = format!("the fault ended early: after {after:.1} s, {description}");
         tracing::warn!("{lapse}");
         self.lapse = Some(lapse);
     }
@@ -58,7 +59,7 @@ impl<T: Default + PartialEq> Setting<T> {
     /// Forgets the value when it is changed, and passes an early end on to `lapses`.
     pub fn end(&mut self, lapses: &Lapses) {
         self.applied = None;
-        lapses.0.lock().unwrap_or_else(PoisonError::into_inner).extend(self.lapse.take());
+        lapses.0.lock().extend(self.lapse.take());
     }
 }
 
@@ -77,9 +78,9 @@ mod tests {
         setting.observe(before, |_| Some("outdated".into()));
         for replicas in [1, 1, 3, 1, 5] {
             tokio::time::sleep(Duration::from_secs(2)).await;
-            let differs =
+            let difference =
                 |to: &Option<u32>| (*to != Some(replicas)).then(|| format!("{replicas} pods"));
-            setting.observe(Instant::now(), differs);
+            setting.observe(Instant::now(), difference);
         }
         assert!(setting.is(&Some(1)) && lapses.take().is_empty());
         setting.end(&lapses);

@@ -2,23 +2,25 @@
 //! nothing, except that short-lived pods test how traffic can be shaped.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
 use kube::api::{ListParams, PostParams};
 
 use super::admission::{self, AgentImage};
-use super::chosen::Pods;
-use super::cluster::{self, Cluster, Which, words};
-use super::discover::{self, Discovered, Found};
-use super::ending::ASKED_FIRST;
-use super::forward::{self, Clients};
-use super::objects::{Asked, Attributes, Node, SelfSubjectAccessReview};
-use super::pod::{is_the_machines, mixes_processes, never_returns};
-use super::rights::{self, Need, roles};
-use super::trial::{self, Unknown};
-use super::within::{self, OF_PROCESSES};
-use super::{ends, is_wired, joins_processes, wants_agent};
+use super::cluster::{self, Cluster, Which};
+use super::discover::{self, Discovered, FoundNode};
+use super::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
+use super::forward::{self, ClientAccess};
+use super::objects::{AccessReviewSpec, Attributes, Node, SelfSubjectAccessReview};
+use super::permissions::{self, Permission, roles};
+use super::pod::{deletion_blocker, network_agent_blocker, process_agent_blocker};
+use super::resource_faults::{self, PROCESS_CAPABILITIES};
+use super::selection::PodSelection;
+use super::shaping_probe;
+use super::termination::SIGTERM_FIRST;
+use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_check::inventory::NodeId;
@@ -26,18 +28,18 @@ use firedrill_core::condition::{Condition, Peer};
 use firedrill_target::{Refused, TargetError};
 
 /// The maximum number of concurrent requests.
-const AT_ONCE: usize = 16;
+const MAX_CONCURRENT_REQUESTS: usize = 16;
 
 /// The state of the nodes while planning.
 #[derive(Debug, Clone)]
 pub struct Survey {
     which: Which,
-    pods: Pods,
-    found: Vec<Found>,
+    pods: PodSelection,
+    found: Vec<FoundNode>,
     /// Why a rollout would not replace the pods, if so.
-    unmoved: Option<&'static str>,
+    rollout_blocker: Option<RolloutBlocker>,
     /// Pods that match but are not nodes, because they have ended or are being deleted.
-    over: Vec<String>,
+    terminating_pods: Vec<String>,
     machines: bool,
     release: u32,
     /// Whether clients reach the nodes through the API server.
@@ -47,24 +49,40 @@ pub struct Survey {
 /// Finds the nodes.
 pub async fn survey(
     which: &Which,
-    pods: &Pods,
-    clients: Clients,
+    pods: &PodSelection,
+    clients: ClientAccess,
     ports: Vec<u16>,
 ) -> Result<Survey, Refused> {
     let cluster = cluster::connect(which).await?;
     let found = discover::find(&cluster, pods, false).await?;
-    let Discovered { nodes, machines, unmoved, over, .. } = found;
-    let forwarded = super::is_forwarded(clients, &nodes, &ports).await;
+    let Discovered { nodes, machines, rollout_blocker, terminating_pods, .. } = found;
+    let forwarded = is_forwarded(clients, &nodes, &ports).await;
     Ok(Survey {
         which: which.clone(),
         pods: pods.clone(),
         found: nodes,
-        unmoved,
-        over,
+        rollout_blocker,
+        terminating_pods,
         machines: machines.is_some(),
         forwarded,
         release: cluster.release,
     })
+}
+
+/// Whether clients reach the nodes through the API server.
+async fn is_forwarded(clients: ClientAccess, found: &[FoundNode], ports: &[u16]) -> bool {
+    let addresses_of = |f: &FoundNode| -> Vec<SocketAddr> {
+        let all = f.state.addresses.iter();
+        all.flat_map(|a| ports.iter().map(|port| SocketAddr::new(*a, *port))).collect()
+    };
+    match clients {
+        ClientAccess::Direct => false,
+        ClientAccess::Forward => true,
+        ClientAccess::Auto => {
+            let all: Vec<SocketAddr> = found.iter().flat_map(addresses_of).collect();
+            !forward::any_responds(&all).await
+        }
+    }
 }
 
 impl Survey {
@@ -73,48 +91,48 @@ impl Survey {
         self.found.iter().map(|found| (found.node.clone(), found.zone.clone()))
     }
 
-    /// Returns an error if a node's pod has been pending for `patience` because it cannot start.
-    pub fn cannot_start(&self, patience: Duration) -> Option<Refused> {
+    /// Returns an error if a node's pod has been pending for `time_limit` because it cannot start.
+    pub fn pending_pod(&self, time_limit: Duration) -> Option<Refused> {
         self.found.iter().find_map(|found| {
-            let (why, age) = found.stuck.as_ref()?;
-            (*age >= patience).then(|| Refused {
-                why: format!("{}: pod {} is Pending: {why}", found.node, found.state.pod),
-                help: Some(
-                    "a drill needs every node to be up: have the pod start, remove it, or choose \
-                     pods without it"
-                        .into(),
-                ),
-            })
+            let (reason, age) = found.pending_reason.as_ref()?;
+            let (node, pod) = (found.node.clone(), found.state.pod.clone());
+            (*age >= time_limit)
+                .then(|| SetupError::PodPending { node, pod, reason: reason.clone() }.into())
         })
     }
 
     /// Returns an error if a node's pod does not support its faults.
-    pub fn cannot_suffer(&self, upcoming: &BTreeMap<NodeId, Condition>) -> Option<Refused> {
+    pub fn unsupported_fault(&self, upcoming: &BTreeMap<NodeId, Condition>) -> Option<Refused> {
         // A link is measured from both ends, so every pod needs an agent.
-        let wired = upcoming.values().any(is_wired);
+        let is_network_affected = upcoming.values().any(needs_network_agent);
         self.found.iter().find_map(|found| {
-            let own = upcoming.get(&found.node);
-            let of_host = wired.then(|| is_the_machines(&found.state)).flatten();
-            let gone = own.filter(|c| ends(c)).and_then(|_| never_returns(&found.state));
+            let condition = upcoming.get(&found.node);
+            let host_network =
+                is_network_affected.then(|| network_agent_blocker(&found.state)).flatten();
+            let no_controller = condition
+                .filter(|c| terminates_pod(c))
+                .and_then(|_| deletion_blocker(&found.state));
             // A pod that is selected by name cannot be found under a new one.
-            let renamed = own.filter(|c| ends(c) && found.passing && self.pods.is_by_name());
-            let renamed = renamed.map(|_| {
-                "the pod that takes its place has another name: choose the nodes by their \
-                 `deployment`"
-                    .to_string()
+            let renamed = condition.filter(|c| {
+                terminates_pod(c) && found.has_generated_name && self.pods.is_by_name()
             });
-            let cut = own.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
-            let cut = cut.map(|_| {
-                "clients reach it over the API server, and are within the pod by then: they cannot \
-                 be cut off from it; run where its address answers, or in the cluster"
-                    .to_string()
-            });
-            let unmoved = own.filter(|c| c.controller.rollout).and(self.unmoved).map(String::from);
-            let mixed =
-                own.filter(|c| joins_processes(c)).and_then(|_| mixes_processes(&found.state));
-            let mixed = mixed.map(String::from);
-            let why = of_host.or(gone).or(renamed).or(cut).or(unmoved).or(mixed)?;
-            Some(TargetError::Node { node: found.node.clone(), why }.into())
+            let renamed = renamed.map(|_| NodeError::ReplacementRenamed);
+            let cut = condition.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
+            let cut = cut.map(|_| NodeError::ClientsForwarded);
+            let rollout_blocker = condition
+                .filter(|c| c.controller.rollout)
+                .and(self.rollout_blocker)
+                .map(NodeError::NoRollout);
+            let shared_processes = condition
+                .filter(|c| needs_process_agent(c))
+                .and_then(|_| process_agent_blocker(&found.state));
+            let error = host_network
+                .or(no_controller)
+                .or(renamed)
+                .or(cut)
+                .or(rollout_blocker)
+                .or(shared_processes)?;
+            Some(TargetError::Node { node: found.node.clone(), why: error.to_string() }.into())
         })
     }
 
@@ -126,12 +144,12 @@ impl Survey {
 
     /// All permissions that a drill needs. `faults` has a description of each fault, and the condition that it may
     /// cause.
-    pub fn needs(&self, faults: &[(String, Condition)]) -> Vec<Need> {
-        let passing = self.found.iter().any(|found| found.passing);
+    pub fn permissions(&self, faults: &[(String, Condition)]) -> Vec<Permission> {
+        let has_generated_name = self.found.iter().any(|found| found.has_generated_name);
         let names = self.found.iter().map(|found| found.state.pod.clone());
-        rights::needs(&rights::Known {
-            chosen: &self.pods.chosen,
-            names: (!passing).then(|| names.collect()),
+        permissions::required_permissions(&permissions::DrillFacts {
+            selector: &self.pods.selector,
+            names: (!has_generated_name).then(|| names.collect()),
             machines: self.machines,
             forwarded: self.forwarded,
             release: self.release,
@@ -141,73 +159,97 @@ impl Survey {
 
     /// Checks these permissions. Returns messages about missing optional ones, and fails if others are missing.
     /// `role` is the name of the suggested role, `image` the agents' image if the drill needs agents.
-    pub async fn ask(
+    pub async fn check_permissions(
         &self,
         faults: &[(String, Condition)],
         role: &str,
         image: Option<&AgentImage>,
     ) -> Result<Vec<String>, Refused> {
         let cluster = cluster::connect(&self.which).await?;
-        let (namespace, needs) = (&self.which.namespace, self.needs(faults));
-        let (without, missing): (Vec<Need>, Vec<Need>) =
-            missing(&cluster, &needs).await?.into_iter().partition(|need| need.optional);
+        let (namespace, permissions) = (&self.which.namespace, self.permissions(faults));
+        let (missing_optional, missing): (Vec<Permission>, Vec<Permission>) =
+            missing_permissions(&cluster, &permissions)
+                .await?
+                .into_iter()
+                .partition(|permission| permission.optional);
         if !missing.is_empty() {
-            let missing: Vec<String> = missing.iter().map(|need| need.told(namespace)).collect();
-            let why = format!(
-                "this drill needs what the cluster does not allow:\n    {}",
-                missing.join("\n    ")
-            );
-            let help = format!(
-                "a role that allows all it needs, to be bound to whoever firedrill is there (or \
-                 see `firedrill manifests rbac`):\n{}",
-                roles(&needs, role, namespace)
-            );
-            return Err(Refused::for_want(why, help));
+            let (roles, namespace) = (roles(&permissions, role, namespace), namespace.clone());
+            return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
         }
-        let wired = faults.iter().any(|(_, condition)| is_wired(condition));
-        let joining = faults.iter().map(|(_, condition)| condition).filter(|c| joins_processes(c));
-        let within = joining.map(within::capabilities).max_by_key(|all| all.len());
+        let is_network_affected =
+            faults.iter().any(|(_, condition)| needs_network_agent(condition));
+        let process_conditions =
+            faults.iter().map(|(_, condition)| condition).filter(|c| needs_process_agent(c));
+        let process_capabilities =
+            process_conditions.map(resource_faults::capabilities).max_by_key(|all| all.len());
         if let (Some(image), Some(first), true) =
-            (image, self.found.first(), wired || within.is_some())
+            (image, self.found.first(), is_network_affected || process_capabilities.is_some())
         {
             let (pods, pod) = (cluster.pods(), &first.state);
-            let refusal = admission::refusal(&pods, namespace, pod, image, wired, within).await;
+            let refusal = admission::check_admission(
+                &pods,
+                namespace,
+                pod,
+                image,
+                is_network_affected,
+                process_capabilities,
+            )
+            .await;
             if let Some(refused) = refusal {
-                return Err(refused);
+                return Err(refused.into());
             }
         }
-        let mut told = told(&needs, &without, namespace);
-        let kills = faults.iter().any(|(_, condition)| wants_agent(condition));
-        let is_told = without.iter().any(|need| need.part == "ephemeralcontainers");
-        if kills && !is_told && within.is_none_or(|takes| takes.is_empty()) {
-            let why = self.unarmed(&cluster, image).await;
-            told.extend(why.map(|why| format!("kill: processes will be {ASKED_FIRST}: {why}")));
+        let mut notes = permission_notes(&permissions, &missing_optional, namespace);
+        let kills = faults.iter().any(|(_, condition)| prefers_agent(condition));
+        let is_noted = missing_optional
+            .iter()
+            .any(|permission| permission.subresource == "ephemeralcontainers");
+        if kills
+            && !is_noted
+            && process_capabilities.is_none_or(|capabilities| capabilities.is_empty())
+        {
+            let error = self.kill_agent_blocker(&cluster, image).await;
+            notes.extend(
+                error.map(|error| format!("kill: processes will be {SIGTERM_FIRST}: {error}")),
+            );
         }
-        if faults.iter().any(|(_, condition)| joins_processes(condition)) {
-            told.extend(containers(&self.found));
+        if faults.iter().any(|(_, condition)| needs_process_agent(condition)) {
+            notes.extend(container_note(&self.found));
         }
-        let clients = if self.forwarded { forward::WARNING } else { forward::DIRECT };
-        told.push(clients.to_string());
-        told.extend(left_out(&self.over));
-        Ok(told)
+        let clients = if self.forwarded { forward::FORWARDED_NOTE } else { forward::DIRECT_NOTE };
+        notes.push(clients.to_string());
+        notes.extend(terminating_pods_note(&self.terminating_pods));
+        Ok(notes)
     }
 
     /// Why no agent can kill processes, as far as this can be checked without starting one.
-    async fn unarmed(&self, cluster: &Cluster, image: Option<&AgentImage>) -> Option<String> {
-        let Some(image) = image else { return Some("the target names no `agent_image`".into()) };
-        let mixed = self.found.iter().find_map(|found| mixes_processes(&found.state));
-        if let Some(why) = mixed {
-            return Some(why.into());
+    async fn kill_agent_blocker(
+        &self,
+        cluster: &Cluster,
+        image: Option<&AgentImage>,
+    ) -> Option<String> {
+        let Some(image) = image else { return Some(NodeError::NoAgentImage.to_string()) };
+        let shared_processes =
+            self.found.iter().find_map(|found| process_agent_blocker(&found.state));
+        if let Some(error) = shared_processes {
+            return Some(error.to_string());
         }
         let (pods, pod) = (cluster.pods(), &self.found.first()?.state);
-        let within = Some(OF_PROCESSES);
-        let refused =
-            admission::refusal(&pods, &self.which.namespace, pod, image, false, within).await?;
-        Some(refused.why)
+        let process_capabilities = Some(PROCESS_CAPABILITIES);
+        let refused = admission::check_admission(
+            &pods,
+            &self.which.namespace,
+            pod,
+            image,
+            false,
+            process_capabilities,
+        )
+        .await?;
+        Some(refused.to_string())
     }
 
-    /// The nodes on machines whose kernels may not support all network faults. Empty without permission to list the
-    /// machines.
+    /// The nodes on Kubernetes nodes whose kernels may not support all network faults. Empty without permission to list
+    /// the Kubernetes nodes.
     pub async fn on_old_kernels(&self) -> BTreeSet<NodeId> {
         let Ok(cluster) = cluster::connect(&self.which).await else { return BTreeSet::new() };
         let machines = cluster.machines().list(&ListParams::default()).await;
@@ -216,8 +258,8 @@ impl Survey {
         found.map(|found| found.node.clone()).collect()
     }
 
-    /// Finds out how an agent can shape the traffic of each node, with a short-lived pod on the node's machine. A
-    /// node's result is the reason if that is unknown.
+    /// Finds out how an agent can shape the traffic of each node, with a short-lived pod on the node's Kubernetes node.
+    /// A node's result is the reason if that is unknown.
     pub async fn shaping(
         &self,
         nodes: &BTreeSet<NodeId>,
@@ -228,30 +270,30 @@ impl Survey {
         let found: Vec<_> =
             found.map(|f| (&f.node, (f.state.machine.as_str(), &f.state.sandbox))).collect();
         let places: BTreeSet<_> = found.iter().map(|(_, place)| *place).collect();
-        let asked = stream::iter(places).map(|(machine, sandbox)| async move {
-            let said = match machine {
-                "" => Err(Unknown::Other("its pod stands on no machine yet".into())),
-                machine => trial::shaping(cluster, machine, sandbox, image).await,
+        let requests = stream::iter(places).map(|(machine, sandbox)| async move {
+            let result = match machine {
+                "" => Err(ShapingError::NotScheduled),
+                machine => shaping_probe::shaping(cluster, machine, sandbox, image).await,
             };
-            let said = match said {
-                Err(Unknown::NoImage(why)) => {
-                    let why = format!("{machine} cannot start an agent from {}: {why}", image.name);
-                    let help = "`firedrill image` makes it, and the cluster's machines must be \
-                                able to pull it (`agent_image`)";
-                    return Err(Refused::for_want(why, help));
+            let result = match result {
+                Err(ShapingError::NoImage(reason)) => {
+                    let (machine, image) = (machine.into(), image.name.clone());
+                    return Err(SetupError::AgentImageMissing { machine, image, reason });
                 }
-                Err(Unknown::Other(why)) => Err(why),
+                Err(e) => Err(e.to_string()),
                 Ok(shaping) => Ok(shaping),
             };
-            Ok(((machine, sandbox), said))
+            Ok(((machine, sandbox), result))
         });
-        let said: BTreeMap<_, _> = asked.buffer_unordered(AT_ONCE).try_collect().await?;
-        let of_node = |(node, place): (&NodeId, _)| Some((node.clone(), said.get(&place)?.clone()));
-        Ok(found.into_iter().filter_map(of_node).collect())
+        let result: BTreeMap<_, _> =
+            requests.buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
+        let node_result =
+            |(node, place): (&NodeId, _)| Some((node.clone(), result.get(&place)?.clone()));
+        Ok(found.into_iter().filter_map(node_result).collect())
     }
 }
 
-/// The names of the machines whose kernels may not support all network faults.
+/// The names of the Kubernetes nodes whose kernels may not support all network faults.
 fn old_machines(machines: Vec<Node>) -> BTreeSet<String> {
     let is_old = |machine: &Node| {
         let info = machine.status.as_ref().and_then(|status| status.node_info.as_ref());
@@ -261,7 +303,7 @@ fn old_machines(machines: Vec<Node>) -> BTreeSet<String> {
 }
 
 /// A plan's message about the container that faults affect, if pods have several.
-fn containers(found: &[Found]) -> Option<String> {
+fn container_note(found: &[FoundNode]) -> Option<String> {
     let several = found.iter().filter(|found| !found.state.sidecars.is_empty());
     let names: BTreeSet<&str> = several.map(|found| found.state.container.name.as_str()).collect();
     let names = names.into_iter().collect::<Vec<_>>().join(", ");
@@ -274,76 +316,92 @@ fn containers(found: &[Found]) -> Option<String> {
 }
 
 /// A plan's message about matching pods that are not nodes.
-fn left_out(over: &[String]) -> Option<String> {
-    const NAMED: usize = 5;
-    let more = over.len().saturating_sub(NAMED);
+fn terminating_pods_note(terminating_pods: &[String]) -> Option<String> {
+    const MAX_NAMES: usize = 5;
+    let more = terminating_pods.len().saturating_sub(MAX_NAMES);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let named = over.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
-    (!over.is_empty()).then(|| {
+    let named =
+        terminating_pods.iter().take(MAX_NAMES).map(String::as_str).collect::<Vec<_>>().join(", ");
+    (!terminating_pods.is_empty()).then(|| {
         format!("not drilled, because these pods have ended or are being deleted: {named}{more}")
     })
 }
 
 /// A plan's messages about permissions.
-fn told(needs: &[Need], without: &[Need], namespace: &str) -> Vec<String> {
-    let of = |cluster: bool| {
-        let needs = needs.iter().filter(|need| !need.optional && need.of_cluster == cluster);
-        needs.map(Need::done).collect::<Vec<_>>().join(", ")
+fn permission_notes(
+    permissions: &[Permission],
+    missing_optional: &[Permission],
+    namespace: &str,
+) -> Vec<String> {
+    let actions = |cluster: bool| {
+        let permissions = permissions
+            .iter()
+            .filter(|permission| !permission.optional && permission.cluster_wide == cluster);
+        permissions.map(Permission::action).collect::<Vec<_>>().join(", ")
     };
-    let mut line = format!("needed in namespace {namespace}, and allowed: {}", of(false));
-    if needs.iter().any(|need| need.of_cluster) {
-        line += &format!("; in the cluster: {}", of(true));
+    let mut line = format!("needed in namespace {namespace}, and allowed: {}", actions(false));
+    if permissions.iter().any(|permission| permission.cluster_wide) {
+        line += &format!("; in the cluster: {}", actions(true));
     }
     let mut lines = vec![line];
-    if !without.is_empty() {
-        let without: Vec<String> =
-            without.iter().map(|need| format!("{} ({})", need.done(), need.why)).collect();
-        lines.push(format!("done without, for it is not allowed: {}", without.join(", ")));
+    if !missing_optional.is_empty() {
+        let missing_optional: Vec<String> = missing_optional
+            .iter()
+            .map(|permission| format!("{} ({})", permission.action(), permission.purpose))
+            .collect();
+        lines.push(format!("done without, for it is not allowed: {}", missing_optional.join(", ")));
     }
     lines
 }
 
 /// The permissions that are missing. If a permission is granted for some of the named objects, returns it for the
 /// others.
-pub(super) async fn missing(cluster: &Cluster, needs: &[Need]) -> Result<Vec<Need>, Refused> {
-    let asked = stream::iter(needs.iter().cloned()).map(|need| async move {
-        if is_allowed(cluster, &need, None).await? {
+pub(super) async fn missing_permissions(
+    cluster: &Cluster,
+    permissions: &[Permission],
+) -> Result<Vec<Permission>, SetupError> {
+    let requests = stream::iter(permissions.iter().cloned()).map(|permission| async move {
+        if is_allowed(cluster, &permission, None).await? {
             return Ok(None);
         }
-        let mut lacking = vec![];
-        for name in &need.names {
-            if !is_allowed(cluster, &need, Some(name)).await? {
-                lacking.push(name.clone());
+        let mut denied = vec![];
+        for name in &permission.names {
+            if !is_allowed(cluster, &permission, Some(name)).await? {
+                denied.push(name.clone());
             }
         }
-        let all = need.names.is_empty() || !lacking.is_empty();
-        Ok::<_, Refused>(all.then_some(Need { names: lacking, ..need }))
+        let all = permission.names.is_empty() || !denied.is_empty();
+        Ok::<_, SetupError>(all.then_some(Permission { names: denied, ..permission }))
     });
-    let asked: Vec<Option<Need>> = asked.buffered(AT_ONCE).try_collect().await?;
-    Ok(asked.into_iter().flatten().collect())
+    let requests: Vec<Option<Permission>> =
+        requests.buffered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
+    Ok(requests.into_iter().flatten().collect())
 }
 
-async fn is_allowed(cluster: &Cluster, need: &Need, name: Option<&str>) -> Result<bool, Refused> {
-    let namespace = if need.of_cluster { "" } else { cluster.namespace() };
+async fn is_allowed(
+    cluster: &Cluster,
+    permission: &Permission,
+    name: Option<&str>,
+) -> Result<bool, SetupError> {
+    let namespace = if permission.cluster_wide { "" } else { cluster.namespace() };
     let attributes = Attributes {
-        group: need.group.into(),
+        group: permission.group.into(),
         name: name.unwrap_or_default().into(),
         namespace: namespace.into(),
-        resource: need.resource.into(),
-        subresource: need.part.into(),
-        verb: need.verb.into(),
+        resource: permission.resource.into(),
+        subresource: permission.subresource.into(),
+        verb: permission.verb.into(),
     };
     let review = SelfSubjectAccessReview {
         api_version: "authorization.k8s.io/v1".into(),
         kind: "SelfSubjectAccessReview".into(),
-        spec: Asked { resource_attributes: attributes },
+        spec: AccessReviewSpec { resource_attributes: attributes },
         ..SelfSubjectAccessReview::default()
     };
-    let answer = cluster.reviews().create(&PostParams::default(), &review).await;
-    let answer = answer.map_err(|e| {
-        Refused::because(format!("whether it is allowed to {}: {}", need.done(), words(&e)))
-    })?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
+    let response = cluster.reviews().create(&PostParams::default(), &review).await;
+    let response = response
+        .map_err(|e| SetupError::AccessReview { action: permission.action(), cause: e.into() })?;
+    Ok(response.status.is_some_and(|status| status.allowed))
 }
 
 #[cfg(test)]

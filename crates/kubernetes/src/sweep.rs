@@ -1,57 +1,59 @@
-//! Finds and restores machines and controllers that earlier runs left changed, without their journals: the label
-//! finds an object, and its annotation records the changes. Agents need no cleanup, because they exit by themselves.
+//! Finds and restores Kubernetes nodes and controllers that earlier runs left changed, without their journals: the
+//! label finds an object, and its annotation records the changes. Agents need no cleanup, because they exit by
+//! themselves.
 
 use kube::api::ListParams;
 
-use super::cluster::{self, Cluster, Which, is_missing, words};
+use super::cluster::{self, Cluster, Which, is_missing};
 use super::controller::{self, Kind};
+use super::error::describe_error;
 use super::machines;
-use super::ownership::{Asked, Mark};
+use super::ownership::{MachineSettings, Mark};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
 pub use firedrill_target::restore_kubernetes::Swept;
 
-/// Restores all changes by runs that have ended. `lives` reports whether a run is still active, as far as this
+/// Restores all changes by runs that have ended. `is_run_active` reports whether a run is still active, as far as this
 /// process can know.
-pub async fn sweep(which: &Which, lives: &dyn Fn(&str) -> bool) -> Result<Swept, Refused> {
+pub async fn sweep(which: &Which, is_run_active: &dyn Fn(&str) -> bool) -> Result<Swept, Refused> {
     let cluster = cluster::connect(which).await?;
     let mut swept = Swept::default();
-    for (what, found) in marked(&cluster).await {
+    for (kind_of_object, found) in marked(&cluster).await {
         let found = match found {
             Ok(found) => found,
             Err(e) => {
-                swept.left.push(format!("{what}: {}", words(&e)));
+                swept.left.push(format!("{kind_of_object}: {}", describe_error(&e)));
                 continue;
             }
         };
         for (name, annotations) in found {
-            let run = match Mark::whose(&annotations) {
+            let run = match Mark::owner(&annotations) {
                 Ok(Some(run)) => run,
                 Ok(None) => continue,
-                Err(why) => {
-                    swept.left.push(format!("{name}: {why}"));
+                Err(error) => {
+                    swept.left.push(format!("{name}: {error}"));
                     continue;
                 }
             };
-            if lives(&run) {
+            if is_run_active(&run) {
                 continue;
             }
-            let (given, told) = match what {
+            let (result, description) = match kind_of_object {
                 Object::Machine => {
-                    let nothing = Asked::default();
-                    let given =
-                        machines::set(&cluster.machines(), &name, &run, &nothing, |_| ()).await;
-                    (given, format!("gave machine {name} back"))
+                    let healthy = MachineSettings::default();
+                    let result =
+                        machines::set(&cluster.machines(), &name, &run, &healthy, |_| ()).await;
+                    (result, format!("gave Kubernetes node {name} back"))
                 }
                 Object::Controller(kind) => {
-                    let given = controller::scale(&cluster, kind, &name, &run, None, |_| ()).await;
-                    (given, format!("scaled {name} back"))
+                    let result = controller::scale(&cluster, kind, &name, &run, None, |_| ()).await;
+                    (result, format!("scaled {name} back"))
                 }
             };
-            match given {
-                Ok(true) => swept.restored.push((run, told)),
+            match result {
+                Ok(true) => swept.restored.push((run, description)),
                 Ok(false) => {}
-                Err(why) => swept.left.push(format!("{run}: {why}")),
+                Err(error) => swept.left.push(format!("{run}: {error}")),
             }
         }
     }
@@ -68,7 +70,7 @@ enum Object {
 impl std::fmt::Display for Object {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         f.write_str(match self {
-            Object::Machine => "machines",
+            Object::Machine => "Kubernetes nodes",
             Object::Controller(kind) => kind.plural(),
         })
     }
@@ -79,25 +81,25 @@ type Listed = Result<Vec<(String, Annotations)>, kube::Error>;
 
 /// The objects with the label, by kind.
 async fn marked(cluster: &Cluster) -> Vec<(Object, Listed)> {
-    async fn of<K>(api: kube::Api<K>) -> Listed
+    async fn list_marked<K>(api: kube::Api<K>) -> Listed
     where
         K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
     {
         match api.list(&ListParams::default().labels(RUN_LABEL)).await {
             Ok(found) => {
-                let each = found.into_iter().filter_map(|mut object| {
+                let objects = found.into_iter().filter_map(|mut object| {
                     let metadata = std::mem::take(object.meta_mut());
                     Some((metadata.name?, metadata.annotations.unwrap_or_default()))
                 });
-                Ok(each.collect())
+                Ok(objects.collect())
             }
             Err(e) if is_missing(&e) => Ok(vec![]),
             Err(e) => Err(e),
         }
     }
     vec![
-        (Object::Machine, of(cluster.machines()).await),
-        (Object::Controller(Kind::StatefulSet), of(cluster.stateful_sets()).await),
-        (Object::Controller(Kind::Deployment), of(cluster.deployments()).await),
+        (Object::Machine, list_marked(cluster.machines()).await),
+        (Object::Controller(Kind::StatefulSet), list_marked(cluster.stateful_sets()).await),
+        (Object::Controller(Kind::Deployment), list_marked(cluster.deployments()).await),
     ]
 }

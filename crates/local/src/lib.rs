@@ -70,7 +70,7 @@ pub fn cannot(condition: &Condition) -> Option<String> {
     let docker = |why: &str| Some(format!("{why}, such as docker"));
     if condition.needs_orchestrator() {
         return Some(
-            "its nodes are local processes, without machines or controllers; target kubernetes \
+            "its nodes are local processes, without Kubernetes nodes or controllers; target kubernetes \
              has both"
                 .into(),
         );

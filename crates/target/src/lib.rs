@@ -133,8 +133,8 @@ pub struct News {
     pub fault: u32,
     /// A description of the fault's effect.
     pub what: String,
-    /// The condition that the fault requests for each node, including its machine and its controller. Empty after the
-    /// fault has healed.
+    /// The condition that the fault requests for each node, including its Kubernetes node and its controller. Empty
+    /// after the fault has healed.
     pub conditions: BTreeMap<NodeId, Condition>,
     /// Whether the fault has healed. Otherwise it has just begun.
     pub healed: bool,

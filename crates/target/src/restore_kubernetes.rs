@@ -24,7 +24,7 @@ pub struct Restore {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum What {
-    /// Uncordon a machine if it was not cordoned before, and remove the taints that the run added.
+    /// Uncordon a Kubernetes node if it was not cordoned before, and remove the taints that the run added.
     Machine(String),
     /// Restore a controller's number of replicas.
     Replicas {

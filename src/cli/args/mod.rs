@@ -305,8 +305,8 @@ pub struct HealArgs {
     /// Look for the folders of the runs in DIR
     #[arg(long, value_name = "DIR", default_value = "reports")]
     pub out: PathBuf,
-    /// Also restore machines and controllers in the Kubernetes cluster of SCENARIO; with RUN, only what that run
-    /// changed. Asks first if a run has no folder here, because its drill may still run elsewhere
+    /// Also restore Kubernetes nodes and controllers in the Kubernetes cluster of SCENARIO; with RUN, only what that
+    /// run changed. Asks first if a run has no folder here, because its drill may still run elsewhere
     #[arg(long, value_name = "SCENARIO")]
     pub cluster_of: Option<PathBuf>,
     /// Take probes and receivers for SCENARIO from FILE [default: firedrill.yaml, if it exists]

@@ -21,7 +21,7 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_core::secret::files;
-use firedrill_kubernetes::{KEPT, MONITOR_LEASE, is_api_server_up};
+use firedrill_kubernetes::{JOB_RETENTION, MONITOR_LEASE, is_api_server_up};
 use firedrill_runner::journal;
 
 /// The folder for the drill's records.
@@ -115,7 +115,7 @@ async fn drill(args: Vec<OsString>) -> Result<i32, CliError> {
     };
     tokio::select! {
         () = fetched => {}
-        () = sleep(KEPT) => {}
+        () = sleep(JOB_RETENTION) => {}
     }
     Ok(code)
 }

@@ -6,7 +6,9 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, runner};
 use firedrill_core::image_reference as image;
 use firedrill_core::secret::{Reference, Secret, remember, variable};
-use firedrill_kubernetes::{self as kubernetes, Key, PodResources, Scheduled, Survey, provider};
+use firedrill_kubernetes::{
+    self as kubernetes, DrillManifest, PodResources, SecretKey, Survey, provider,
+};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Prepared, programs};
 use firedrill_scenario::{self as scenario, Target, plan};
@@ -36,7 +38,7 @@ pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
 }
 
 fn rbac(prepared: &Prepared, spec: &scenario::Kubernetes, survey: &Survey) -> String {
-    let needs = survey.needs(&provider::faults(&prepared.scenario, survey));
+    let needs = survey.permissions(&provider::faults(&prepared.scenario, survey));
     let name = provider::object_name(&prepared.scenario.name);
     kubernetes::rbac(&needs, &name, &spec.namespace)
 }
@@ -49,7 +51,7 @@ fn cron_job(
     let mut drill = drill_in_cluster(prepared, spec, job.image.as_ref(), &job.drill.variation)?;
     drill.schedule.clone_from(&job.schedule);
     drill.claim.clone_from(&job.claim);
-    drill.resources = PodResources::of_drill(&job.requests, &job.limits);
+    drill.resources = PodResources::for_drill(&job.requests, &job.limits);
     Ok(kubernetes::cron_job(&drill))
 }
 
@@ -59,7 +61,7 @@ pub fn drill_in_cluster(
     spec: &scenario::Kubernetes,
     image: Option<&image::Reference>,
     variation: &Variation,
-) -> Result<Scheduled, CliError> {
+) -> Result<DrillManifest, CliError> {
     if spec.kubeconfig.is_some() || spec.context.is_some() {
         return Err(UsageError::KubeconfigInCluster(prepared.file.clone()).into());
     }
@@ -89,7 +91,7 @@ pub fn drill_in_cluster(
         arguments.extend(["--set".to_string(), format!("{path}={value}")]);
     }
     let faults = plan::conceivable(&prepared.scenario, &prepared.plan.inventory);
-    Ok(Scheduled {
+    Ok(DrillManifest {
         name: provider::object_name(&prepared.scenario.name),
         namespace: spec.namespace.clone(),
         schedule: String::new(),
@@ -97,10 +99,10 @@ pub fn drill_in_cluster(
         pull_policy: provider::pull_policy(spec).into(),
         scenario: prepared.source.clone(),
         config: prepared.scenario.sources.config().map(|config| config.text),
-        watched: vec![],
+        monitor_arguments: vec![],
         arguments,
         claim: None,
-        resources: PodResources::of_drill(&[], &[]),
+        resources: PodResources::for_drill(&[], &[]),
         secrets: keys,
         taints: faults.into_iter().flat_map(|fault| fault.condition.machine.taints).collect(),
     })
@@ -110,7 +112,7 @@ pub fn drill_in_cluster(
 #[derive(Debug, Default)]
 pub struct ClusterSecrets {
     /// The keys of its Kubernetes Secret.
-    pub keys: Vec<Key>,
+    pub keys: Vec<SecretKey>,
     /// Overrides that make the scenario refer to these keys.
     pub references: Vec<(String, String)>,
 }
@@ -135,7 +137,7 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
     for (path, text) in prepared.scenario.inline_secrets() {
         let name = unused("FIREDRILL_URL", &keys);
         references.push((path.clone(), format!("$({name})")));
-        keys.push(Key { name, of: path, value: Secret::literal(text.value) });
+        keys.push(SecretKey { name, field: path, value: Secret::literal(text.value) });
     }
     for field in scenario.secrets() {
         if keys.iter().any(|key| key.of == field.path) {
@@ -154,14 +156,14 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
         }
         if keys.iter().all(|key| key.name != name) {
             field.secret.reveal().into_iter().for_each(remember);
-            keys.push(Key { name, of: field.path, value: field.secret.clone() });
+            keys.push(SecretKey { name, field: field.path, value: field.secret.clone() });
         }
     }
     Ok(ClusterSecrets { keys, references })
 }
 
 /// A name that no other key has: several requests of a client can have the same header.
-fn unused(name: &str, keys: &[Key]) -> String {
+fn unused(name: &str, keys: &[SecretKey]) -> String {
     let numbered = (2..).map(|n| format!("{name}_{n}"));
     let mut names = std::iter::once(name.to_string()).chain(numbered);
     let is_free = |name: &String| keys.iter().all(|key| key.name != *name);
@@ -174,8 +176,11 @@ mod tests {
 
     #[test]
     fn same_header_of_several_requests_gets_several_keys() {
-        let key =
-            |name: &str| Key { name: name.into(), of: String::new(), value: Secret::literal("x") };
+        let key = |name: &str| SecretKey {
+            name: name.into(),
+            field: String::new(),
+            value: Secret::literal("x"),
+        };
         assert_eq!(unused("HEADERS_X", &[key("HEADERS_Y")]), "HEADERS_X");
         assert_eq!(unused("HEADERS_X", &[key("HEADERS_X"), key("HEADERS_X_2")]), "HEADERS_X_3");
     }

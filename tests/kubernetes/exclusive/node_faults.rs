@@ -64,7 +64,7 @@ fn cordon_drain_and_taint_are_reverted() {
     assert!(is_closed(&members, &first) && settings(&members).contains("maintenance"));
     drill.wait_for("fault 3: injected");
     assert_waits_anew(&members, "etcd-1", &before_it);
-    let tainted = format!("machine {first} is cordoned");
+    let tainted = format!("Kubernetes node {first} is cordoned");
     drill.end().expect(0, &[&tainted, "maintenance=drill:NoSchedule", "as it was", "PASS  pods"]);
     assert_eq!(settings(&members), before);
 
@@ -121,7 +121,7 @@ fn a_zone_is_lost_with_its_machines(members: &Members, before: &str) {
     let ran = drill.end();
     let open = !is_closed(members, "spare");
     members.cluster.kubectl("delete node spare");
-    ran.expect(0, &["machine spare is cordoned", "PASS  pods"]);
+    ran.expect(0, &["Kubernetes node spare is cordoned", "PASS  pods"]);
     assert_eq!((closed, open), ([true, true], true));
     assert_eq!(settings(members), before);
 }
@@ -153,11 +153,12 @@ fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
             let out = members.command(heal).output().unwrap();
             let said = String::from_utf8_lossy(&out.stdout).to_string();
             assert!(
-                out.status.success() && said.contains(&format!("gave machine {machine} back")),
+                out.status.success()
+                    && said.contains(&format!("gave Kubernetes node {machine} back")),
                 "{out:?}"
             );
         }
-        eventually("the machine is given back", || {
+        eventually("the Kubernetes node is given back", || {
             let now = settings(members);
             so(now == before, || now.clone())
         });
@@ -269,7 +270,7 @@ fn controller_is_scaled_restored_and_restarted() {
 #[test]
 fn user_commands_power_machines_off_and_on() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: machines can be switched off in the lab only");
+        println!("skipped: Kubernetes nodes can be switched off in the lab only");
         return;
     };
     let members = cluster.members();
@@ -300,7 +301,7 @@ fn user_commands_power_machines_off_and_on() {
     let text = members.home.read("s.yaml").replace("statefulset: etcd", &commands);
     members.home.write("s.yaml", &text);
     let machines = ["etcd-2", "etcd-1"].map(|pod| members.machine_of(pod));
-    let lost = machines.each_ref().map(|machine| format!("machine {machine} is not ready"));
+    let lost = machines.each_ref().map(|machine| format!("Kubernetes node {machine} is not ready"));
     let healed = ["fault 1 machine-off: healed", "fault 2 machine-cut: healed", "PASS  pods"];
     let said: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
     members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);

@@ -171,7 +171,7 @@ fn drills_survive_an_api_server_outage() {
     cut.assert_no_agents();
     assert_eq!(cut.networks(), before);
     cut.home.assert_nothing_left();
-    eventually("the dead runner's machine is given back", || {
+    eventually("the dead runner's Kubernetes node is given back", || {
         so(!is_held(cluster, &left_machine), || "it is held".into())
     });
     left.home.assert_nothing_left();
@@ -239,7 +239,7 @@ fn sidecar_uncordons_after_a_killed_scheduled_drill() {
         let machine = cluster.get(&format!("nodes/{machine}"));
         at(&machine, "/spec/unschedulable") + &at(&machine, "/metadata/annotations/firedrill.held")
     };
-    eventually("its machine is closed", || so(closed().starts_with("true"), closed));
+    eventually("its Kubernetes node is closed", || so(closed().starts_with("true"), closed));
     let pods = members.get("pods?labelSelector=batch.kubernetes.io/job-name=now");
     let (pod, stands) = (at(&pods, "/items/0/metadata/name"), at(&pods, "/items/0/spec/nodeName"));
     let kill = format!(
@@ -247,11 +247,11 @@ fn sidecar_uncordons_after_a_killed_scheduled_drill() {
          then kill -KILL ${{p#/proc/}}; fi; done"
     );
     members.inside(&stands, &kill);
-    eventually("its machine is open", || so(closed().is_empty(), closed));
+    eventually("its Kubernetes node is open", || so(closed().is_empty(), closed));
     let cleanup = format!("logs {pod} --container cleanup");
     eventually("who did it says so", || {
         let said = members.kubectl(&cleanup);
-        so(said.contains(&format!("gave machine {machine} back")), || said.clone())
+        so(said.contains(&format!("gave Kubernetes node {machine} back")), || said.clone())
     });
 }
 

@@ -74,8 +74,8 @@ pub struct Links {
     /// Ports whose traffic to each peer is cut.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub ports_to: BTreeMap<Peer, BTreeSet<Port>>,
-    /// Whether the node is also cut off from all hosts that are neither nodes nor clients, except its machine. Only
-    /// the Kubernetes target applies this.
+    /// Whether the node is also cut off from all hosts that are neither nodes nor clients, except its Kubernetes node.
+    /// Only the Kubernetes target applies this.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub confined: bool,
 }

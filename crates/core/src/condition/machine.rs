@@ -9,22 +9,22 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Faults of the machine that a node runs on. The default is none.
+/// Faults of the Kubernetes node that a node runs on. The default is none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Machine {
     /// Whether new pods can be scheduled there.
     #[serde(default, skip_serializing_if = "Closed::is_open")]
     pub closed: Closed,
-    /// Taints of the machine.
+    /// Taints of the Kubernetes node.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub taints: BTreeSet<Taint>,
-    /// Whether the machine works.
+    /// Whether the Kubernetes node works.
     #[serde(default, skip_serializing_if = "Power::is_on")]
     pub power: Power,
 }
 
-/// Whether new pods can be scheduled on a machine, from the weakest fault to the strongest.
+/// Whether new pods can be scheduled on a Kubernetes node, from the weakest fault to the strongest.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -33,13 +33,13 @@ pub enum Closed {
     /// They can.
     #[default]
     Open,
-    /// Not on this machine (cordoned).
+    /// Not on this Kubernetes node (cordoned).
     Machine,
-    /// Not on any machine of its zone.
+    /// Not on any Kubernetes node of its zone.
     Zone,
 }
 
-/// Whether a machine works, from the weakest fault to the strongest.
+/// Whether a Kubernetes node works, from the weakest fault to the strongest.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -86,11 +86,11 @@ pub struct Taint {
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
 pub enum TaintEffect {
-    /// The scheduler avoids the machine if possible.
+    /// The scheduler avoids the Kubernetes node if possible.
     PreferNoSchedule,
-    /// No new pods are scheduled on the machine.
+    /// No new pods are scheduled on the Kubernetes node.
     NoSchedule,
-    /// Running pods are evicted from the machine.
+    /// Running pods are evicted from the Kubernetes node.
     NoExecute,
 }
 

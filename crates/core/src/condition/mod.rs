@@ -64,7 +64,7 @@ pub struct Condition {
     /// DNS faults.
     #[serde(default, skip_serializing_if = "Dns::is_healthy")]
     pub dns: Dns,
-    /// Faults of the machine it runs on.
+    /// Faults of the Kubernetes node it runs on.
     #[serde(default, skip_serializing_if = "Machine::is_healthy")]
     pub machine: Machine,
     /// Faults of the controller that manages it.
@@ -141,8 +141,8 @@ impl Condition {
             commands: self.commands,
         }
     }
-    /// Returns true if the condition requires an orchestrator that places nodes on machines. For a node that stays
-    /// down, the state of its machine does not matter.
+    /// Returns true if the condition requires an orchestrator that places nodes on Kubernetes nodes. For a node that
+    /// stays down, the state of its Kubernetes node does not matter.
     pub fn needs_orchestrator(&self) -> bool {
         let placed = !self.machine.is_healthy() && self.life < Life::Stopped;
         placed || self.life == Life::Evicted || !self.controller.is_healthy()

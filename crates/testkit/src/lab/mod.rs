@@ -256,7 +256,7 @@ impl Members {
         command
     }
 
-    /// A firedrill command with cluster administrator rights.
+    /// A firedrill command with cluster administrator permissions.
     pub fn as_admin(&self, arguments: &str) -> Command {
         let mut command = self.home.command(arguments);
         command.env("KUBECONFIG", &self.cluster.kubeconfig);

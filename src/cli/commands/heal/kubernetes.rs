@@ -117,8 +117,8 @@ fn confirmed(run: &str) -> bool {
         return false;
     }
     terminal::say(&format!(
-        "Run {run} has changed Kubernetes nodes or controllers of this cluster. If its drill still runs \
-         elsewhere, reverting the changes breaks it. Has it ended? [y/N]"
+        "Run {run} has changed Kubernetes nodes or controllers of this cluster. If its drill \
+         still runs elsewhere, reverting the changes breaks it. Has it ended? [y/N]"
     ));
     let mut answer = String::new();
     let read = std::io::stdin().read_line(&mut answer);

@@ -18,7 +18,9 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, runner};
 use firedrill_core::runtime::{self, Runtime};
 use firedrill_core::secret::files;
-use firedrill_kubernetes::{CONFIG, Job, KEPT, PodResources, SCENARIO, provider};
+use firedrill_kubernetes::{
+    CONFIG_PATH, JOB_RETENTION, Job, PodResources, SCENARIO_PATH, provider,
+};
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
 use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, scenario_files, secrets};
@@ -74,8 +76,8 @@ fn run_job(
         manifests::drill_in_cluster(&prepared, spec, args.image.as_ref(), &args.variation)?;
     let mut references = manifests::secrets_for_cluster(&prepared)?.references;
     references.retain(|(path, _)| prepared.set.iter().all(|(other, _)| other != path));
-    drill.watched = vec!["in-pod".into()];
-    drill.resources = PodResources::of_drill(&args.requests, &args.limits);
+    drill.monitor_arguments = vec!["in-pod".into()];
+    drill.resources = PodResources::for_drill(&args.requests, &args.limits);
     if args.variation.seed.is_none() {
         drill.arguments.extend(["--seed".into(), prepared.plan.seed.to_string()]);
     }
@@ -97,7 +99,7 @@ fn run_job(
     let account = args.service_account.clone();
     let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
     let load = prepared.plan.load + prepared.scenario.steady_state.wait.0;
-    let limit = (load + EXTRA_TIME).saturating_mul(args.repeat) + KEPT;
+    let limit = (load + EXTRA_TIME).saturating_mul(args.repeat) + JOB_RETENTION;
     let lease = prepared.scenario.lease.0.max(LEASE_MIN);
     let which = provider::which(spec, file);
     let runtime = Runtime::multi_thread()?;
@@ -125,7 +127,7 @@ fn run_job(
         heartbeats.abort();
         // If the records could not be copied, keep the job that holds them.
         if watched.is_err()
-            && let Some(left) = job.left().await
+            && let Some(left) = job.describe_leftovers().await
         {
             terminal::say(&left);
             return watched;
@@ -145,8 +147,8 @@ impl PathMap {
         let scenario = &prepared.scenario.name;
         let run = |folder: &str| format!("{}/{scenario}-", folder.trim_end_matches('/'));
         let record = (run("record"), run(&display_path(out)));
-        let config = prepared.config().map(|config| (CONFIG.to_string(), config));
-        let file = (SCENARIO.to_string(), prepared.file.clone());
+        let config = prepared.config().map(|config| (CONFIG_PATH.to_string(), config));
+        let file = (SCENARIO_PATH.to_string(), prepared.file.clone());
         PathMap([record, file].into_iter().chain(config).collect())
     }
 
@@ -172,7 +174,7 @@ async fn watch(
     let code = Cell::new(None);
     let mut output = job.output();
     let drilled = async {
-        let ended = output.each(|line| {
+        let ended = output.for_each_line(|line| {
             if let Some(last) = line.strip_prefix(LAST_LINE) {
                 code.set(Some(last.parse::<u8>().ok()));
                 return false;
@@ -205,7 +207,7 @@ async fn watch(
 /// Forwards the user's request to stop, and returns when the drill takes too long to end.
 async fn forward_stop(job: &Job, commands: &Commands) {
     let ask = async || {
-        if let Err(why) = job.get(&["/firedrill", "in-pod-stop"]).await {
+        if let Err(why) = job.run_with_retries(&["/firedrill", "in-pod-stop"]).await {
             terminal::say(&why);
         }
         pending::<()>().await;
@@ -221,7 +223,8 @@ async fn forward_stop(job: &Job, commands: &Commands) {
 /// Copies the folders of the runs to `--out`, the reports to the requested files, and the drill's standard output to
 /// standard output.
 async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(), CliError> {
-    let archive = job.get(&["/firedrill", "in-pod-fetch"]).await.map_err(CliError::failed)?;
+    let archive =
+        job.run_with_retries(&["/firedrill", "in-pod-fetch"]).await.map_err(CliError::failed)?;
     let failed = |e: std::io::Error| CliError::of("cannot copy the drill's record", e);
     let folder = tempfile(&args.out).map_err(failed)?;
     let unpacked = (|| {

@@ -2,21 +2,25 @@
 //!
 //! Invariant: clients use a node that a Service selects only while the Service routes to its pod. They use any other
 //! node only while its pod is ready; if endpoints cannot be watched, this applies to all nodes.
+//!
+//! This is kube-proxy's rule, applied to the EndpointSlices. So a drill measures the outage that users see, and not how
+//! long an old address still answers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::forward::Forwards;
 use super::objects::{Endpoint, EndpointSlice};
-use super::pod::State;
+use super::pod::PodState;
 use firedrill_check::inventory::NodeId;
 
 /// The label that names an EndpointSlice's Service.
-const SERVICE: &str = "kubernetes.io/service-name";
+const SERVICE_LABEL: &str = "kubernetes.io/service-name";
 /// The label of an EndpointSlice whose Service has no address, so that clients resolve the pods.
-const HEADLESS: &str = "service.kubernetes.io/headless";
+const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 
 /// The relevant parts of an EndpointSlice.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,52 +30,52 @@ pub(super) struct Slice {
     /// The ports of the pods to which the Service forwards.
     ports: Vec<u16>,
     /// By pod uid.
-    pods: BTreeMap<String, Standing>,
+    pods: BTreeMap<String, EndpointStatus>,
 }
 
 /// The state of a pod in a Service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum EndpointStatus {
     Ready,
     /// The pod is being deleted and still serves. kube-proxy routes to it if no pod is ready.
-    Ending,
+    Terminating,
     NotReady,
 }
 
 impl Slice {
-    pub fn of(slice: &EndpointSlice) -> Slice {
+    pub fn new(slice: &EndpointSlice) -> Slice {
         let label = |name: &str| slice.metadata.labels.as_ref()?.get(name).cloned();
         let pod = |endpoint: &Endpoint| {
             let conditions = endpoint.conditions.clone().unwrap_or_default();
             // The API defines a missing value as ready.
-            let standing = match conditions.ready.unwrap_or(true) {
-                true => Standing::Ready,
+            let status = match conditions.ready.unwrap_or(true) {
+                true => EndpointStatus::Ready,
                 false
                     if conditions.serving == Some(true) && conditions.terminating == Some(true) =>
                 {
-                    Standing::Ending
+                    EndpointStatus::Terminating
                 }
-                false => Standing::NotReady,
+                false => EndpointStatus::NotReady,
             };
-            Some((endpoint.target_ref.as_ref()?.uid.clone()?, standing))
+            Some((endpoint.target_ref.as_ref()?.uid.clone()?, status))
         };
         Slice {
-            service: label(SERVICE).unwrap_or_default(),
-            headless: label(HEADLESS).is_some(),
+            service: label(SERVICE_LABEL).unwrap_or_default(),
+            headless: label(HEADLESS_LABEL).is_some(),
             ports: slice.ports.iter().flatten().filter_map(|port| port.port).collect(),
             pods: slice.endpoints.iter().flatten().filter_map(pod).collect(),
         }
     }
 
     pub fn has_ready(&self, uid: &str) -> bool {
-        self.pods.get(uid) == Some(&Standing::Ready)
+        self.pods.get(uid) == Some(&EndpointStatus::Ready)
     }
 }
 
 /// Where the cluster routes clients.
 #[derive(Debug, Default)]
-pub(super) struct Reach {
-    known: Mutex<Known>,
+pub(super) struct Routing {
+    routes: Mutex<Routes>,
     /// The warning that no Service forwards to a port of the nodes.
     pub warning: OnceLock<()>,
     /// The selected pods that have had an address, by uid.
@@ -82,9 +86,9 @@ pub(super) struct Reach {
 #[derive(Debug)]
 pub(super) struct Candidate {
     /// The last known state.
-    pub state: State,
+    pub state: PodState,
     /// The current state, for the forwarded connections. It has no uid after the pod is gone.
-    pub current: watch::Sender<State>,
+    pub current: watch::Sender<PodState>,
     pub forwards: Option<Forwards>,
 }
 
@@ -95,7 +99,7 @@ impl Candidate {
 }
 
 #[derive(Debug, Default)]
-struct Known {
+struct Routes {
     /// Pods that Services select, by uid, and whether clients are routed to them.
     pods: BTreeMap<String, bool>,
     /// Like `pods`, for the Services that forward to a port of the nodes.
@@ -108,36 +112,37 @@ struct Known {
     used: BTreeMap<NodeId, String>,
 }
 
-impl Known {
-    fn routes_to(&self, pod: &State, node: Option<&NodeId>) -> bool {
+impl Routes {
+    fn routes_to(&self, pod: &PodState, node: Option<&NodeId>) -> bool {
         // A Service that selects nodes will also select the pods that are added next to them.
         let is_selected =
             node.map_or(!self.selected.is_empty(), |node| self.selected.contains(node));
-        self.pods.get(&pod.uid).copied().unwrap_or(pod.ready && !pod.leaving && !is_selected)
+        self.pods.get(&pod.uid).copied().unwrap_or(pod.ready && !pod.terminating && !is_selected)
     }
 }
 
 /// Where clients of a node connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum Route {
     /// To its current pod.
-    There,
+    Current,
     /// To the same address as before.
-    AsBefore,
-    Nowhere,
+    Previous,
+    Withdrawn,
 }
 
 /// Returns the pods in these slices, by uid, and whether clients are routed to them.
-fn routes<'a>(slices: impl Iterator<Item = &'a Slice> + Clone) -> BTreeMap<String, bool> {
-    let ready = |slice: &&Slice| slice.pods.values().any(|pod| *pod == Standing::Ready);
+fn routed_pods<'a>(slices: impl Iterator<Item = &'a Slice> + Clone) -> BTreeMap<String, bool> {
+    let ready = |slice: &&Slice| slice.pods.values().any(|pod| *pod == EndpointStatus::Ready);
     let ready: BTreeSet<&str> =
         slices.clone().filter(ready).map(|slice| slice.service.as_str()).collect();
-    let of = |headless: bool| {
+    let routes_of_kind = |headless: bool| {
         let mut pods = BTreeMap::new();
         for slice in slices.clone().filter(|slice| slice.headless == headless) {
-            let ending = !headless && !ready.contains(slice.service.as_str());
-            for (uid, standing) in &slice.pods {
-                let used = *standing == Standing::Ready || *standing == Standing::Ending && ending;
+            let terminating = !headless && !ready.contains(slice.service.as_str());
+            for (uid, status) in &slice.pods {
+                let used = *status == EndpointStatus::Ready
+                    || *status == EndpointStatus::Terminating && terminating;
                 *pods.entry(uid.clone()).or_insert(true) &= used;
             }
         }
@@ -145,14 +150,14 @@ fn routes<'a>(slices: impl Iterator<Item = &'a Slice> + Clone) -> BTreeMap<Strin
     };
     // If a pod belongs to both kinds, the other Service decides: the headless one is for peers, which find the
     // pod before it is ready.
-    let mut pods = of(true);
-    pods.extend(of(false));
+    let mut pods = routes_of_kind(true);
+    pods.extend(routes_of_kind(false));
     pods
 }
 
-impl Reach {
-    fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+impl Routing {
+    fn routes(&self) -> MutexGuard<'_, Routes> {
+        self.routes.lock()
     }
 
     /// Replaces the state with that of all current slices. `ports`: those of the nodes.
@@ -160,54 +165,55 @@ impl Reach {
         let serves = |slice: &&Slice| {
             slice.ports.is_empty() || slice.ports.iter().any(|port| ports.contains(port))
         };
-        let mut known = self.known();
-        (known.serving, known.pods) = (routes(slices.clone().filter(serves)), routes(slices));
+        let mut routes = self.routes();
+        (routes.serving, routes.pods) =
+            (routed_pods(slices.clone().filter(serves)), routed_pods(slices));
     }
 
     /// Notes the selected pods, by uid. Returns whether Services list some of them, but none forwards to a port of the
     /// nodes.
-    pub fn note_pods<'a>(&self, mut uids: impl Iterator<Item = &'a String> + Clone) -> bool {
-        let known = &mut *self.known();
-        known.has_service |= uids.clone().any(|uid| known.serving.contains_key(uid));
-        !known.has_service && uids.any(|uid| known.pods.contains_key(uid))
+    pub fn record_pods<'a>(&self, mut uids: impl Iterator<Item = &'a String> + Clone) -> bool {
+        let routes = &mut *self.routes();
+        routes.has_service |= uids.clone().any(|uid| routes.serving.contains_key(uid));
+        !routes.has_service && uids.any(|uid| routes.pods.contains_key(uid))
     }
 
     /// Call this when slices cannot be watched any more.
     pub fn forget(&self) {
-        let mut known = self.known();
-        *known = Known { used: std::mem::take(&mut known.used), ..Known::default() };
+        let mut routes = self.routes();
+        *routes = Routes { used: std::mem::take(&mut routes.used), ..Routes::default() };
     }
 
     /// Whether a Service lists the pod, ready or not.
     pub fn is_listed(&self, uid: &str) -> bool {
-        self.known().pods.contains_key(uid)
+        self.routes().pods.contains_key(uid)
     }
 
     /// Whether new connections go to a pod. `node` is the node that it is, if any.
-    pub fn routes_to(&self, pod: &State, node: Option<&NodeId>) -> bool {
-        let known = self.known();
-        match known.has_service {
-            true => known.serving.get(&pod.uid) == Some(&true),
-            false => known.routes_to(pod, node),
+    pub fn routes_to(&self, pod: &PodState, node: Option<&NodeId>) -> bool {
+        let routes = self.routes();
+        match routes.has_service {
+            true => routes.serving.get(&pod.uid) == Some(&true),
+            false => routes.routes_to(pod, node),
         }
     }
 
     /// Decides where clients of a node connect, given its current pod.
-    pub fn way(&self, node: &NodeId, now: &State) -> Way {
-        let known = &mut *self.known();
-        if known.pods.contains_key(&now.uid) {
-            known.selected.insert(node.clone());
+    pub fn route(&self, node: &NodeId, current: &PodState) -> Route {
+        let routes = &mut *self.routes();
+        if routes.pods.contains_key(&current.uid) {
+            routes.selected.insert(node.clone());
         }
-        if !now.uid.is_empty() && known.routes_to(now, Some(node)) {
-            known.used.insert(node.clone(), now.uid.clone());
-            return Way::There;
+        if !current.uid.is_empty() && routes.routes_to(current, Some(node)) {
+            routes.used.insert(node.clone(), current.uid.clone());
+            return Route::Current;
         }
-        match known.used.get(node) {
-            Some(before) if *before != now.uid && known.pods.get(before) == Some(&true) => {
-                Way::AsBefore
+        match routes.used.get(node) {
+            Some(before) if *before != current.uid && routes.pods.get(before) == Some(&true) => {
+                Route::Previous
             }
-            Some(_) => Way::Nowhere,
-            None => Way::AsBefore,
+            Some(_) => Route::Withdrawn,
+            None => Route::Previous,
         }
     }
 }
@@ -218,38 +224,38 @@ mod tests {
 
     use super::*;
 
-    fn state(uid: &str, ready: bool) -> State {
-        State { uid: uid.into(), ready, ..State::default() }
+    fn state(uid: &str, ready: bool) -> PodState {
+        PodState { uid: uid.into(), ready, ..PodState::default() }
     }
 
     /// A slice of this Service. The name `headless` makes it a headless one.
     fn slice(service: &str, endpoints: &[(&str, Value)]) -> Slice {
         let endpoint = |(uid, conditions): &(&str, Value)| json!({"addresses": ["10.0.0.1"], "targetRef": {"uid": uid}, "conditions": conditions});
-        let mut labels = json!({SERVICE: service});
+        let mut labels = json!({SERVICE_LABEL: service});
         if service == "headless" {
-            labels[HEADLESS] = json!("");
+            labels[HEADLESS_LABEL] = json!("");
         }
         let endpoints: Vec<Value> = endpoints.iter().map(endpoint).collect();
         let slice = json!({"metadata": {"labels": labels}, "endpoints": endpoints});
-        Slice::of(&serde_json::from_value(slice).unwrap())
+        Slice::new(&serde_json::from_value(slice).unwrap())
     }
 
     #[test]
     fn only_the_service_of_the_port_decides_on_backends() {
-        let reach = Reach::default();
+        let routing = Routing::default();
         let with_port =
             |port, pods: &[(&str, Value)]| Slice { ports: vec![port], ..slice("web", pods) };
         let metrics = with_port(9090, &[("active", Value::Null), ("standby", Value::Null)]);
         let uids = ["active", "standby"].map(String::from);
-        reach.update([metrics.clone()].iter(), &[8080]);
-        assert!(reach.note_pods(uids.iter()), "no Service forwards to the port");
+        routing.update([metrics.clone()].iter(), &[8080]);
+        assert!(routing.record_pods(uids.iter()), "no Service forwards to the port");
         for (web, expected) in
             [(&[("active", Value::Null)][..], [true, false]), (&[], [false, false])]
         {
-            reach.update([metrics.clone(), with_port(8080, web)].iter(), &[8080]);
-            assert!(!reach.note_pods(uids.iter()));
+            routing.update([metrics.clone(), with_port(8080, web)].iter(), &[8080]);
+            assert!(!routing.record_pods(uids.iter()));
             assert_eq!(
-                uids.each_ref().map(|uid| reach.routes_to(&state(uid, true), None)),
+                uids.each_ref().map(|uid| routing.routes_to(&state(uid, true), None)),
                 expected
             );
         }
@@ -257,37 +263,38 @@ mod tests {
 
     #[test]
     fn clients_follow_ready_endpoints() {
-        let (reach, node) = (Reach::default(), NodeId::new("web-1"));
-        let way = |uid: &str, ready| reach.way(&node, &state(uid, ready));
-        let [ready, not] = [true, false].map(|ready| json!({"ready": ready}));
-        let ending = json!({"ready": false, "serving": true, "terminating": true});
-        let web = |endpoints: &[(&str, Value)]| reach.update([slice("web", endpoints)].iter(), &[]);
+        let (routing, node) = (Routing::default(), NodeId::new("web-1"));
+        let route = |uid: &str, ready| routing.route(&node, &state(uid, ready));
+        let [ready, not_ready] = [true, false].map(|ready| json!({"ready": ready}));
+        let terminating = json!({"ready": false, "serving": true, "terminating": true});
+        let web =
+            |endpoints: &[(&str, Value)]| routing.update([slice("web", endpoints)].iter(), &[]);
 
-        assert_eq!(way("a", false), Way::AsBefore, "the drill waits for it");
-        assert_eq!(way("a", true), Way::There, "no Service selects it");
-        web(&[("a", not.clone())]);
-        assert_eq!(way("a", true), Way::Nowhere);
+        assert_eq!(route("a", false), Route::Previous, "the drill waits for it");
+        assert_eq!(route("a", true), Route::Current, "no Service selects it");
+        web(&[("a", not_ready.clone())]);
+        assert_eq!(route("a", true), Route::Withdrawn);
         web(&[("a", Value::Null)]);
-        assert_eq!(way("a", false), Way::There, "absent means ready");
+        assert_eq!(route("a", false), Route::Current, "absent means ready");
         // The only ready pod is being deleted. It serves until it ends or another one is ready.
-        web(&[("a", ending.clone()), ("b", not.clone())]);
-        assert_eq!(way("b", false), Way::AsBefore);
-        web(&[("a", ending.clone()), ("other", ready.clone())]);
-        assert_eq!(way("b", true), Way::Nowhere);
-        web(&[("a", ending.clone()), ("b", ready.clone())]);
-        assert_eq!(way("b", true), Way::There);
+        web(&[("a", terminating.clone()), ("b", not_ready.clone())]);
+        assert_eq!(route("b", false), Route::Previous);
+        web(&[("a", terminating.clone()), ("other", ready.clone())]);
+        assert_eq!(route("b", true), Route::Withdrawn);
+        web(&[("a", terminating.clone()), ("b", ready.clone())]);
+        assert_eq!(route("b", true), Route::Current);
         web(&[]);
-        assert_eq!(way("c", true), Way::Nowhere, "not an endpoint yet");
-        assert_eq!(way("", false), Way::Nowhere, "it has no pod");
+        assert_eq!(route("c", true), Route::Withdrawn, "not an endpoint yet");
+        assert_eq!(route("", false), Route::Withdrawn, "it has no pod");
 
-        let both = [slice("headless", &[("c", ready)]), slice("web", &[("c", not)])];
-        reach.update(both.iter(), &[]);
-        assert_eq!(way("c", false), Way::Nowhere, "its peers may find it, and clients not");
-        reach.update(both[..1].iter(), &[]);
-        assert_eq!(way("c", false), Way::There);
-        reach.update([slice("headless", &[("c", ending)])].iter(), &[]);
-        assert_eq!(way("c", false), Way::Nowhere);
-        reach.forget();
-        assert_eq!([way("c", true), way("c", false)], [Way::There, Way::Nowhere]);
+        let both = [slice("headless", &[("c", ready)]), slice("web", &[("c", not_ready)])];
+        routing.update(both.iter(), &[]);
+        assert_eq!(route("c", false), Route::Withdrawn, "its peers may find it, and clients not");
+        routing.update(both[..1].iter(), &[]);
+        assert_eq!(route("c", false), Route::Current);
+        routing.update([slice("headless", &[("c", terminating)])].iter(), &[]);
+        assert_eq!(route("c", false), Route::Withdrawn);
+        routing.forget();
+        assert_eq!([route("c", true), route("c", false)], [Route::Current, Route::Withdrawn]);
     }
 }

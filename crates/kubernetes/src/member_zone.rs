@@ -1,13 +1,16 @@
 //! The zone of a node. The cluster may place each new pod of a node in another zone.
+//!
+//! So the plan keeps zone faults as written, and the drill asks for the current zones when such a fault starts
+//! (`Target::zones`). A node with a fault of its zone stays in that zone until the heal.
 
-use std::sync::{MutexGuard, PoisonError};
+use parking_lot::MutexGuard;
 
 use super::member::{Member, NodeState};
 use firedrill_core::condition::Closed;
 
 impl Member {
     fn zones(&self) -> MutexGuard<'_, (String, String)> {
-        self.zones.lock().unwrap_or_else(PoisonError::into_inner)
+        self.zones.lock()
     }
 
     /// The node's zone. During a fault on the zone this is the zone where the fault started, even if the pod has
@@ -17,19 +20,20 @@ impl Member {
     }
 
     /// Records the zone of the node's current pod.
-    pub fn stands_in(&self, zone: String) {
+    pub fn set_pod_zone(&self, zone: String) {
         self.zones().1 = zone;
     }
 
     /// Returns the zone of the node's current pod. It also becomes the node's zone, unless a fault may depend on the
     /// old one.
-    pub fn settle(&self) -> String {
-        let rests =
-            |known: &NodeState| known.machine.closed != Closed::Zone && self.asked().is_healthy();
+    pub fn sync_zone(&self) -> String {
+        let is_idle = |state: &NodeState| {
+            state.machine.closed != Closed::Zone && self.requested_links().is_healthy()
+        };
         // A locked state means that a fault is being injected or healed now.
-        let rests = self.state.try_lock().is_ok_and(|known| rests(&known));
+        let is_idle = self.state.try_lock().is_ok_and(|state| is_idle(&state));
         let mut zones = self.zones();
-        if rests {
+        if is_idle {
             zones.0 = zones.1.clone();
         }
         zones.1.clone()

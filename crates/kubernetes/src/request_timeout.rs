@@ -15,47 +15,49 @@ use super::connection;
 
 /// How long the API server may take to answer a request, including retries, and how long it may pause within a
 /// response.
-pub(super) const ANSWER: Duration = Duration::from_secs(15);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Creates a client. `answer` is the timeout, normally [`ANSWER`].
-pub(super) fn client(mut config: Config, answer: Duration) -> Result<Client, kube::Error> {
+/// Creates a client. `time_limit` is the timeout, normally [`REQUEST_TIMEOUT`].
+pub(super) fn client(mut config: Config, time_limit: Duration) -> Result<Client, kube::Error> {
     let namespace = config.default_namespace.clone();
-    config.connect_timeout = Some(answer);
+    config.connect_timeout = Some(time_limit);
     let watches = connection::client(&config)?;
     let retries = std::mem::replace(&mut config.default_retry, false);
     let streams = connection::client(&config)?;
     config.default_retry = retries;
-    config.read_timeout = Some(answer);
+    config.read_timeout = Some(time_limit);
     // Otherwise the idle time of a reused connection would count.
     config.reset_reader_on_write = true;
     let calls = connection::client(&config)?;
     let service = tower::service_fn(move |request: Request<Body>| {
         let (watches, streams, calls) = (watches.clone(), streams.clone(), calls.clone());
         async move {
-            if goes_on(&request) {
+            if is_long_running(&request) {
                 return watches.send(request).await;
             }
             // The timeout applies to opening a stream into a pod, not to its duration.
-            let opens = request.headers().contains_key(UPGRADE);
-            let asked = if opens { streams } else { calls };
-            let answered = timeout(answer, asked.send(request)).await;
-            answered.unwrap_or_else(|late| Err(kube::Error::Service(io::Error::from(late).into())))
+            let is_upgrade = request.headers().contains_key(UPGRADE);
+            let client = if is_upgrade { streams } else { calls };
+            let response = timeout(time_limit, client.send(request)).await;
+            response.unwrap_or_else(|elapsed| {
+                Err(kube::Error::Service(io::Error::from(elapsed).into()))
+            })
         }
     });
     Ok(Client::new(service, namespace))
 }
 
 /// Whether the request has no natural end.
-fn goes_on<T>(request: &Request<T>) -> bool {
-    let asked = request.uri().query().unwrap_or_default();
-    asked.split('&').any(|part| matches!(part, "watch=true" | "follow=true"))
+fn is_long_running<T>(request: &Request<T>) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    query.split('&').any(|part| matches!(part, "watch=true" | "follow=true"))
 }
 
 /// Whether the request failed because of a timeout.
-pub(super) fn is_late(error: &(dyn Error + 'static)) -> bool {
-    let late =
+pub(super) fn is_timeout(error: &(dyn Error + 'static)) -> bool {
+    let timed_out =
         error.downcast_ref::<io::Error>().map(io::Error::kind) == Some(io::ErrorKind::TimedOut);
-    late || error.source().is_some_and(is_late)
+    timed_out || error.source().is_some_and(is_timeout)
 }
 
 #[cfg(test)]
@@ -66,16 +68,16 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
-    use super::super::cluster::words;
+    use super::super::error::describe_error;
     use super::super::objects::{Node, Pod};
     use super::*;
 
     const SHORT: Duration = Duration::from_millis(200);
 
     /// A client of an API server that sends this text in response to any request, and then nothing more.
-    async fn says(text: &'static str) -> Client {
+    async fn client_with_response(text: &'static str) -> Client {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = listener.local_addr().unwrap();
+        let address = listener.local_addr().unwrap();
         tokio::spawn(async move {
             let mut connections = vec![];
             while let Ok((mut connection, _)) = listener.accept().await {
@@ -84,7 +86,7 @@ mod tests {
                 connections.push(connection);
             }
         });
-        let config = Config::new(format!("http://{at}").parse().unwrap());
+        let config = Config::new(format!("http://{address}").parse().unwrap());
         client(config, SHORT).unwrap()
     }
 
@@ -92,23 +94,24 @@ mod tests {
     async fn unanswered_call_times_out() {
         let half = "HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{";
         for text in ["", half] {
-            let nodes: Api<Node> = Api::all(says(text).await);
-            let why = words(&nodes.get("n1").await.unwrap_err());
-            assert!(why.contains("the API server does not answer"), "{text}: {why}");
+            let nodes: Api<Node> = Api::all(client_with_response(text).await);
+            let error = describe_error(&nodes.get("n1").await.unwrap_err());
+            assert!(error.contains("the API server does not answer"), "{text}: {error}");
         }
     }
 
     #[tokio::test]
     async fn opening_a_stream_times_out() {
-        let pods: Api<Pod> = Api::namespaced(says("").await, "im");
-        let why = words(&pods.portforward("etcd-0", &[2379]).await.err().unwrap());
-        assert!(why.contains("the API server does not answer"), "{why}");
+        let pods: Api<Pod> = Api::namespaced(client_with_response("").await, "im");
+        let error = describe_error(&pods.portforward("etcd-0", &[2379]).await.err().unwrap());
+        assert!(error.contains("the API server does not answer"), "{error}");
     }
 
     #[tokio::test]
     async fn idle_watch_does_not_time_out() {
-        let says = says("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n").await;
-        let api: Api<Node> = Api::all(says);
+        let silent_client =
+            client_with_response("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n").await;
+        let api: Api<Node> = Api::all(silent_client);
         let watch = api.watch(&WatchParams::default(), "0").await.unwrap();
         let mut watch = std::pin::pin!(watch);
         assert!(timeout(5 * SHORT, watch.next()).await.is_err(), "it ended");
@@ -116,9 +119,10 @@ mod tests {
 
     #[test]
     fn recognizes_requests_without_end() {
-        let of = |uri: &str| goes_on(&Request::builder().uri(uri).body(()).unwrap());
-        assert!(of("/api/v1/pods?&watch=true&timeoutSeconds=290"));
-        assert!(of("/api/v1/namespaces/a/pods/b/log?&follow=true"));
-        assert!(!of("/api/v1/pods?limit=500") && !of("/api/v1/nodes/watch=true"));
+        let is_endless =
+            |uri: &str| is_long_running(&Request::builder().uri(uri).body(()).unwrap());
+        assert!(is_endless("/api/v1/pods?&watch=true&timeoutSeconds=290"));
+        assert!(is_endless("/api/v1/namespaces/a/pods/b/log?&follow=true"));
+        assert!(!is_endless("/api/v1/pods?limit=500") && !is_endless("/api/v1/nodes/watch=true"));
     }
 }

@@ -1,0 +1,86 @@
+//! Errors of changing and restoring Kubernetes nodes and controllers.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{ApiError, Cause, SetupError, join};
+use crate::ownership::MARK_ANNOTATION;
+
+/// The object of a change, by name.
+#[derive(Debug, Clone)]
+pub enum Subject {
+    Machine(String),
+    Controller(String),
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Subject::Machine(name) => write!(f, "Kubernetes node {name}"),
+            Subject::Controller(name) => f.write_str(name),
+        }
+    }
+}
+
+/// A change of a Kubernetes node or a controller failed. `Clone`, because all nodes that requested it get the result.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum ChangeError {
+    #[error("{0}: {1}")]
+    Api(Subject, ApiError),
+    #[error("{0}: {1}")]
+    Mark(Subject, MarkError),
+    /// Each attempt conflicted with another change.
+    #[error("{0} is changed by somebody else all the time")]
+    Conflict(Subject),
+    /// One of the user's `node_commands` failed.
+    #[error("{0}")]
+    Command(Cause),
+    /// `status` is the last status of the condition `Ready`, or the error of reading it.
+    #[error("Kubernetes node {machine}: Ready is {} after {timeout:?}", describe_status(.status))]
+    Readiness { machine: String, status: Result<String, ApiError>, timeout: Duration },
+    #[error(
+        "{name}: the rollout is not over within {timeout:?}: {updated} of {replicas} are new, \
+         {ready} are ready"
+    )]
+    RolloutTimeout { name: String, timeout: Duration, updated: i32, replicas: i32, ready: i32 },
+    #[error("{name} was scaled to {replicas}, and {pods} pods are there")]
+    ScaleDownTimeout { name: String, replicas: usize, pods: usize },
+    #[error("{}", join(.0))]
+    Several(Vec<ChangeError>),
+}
+
+fn describe_status(status: &Result<String, ApiError>) -> String {
+    status.clone().unwrap_or_else(|e| e.to_string())
+}
+
+/// An object's mark or settings do not allow a change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MarkError {
+    /// Has the parser's message.
+    #[error("its annotation {} cannot be read: {message}", MARK_ANNOTATION)]
+    Unreadable { message: String },
+    #[error(
+        "run {run} changed it, and has not given it back: if that drill is over, `firedrill heal \
+         {run}` does where its folder is, and anywhere `firedrill heal --cluster-of SCENARIO`"
+    )]
+    OtherRun { run: String },
+    #[error("it has taint {key}={value}:{effect} already, of another value")]
+    TaintConflict { key: String, value: String, effect: String },
+    #[error("it already has {0} replicas, so the fault has no effect")]
+    SameReplicas(i32),
+}
+
+/// A journal entry could not be reverted.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum RestoreError {
+    /// The thread for the requests failed.
+    #[error("{0}")]
+    Runtime(Cause),
+    /// The cluster is unreachable.
+    #[error("{0}")]
+    Connect(Arc<SetupError>),
+    /// The object could not be changed.
+    #[error(transparent)]
+    Change(#[from] ChangeError),
+}

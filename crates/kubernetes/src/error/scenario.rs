@@ -1,0 +1,43 @@
+//! Errors of a scenario that does not fit this target.
+
+use std::io;
+
+use firedrill_core::condition::Power;
+
+/// This target cannot inject a fault.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnsupportedFault {
+    #[error(
+        "a pod's limits are its controller's, and the cluster would make its container anew for \
+         others; load it (cpu-stress, memory-stress), or use target docker, which can limit"
+    )]
+    Limits,
+    #[error(
+        "this fault needs an agent in the pod, and `agent_image` is not set: build an image with \
+         `firedrill image`, and name it in `agent_image`"
+    )]
+    NoAgentImage,
+    #[error(
+        "the Kubernetes API cannot do this to a Kubernetes node: define {} in the target's \
+         `node_commands`",
+        if *.0 == Power::Cut { "`cut` and `join`" } else { "`kill` and `start`" }
+    )]
+    NoCommands(Power),
+    #[error("the controller is unknown: select the pods by `statefulset` or `deployment`")]
+    NoController,
+}
+
+/// The name in the clients' URL does not resolve.
+#[derive(Debug, thiserror::Error)]
+#[error("clients cannot reach `{host}` from here: its name does not resolve ({cause})")]
+pub(crate) struct UnresolvedHost {
+    pub host: String,
+    pub cause: io::Error,
+}
+
+impl UnresolvedHost {
+    /// What the user can do about it.
+    pub const HELP: &str = "the name of a Service resolves only in its cluster: use \
+        `run --in-cluster`, give a URL that is reachable from here, or leave out `url` to connect \
+        clients directly to the pods' `ports`";
+}

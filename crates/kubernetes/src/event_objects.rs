@@ -1,0 +1,47 @@
+//! The objects on which a fault's Events are written: the pods of its nodes, the Kubernetes nodes that it cordons, and
+//! the controller that it changes. `kubectl describe` then shows the drill there.
+
+use std::collections::BTreeSet;
+
+use super::events::Object;
+use super::running_target::RunningTarget;
+use firedrill_core::condition::Closed;
+use firedrill_target::News;
+
+/// Writes an Event on each object: on the affected pod when the fault starts, on the current pod when it is healed.
+pub(super) fn announce(target: &RunningTarget, news: &News) {
+    let event_queue = target.event_queue.lock().clone();
+    let Some(event_queue) = event_queue else { return };
+    let pods = news.nodes.iter().filter_map(|id| target.members.get(id)).map(|member| {
+        let pod_at_injection = member.pod_at_injection.lock().clone();
+        let current = member.current.borrow().clone();
+        let pod =
+            if news.healed || pod_at_injection.uid.is_empty() { current } else { pod_at_injection };
+        Object::Pod(pod.pod, pod.uid)
+    });
+    event_queue.push(news, pods.collect(), || affected_objects(target, news));
+}
+
+fn affected_objects(target: &RunningTarget, news: &News) -> BTreeSet<Object> {
+    let mut objects = BTreeSet::new();
+    for (id, condition) in &news.conditions {
+        let Some(member) = target.members.get(id) else { continue };
+        if !condition.machine.is_healthy() {
+            // The pod may have moved since the fault started.
+            let pod_at_injection = member.pod_at_injection.lock().clone();
+            objects.extend(
+                Some(pod_at_injection.machine).filter(|name| !name.is_empty()).map(Object::Machine),
+            );
+        }
+        if condition.machine.closed == Closed::Zone {
+            let zone_machines =
+                target.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
+            objects.extend(zone_machines.map(|(name, _)| Object::Machine(name.clone())));
+        }
+        if !condition.controller.is_healthy() {
+            let controller = target.context.options.pods.selector.controller();
+            objects.extend(controller.map(|(kind, name)| Object::Controller(kind, name)));
+        }
+    }
+    objects
+}

@@ -1,0 +1,366 @@
+//! The permissions that a drill needs in the cluster, and the smallest RBAC roles that grant them. Pure.
+//!
+//! Invariant: an account with exactly these permissions can run the drill. Without any one that is not optional, it
+//! cannot. This module does not ask the cluster which permissions an account has.
+//!
+//! The permissions follow from all that the faults may do, whichever nodes a seed selects. `survey` checks each with a
+//! SelfSubjectAccessReview, and the admission of agents with a dry run.
+
+use std::collections::BTreeSet;
+
+use super::selection::PodSelector;
+use super::{cordons_zone, deletes_pod, needs_agent, prefers_agent};
+use firedrill_agent::control::is_shaped;
+use firedrill_core::condition::{Condition, Life};
+use firedrill_target::restore_kubernetes::Kind;
+
+/// The maximum number of pods that a role lists by name.
+const MAX_RESOURCE_NAMES: usize = 50;
+/// The maximum number of faults that an explanation lists.
+const MAX_LISTED_FAULTS: usize = 3;
+/// Since this release (1.N), a stream into a pod needs the verb `create` in addition to `get`.
+const STREAM_CREATE_RELEASE: u32 = 35;
+
+/// A permission.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Permission {
+    /// The verb: `get`, `list`, `watch`, `create`, `patch` or `delete`.
+    pub verb: &'static str,
+    /// The API group. Empty for the core group.
+    pub group: &'static str,
+    /// The resource, in the plural.
+    pub resource: &'static str,
+    /// The subresource. Empty for the resource itself.
+    pub subresource: &'static str,
+    /// The names of the objects. Empty for all.
+    pub names: Vec<String>,
+    /// Whether the permission is cluster-wide, not for a namespace.
+    pub cluster_wide: bool,
+    /// The purpose, such as the fault that needs it.
+    pub purpose: String,
+    /// Whether the drill also works without the permission.
+    pub optional: bool,
+    /// Whether the printed roles grant an optional permission: without it, the drill reports less or injects a weaker
+    /// fault.
+    pub advised: bool,
+}
+
+impl Permission {
+    pub(super) fn new(
+        verb: &'static str,
+        group: &'static str,
+        path: &'static str,
+        purpose: &str,
+    ) -> Permission {
+        let (resource, subresource) = path.split_once('/').unwrap_or((path, ""));
+        Permission {
+            verb,
+            group,
+            resource,
+            subresource,
+            names: vec![],
+            cluster_wide: false,
+            purpose: purpose.to_string(),
+            optional: false,
+            advised: false,
+        }
+    }
+
+    fn named(mut self, names: &[String]) -> Permission {
+        self.names = names.to_vec();
+        self
+    }
+
+    /// Describes the permission and its purpose.
+    pub(super) fn describe(&self, namespace: &str) -> String {
+        let names_text = match &self.names[..] {
+            [] => String::new(),
+            [name] => format!(" {name}"),
+            [first, .., last] => format!(" {first} to {last}"),
+        };
+        let scope = match self.cluster_wide {
+            true => "in the cluster".to_string(),
+            false => format!("in namespace {namespace}"),
+        };
+        format!("{}{names_text} {scope}: {}", self.action(), self.purpose)
+    }
+
+    /// The verb, resource and group.
+    pub(super) fn action(&self) -> String {
+        let group = if self.group.is_empty() { "" } else { "." };
+        format!("{} {}{group}{}", self.verb, self.resource_path(), self.group)
+    }
+
+    /// The resource and subresource, as a role lists them.
+    fn resource_path(&self) -> String {
+        match self.subresource {
+            "" => self.resource.to_string(),
+            subresource => format!("{}/{subresource}", self.resource),
+        }
+    }
+}
+
+/// The facts about a drill that determine its permissions.
+#[derive(Debug, Clone)]
+pub(super) struct DrillFacts<'a> {
+    /// How the drill selects its pods.
+    pub selector: &'a PodSelector,
+    /// The pods' names, if replacements keep them.
+    pub names: Option<Vec<String>>,
+    /// Whether only the Kubernetes nodes' labels name the zones.
+    pub machines: bool,
+    /// Whether clients reach the pods through the API server.
+    pub forwarded: bool,
+    /// The cluster's release: 1.N.
+    pub release: u32,
+    /// A description of each fault, and the condition that it may cause.
+    pub faults: &'a [(String, Condition)],
+}
+
+/// The permissions for finding the nodes.
+pub(super) fn discovery(selector: &PodSelector, machines: bool) -> Vec<Permission> {
+    let find = "to find the nodes";
+    let mut permissions = vec![
+        Permission::new("list", "", "pods", find),
+        Permission::new("watch", "", "pods", "to follow the nodes' pods"),
+    ];
+    match selector {
+        PodSelector::StatefulSet(name) => {
+            let names = [name.clone()];
+            permissions.push(Permission::new("get", "apps", "statefulsets", find).named(&names));
+        }
+        PodSelector::Deployment(name) => {
+            let names = [name.clone()];
+            permissions.push(Permission::new("get", "apps", "deployments", find).named(&names));
+        }
+        PodSelector::Labels(_) | PodSelector::Names(_) => {}
+    }
+    if machines {
+        let zones = Permission::new("list", "", "nodes", "to learn the zones of Kubernetes nodes");
+        permissions.push(Permission { cluster_wide: true, ..zones });
+    }
+    permissions
+}
+
+/// All permissions that a drill needs.
+pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let machines =
+        facts.machines || facts.faults.iter().any(|(_, condition)| cordons_zone(condition));
+    let mut permissions = discovery(facts.selector, machines);
+    let names =
+        facts.names.as_deref().filter(|names| names.len() <= MAX_RESOURCE_NAMES).unwrap_or(&[]);
+    let purpose_of = |predicate: &dyn Fn(&Condition) -> bool| {
+        let faults = facts.faults.iter().filter(|(_, condition)| predicate(condition));
+        let faults: BTreeSet<&str> = faults.map(|(fault, _)| fault.as_str()).collect();
+        let listed: Vec<&str> = faults.iter().copied().take(MAX_LISTED_FAULTS).collect();
+        let more = if faults.len() > listed.len() { " and others" } else { "" };
+        (!faults.is_empty()).then(|| format!("for {}{more}", listed.join(", ")))
+    };
+    let preferred = || {
+        Some(format!(
+            "{}: without it processes are asked to end first",
+            purpose_of(&prefers_agent)?
+        ))
+    };
+    let required = purpose_of(&needs_agent);
+    let advised = required.is_none();
+    if let Some(purpose) = required.or_else(preferred) {
+        let mut add = |verb, path| {
+            let permission = Permission::new(verb, "", path, &purpose).named(names);
+            permissions.push(Permission { optional: advised, advised, ..permission });
+        };
+        add("patch", "pods/ephemeralcontainers");
+        add("get", "pods/attach");
+        if facts.release >= STREAM_CREATE_RELEASE {
+            add("create", "pods/attach");
+        }
+    }
+    if facts.forwarded {
+        let purpose = "for clients, who reach the pods by port-forward";
+        let verbs: &[&str] =
+            if facts.release >= STREAM_CREATE_RELEASE { &["get", "create"] } else { &["get"] };
+        permissions.extend(
+            verbs
+                .iter()
+                .map(|verb| Permission::new(verb, "", "pods/portforward", purpose).named(names)),
+        );
+    }
+    if let Some(purpose) = purpose_of(&deletes_pod) {
+        permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
+    }
+    if let Some(purpose) = purpose_of(&|condition| condition.life == Life::Evicted) {
+        permissions.push(Permission::new("create", "", "pods/eviction", &purpose).named(names));
+    }
+    if let Some(purpose) = purpose_of(&|condition| !condition.machine.is_healthy()) {
+        for verb in ["get", "patch"] {
+            let permission = Permission::new(verb, "", "nodes", &purpose);
+            permissions.push(Permission { cluster_wide: true, ..permission });
+        }
+    }
+    if let (Some(purpose), Some((kind, name))) =
+        (purpose_of(&|condition| !condition.controller.is_healthy()), facts.selector.controller())
+    {
+        permissions.push(Permission::new("patch", "apps", kind.plural(), &purpose).named(&[name]));
+    }
+    let mut optional = |verb, path, names: &[String], purpose| {
+        let permission = Permission::new(verb, "", path, purpose).named(names);
+        permissions.push(Permission { optional: true, ..permission });
+    };
+    if facts.faults.iter().any(|(_, c)| needs_agent(c) || prefers_agent(c)) {
+        let image_errors = "to say at once why an agent's image cannot be had";
+        optional("list", "events", &[], image_errors);
+        optional("watch", "events", &[], image_errors);
+    }
+    if facts.faults.iter().any(|(_, condition)| is_shaped(condition)) {
+        let purpose = "for `firedrill plan`, to find out how links can be shaped";
+        for verb in ["create", "delete"] {
+            permissions.push(Permission {
+                optional: true,
+                ..Permission::new(verb, "batch", "jobs", purpose)
+            });
+        }
+    }
+    for verb in ["list", "watch"] {
+        let path = "endpointslices";
+        let purpose = "to send clients only to ready endpoints";
+        let permission = Permission::new(verb, "discovery.k8s.io", path, purpose);
+        permissions.push(Permission { optional: true, advised: true, ..permission });
+    }
+    if machines {
+        let permission = Permission::new(
+            "watch",
+            "",
+            "nodes",
+            "to say when Kubernetes nodes are lost for the cluster",
+        );
+        permissions.push(Permission { optional: true, cluster_wide: true, ..permission });
+    }
+    let mut optional = |verb, path, names: &[String], purpose| {
+        let permission = Permission::new(verb, "", path, purpose).named(names);
+        permissions.push(Permission { optional: true, ..permission });
+    };
+    optional("create", "events", &[], "to tell on the pods that they are drilled");
+    optional("get", "pods/log", names, "to keep the nodes' logs");
+    permissions.extend(mark_permissions(facts));
+    permissions
+}
+
+/// Optional permissions for marking changed Kubernetes nodes and controllers with Events, and for finding them later by
+/// their labels.
+fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let any =
+        |predicate: &dyn Fn(&Condition) -> bool| facts.faults.iter().any(|(_, c)| predicate(c));
+    let machines = any(&|condition| !condition.machine.is_healthy());
+    if !machines && !any(&|condition| condition.controller.replicas.is_some()) {
+        return vec![];
+    }
+    let optional = |permission| Permission { optional: true, ..permission };
+    let for_cluster = |verb, path, purpose| Permission {
+        cluster_wide: true,
+        ..Permission::new(verb, "", path, purpose)
+    };
+    let heal = "for `firedrill heal --cluster-of`, should nobody else be left to heal";
+    let events_purpose = "to tell on the Kubernetes nodes that they are drilled";
+    let mut permissions = vec![];
+    permissions.extend(machines.then(|| optional(for_cluster("create", "events", events_purpose))));
+    permissions.extend((!facts.machines).then(|| optional(for_cluster("list", "nodes", heal))));
+    for kind in [Kind::StatefulSet, Kind::Deployment] {
+        permissions.push(optional(Permission::new("list", "apps", kind.plural(), heal)));
+    }
+    permissions
+}
+
+/// The roles that grant exactly these permissions, as YAML: one for the namespace and, if necessary, one for the
+/// cluster. Optional permissions are comments, unless they are advised.
+pub(super) fn roles(permissions: &[Permission], name: &str, namespace: &str) -> String {
+    let in_scope = |cluster: bool| {
+        permissions.iter().filter(move |permission| permission.cluster_wide == cluster)
+    };
+    let head = "apiVersion: rbac.authorization.k8s.io/v1\n";
+    let mut text = format!(
+        "{head}kind: Role\nmetadata: {{name: {name}, namespace: {}}}\nrules:\n{}",
+        scalar(namespace),
+        rules(in_scope(false))
+    );
+    if in_scope(true).next().is_some() {
+        text += &format!(
+            "---\n{head}kind: ClusterRole\nmetadata: {{name: {}}}\nrules:\n{}",
+            cluster_role(name, namespace),
+            rules(in_scope(true))
+        );
+    }
+    text
+}
+
+/// The name of the cluster role. It contains the namespace, because cluster roles of all namespaces share their
+/// names.
+pub(super) fn cluster_role(name: &str, namespace: &str) -> String {
+    format!("{name}-of-{namespace}")
+}
+
+/// Quotes a name if YAML would not read it as a string. A namespace can be called `1` or `true`.
+pub(super) fn scalar(text: &str) -> String {
+    let is_keyword = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"].contains(&text);
+    let is_plain_char =
+        |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '.');
+    let plain =
+        text.starts_with(|c: char| c.is_ascii_lowercase()) && text.chars().all(is_plain_char);
+    match plain && !is_keyword {
+        true => text.to_string(),
+        false => serde_json::Value::from(text).to_string(),
+    }
+}
+
+fn rules<'a>(permissions: impl Iterator<Item = &'a Permission>) -> String {
+    let mut grouped: Vec<Vec<&Permission>> = vec![];
+    for permission in permissions {
+        let is_same_rule = |rule: &&mut Vec<&Permission>| {
+            rule.first().is_some_and(|first| {
+                (first.group, first.resource_path(), &first.names, first.optional)
+                    == (
+                        permission.group,
+                        permission.resource_path(),
+                        &permission.names,
+                        permission.optional,
+                    )
+            })
+        };
+        match grouped.iter_mut().find(is_same_rule) {
+            Some(rule) => rule.push(permission),
+            None => grouped.push(vec![permission]),
+        }
+    }
+    grouped.iter().map(|rule| self::rule(rule)).collect()
+}
+
+fn rule(permissions: &[&Permission]) -> String {
+    let Some(first) = permissions.first() else { return String::new() };
+    let verbs: Vec<&str> = permissions.iter().map(|permission| permission.verb).collect();
+    let mut reasons: Vec<&str> =
+        permissions.iter().map(|permission| permission.purpose.as_str()).collect();
+    reasons.dedup();
+    let names = match first.names.is_empty() {
+        true => String::new(),
+        false => {
+            let names: Vec<String> = first.names.iter().map(|name| scalar(name)).collect();
+            format!(", resourceNames: [{}]", names.join(", "))
+        }
+    };
+    let prefix = if first.optional { "optional, " } else { "" };
+    let optional = if first.optional && !first.advised { "# " } else { "" };
+    format!(
+        "# {prefix}{}\n{optional}- {{apiGroups: [{}], resources: [{}]{names}, verbs: [{}]}}\n",
+        reasons.join("; "),
+        scalar(first.group),
+        first.resource_path(),
+        verbs.join(", ")
+    )
+}
+
+/// Quotes any string for YAML. JSON strings are valid YAML.
+pub(super) fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+#[cfg(test)]
+mod tests;

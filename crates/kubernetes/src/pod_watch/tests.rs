@@ -1,0 +1,100 @@
+//! Tests of the watch of the pods.
+
+use serde_json::json;
+
+use super::super::fake;
+use super::super::pod::read_state;
+use super::super::selection::PodSelector;
+use super::*;
+use firedrill_check::history::Noticed;
+
+fn pod(number: usize) -> Pod {
+    serde_json::from_value(json!({
+        "metadata": {
+            "name": format!("web-7d9f-{number}"), "uid": format!("u{number}"),
+            "labels": {"pod-template-hash": "7d9f"},
+            "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-7d9f", "uid": "r"}],
+        },
+        "spec": {"nodeName": "n1", "containers": [{"name": "web"}]},
+    }))
+    .unwrap()
+}
+
+#[tokio::test]
+async fn evicted_node_gets_a_running_replacement() {
+    let target =
+        fake::running_target(&fake::Server::new(), &[("web-1", read_state(&pod(0), None))]);
+    let (listed, surge_pods) = Default::default();
+    let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
+    let with_phase = |number, phase: &str| -> Pod {
+        let mut pod = serde_json::to_value(pod(number)).unwrap();
+        pod["status"] = json!({"phase": phase, "podIPs": [{"ip": "10.0.0.9"}]});
+        serde_json::from_value(pod).unwrap()
+    };
+    let node = || target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
+    target.network_agents_needed.store(true, Ordering::Release);
+    pod_watch.handle(watcher::Event::Apply(with_phase(1, "Succeeded")));
+    assert!(target.context.added_pods.all().is_empty(), "no agent is brought to it");
+    // An evicted pod stays in the list, and its controller creates another one.
+    pod_watch.handle(watcher::Event::Apply(with_phase(0, "Failed")));
+    assert_eq!(node(), "u0", "pod 1 has ended, too");
+    pod_watch.handle(watcher::Event::Apply(with_phase(2, "Running")));
+    assert_eq!(node(), "u2");
+}
+
+#[tokio::test]
+async fn spare_pods_are_checked_only_for_vacant_nodes() {
+    let first = read_state(&pod(0), None);
+    let target = fake::running_target(&fake::Server::new(), &[("web-1", first)]);
+    let (listed, surge_pods) = Default::default();
+    let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
+    let started_at = Instant::now();
+    for number in 1..20_000 {
+        pod_watch.handle(watcher::Event::Apply(pod(number)));
+    }
+    // Checking all surge pods after each event would take many minutes.
+    assert!(started_at.elapsed().as_secs() < 60, "{:?}", started_at.elapsed());
+    pod_watch.handle(watcher::Event::Delete(pod(0)));
+    let current = target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
+    assert!(current.starts_with('u') && current != "u0", "{current}");
+    assert_eq!(pod_watch.surge_pods.len(), 19_998);
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_of_a_rollout_have_their_own_times() {
+    let at_step = |number: usize, step: usize| -> Pod {
+        let mut pod = serde_json::to_value(pod(number)).unwrap();
+        let runs =
+            json!({"name": "web", "containerID": number.to_string(), "state": {"running": {}}});
+        let steps = [
+            json!({"status": {"containerStatuses": [runs]}}),
+            json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}}),
+            json!({"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}),
+        ];
+        steps.iter().take(step).for_each(|patch| fake::merge(&mut pod, patch));
+        serde_json::from_value(pod).unwrap()
+    };
+    let mut target =
+        fake::running_target(&fake::Server::new(), &[("web-1", read_state(&at_step(0, 2), None))]);
+    let (notices, mut received) = mpsc::unbounded_channel();
+    let context = &mut Arc::get_mut(&mut target).unwrap().context;
+    (context.notices, context.options.pods.selector) =
+        (notices, PodSelector::Deployment("web".into()));
+    target.member(&"web-1".into()).unwrap().expects_termination.store(true, Ordering::Release);
+    let (listed, surge_pods) = Default::default();
+    let (mut pod_watch, started_at) =
+        (PodWatch { target, listed, surge_pods, vacant: false }, Instant::now());
+    for pod in [at_step(1, 0), at_step(1, 1), at_step(1, 2), at_step(0, 3)] {
+        sleep(Duration::from_secs(1)).await;
+        pod_watch.handle(watcher::Event::Apply(pod));
+    }
+    let events = std::iter::from_fn(|| received.try_recv().ok());
+    let events: Vec<_> = events.map(|e| ((e.at - started_at).as_secs(), e.kind)).collect();
+    let expected = [
+        (1, NodeEventKind::Noticed(Noticed::Placed("n1".into()))),
+        (2, NodeEventKind::Started),
+        (3, NodeEventKind::Noticed(Noticed::Ready)),
+        (4, NodeEventKind::Ended("pod web-7d9f-0 is gone".into())),
+    ];
+    assert_eq!(events, expected);
+}

@@ -1,0 +1,71 @@
+//! Faults on a node's CPU, memory, file systems and clocks. The agent among the node's processes injects them.
+//!
+//! Invariant: the requested faults outlive the agent and the process. A new agent gets them again.
+//!
+//! Stress runs in the agent's own container, because no container can see the control groups of its Kubernetes node. So
+//! it uses the resources of the pod as a whole.
+
+use super::lifecycle::Context;
+use super::member::{Member, NodeState};
+use firedrill_agent::control::judge::{Finding, refuted};
+use firedrill_agent::node_process::Limits;
+use firedrill_core::condition::{Condition, Life};
+use firedrill_target::TargetError;
+
+/// Capabilities of an agent that pauses and kills processes.
+pub(super) const PROCESS_CAPABILITIES: &[&str] = &["SYS_PTRACE"];
+/// Capabilities of an agent that also sets clocks, or writes to file systems of any owner.
+const FILE_CAPABILITIES: &[&str] = &["SYS_PTRACE", "DAC_OVERRIDE"];
+
+/// The capabilities that an agent among a node's processes needs for a condition.
+pub(super) fn capabilities(condition: &Condition) -> &'static [&'static str] {
+    let Condition { life, disk, clock, .. } = condition;
+    match () {
+        () if !disk.is_healthy() || !clock.is_none() => FILE_CAPABILITIES,
+        () if matches!(life, Life::Crashed | Life::Paused) => PROCESS_CAPABILITIES,
+        () => &[],
+    }
+}
+
+impl Member {
+    /// Injects the requested faults. Idempotent. Does nothing for a node without a running process.
+    pub(super) async fn inject_process_faults(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let is_running = state.current.container.running && !state.current.terminating;
+        if !is_running || !state.injected_faults.is_due(&state.requested_faults) {
+            return Ok(());
+        }
+        let agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
+        // This target never changes the container's limits.
+        let injected = state.injected_faults.inject(
+            &agent,
+            &state.requested_faults,
+            Limits::new(),
+            &mut state.lapses,
+        );
+        injected.await.map_err(|error| self.failed(error))
+    }
+
+    /// Measures the requested faults, and whether earlier ones are healed.
+    pub(super) async fn prove_process_faults(&self, state: &NodeState) -> Vec<Finding> {
+        let NodeState { requested_faults, injected_faults, .. } = state;
+        if requested_faults.is_healthy() && injected_faults.is_idle()
+            || !state.current.container.running
+        {
+            return vec![];
+        }
+        let mut findings = match state.process_agent.as_ref() {
+            Some(agent) => injected_faults.prove(agent, None).await,
+            // The faults ended with the agent.
+            None if requested_faults.is_healthy() => vec![],
+            None => vec![refuted("nobody holds what is asked of it".into())],
+        };
+        if injected_faults.sent != *requested_faults {
+            findings.push(refuted("its agent was not told all that is asked".into()));
+        }
+        findings
+    }
+}

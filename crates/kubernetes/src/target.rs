@@ -1,0 +1,310 @@
+//! Implements [`Target`] for Kubernetes: starts the watches and the agents, and removes them after the drill.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use super::error::SetupError;
+use super::lifecycle::Context;
+use super::member::Member;
+use super::running_target::RunningTarget;
+use super::{
+    Options, cluster, cordons_zone, detection_times, discover, event_objects, events, forward,
+    logs, machines, needs_network_agent, needs_process_agent, pod, pod_watch, prefers_agent,
+    resource_faults, runner_pod, terminates_pod,
+};
+use firedrill_agent::control::{NodeAddresses, cannot_shape};
+use firedrill_agent::network::probe::Prober;
+use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_core::condition::{Condition, Life};
+use firedrill_target::handle::Handle;
+use firedrill_target::{News, Notice, Proof, Target, TargetError, managed};
+
+/// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
+/// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
+const AGENT_EXIT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The Kubernetes target.
+#[derive(Debug)]
+pub struct Kubernetes {
+    options: Options,
+    handle: Handle<RunningTarget>,
+}
+
+impl Kubernetes {
+    /// Creates a target. Does not connect to the cluster yet.
+    pub fn new(options: Options) -> Kubernetes {
+        Kubernetes { options, handle: Handle::new() }
+    }
+
+    async fn start_target(&self) -> Result<Inventory, TargetError> {
+        let options = &self.options;
+        let cluster = cluster::connect(&options.cluster).await?;
+        let found =
+            discover::find(&cluster, &options.pods, options.upcoming.iter().any(cordons_zone));
+        let discover::Discovered { nodes: found, machines, label_selector, .. } = found.await?;
+        managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
+        let runner = runner_pod::RunnerPod::find(&cluster).await?;
+        let prober = Prober::bind().map_err(SetupError::ProbeSocket)?;
+        let addresses = NodeAddresses::default();
+        for found in &found {
+            addresses.record(&found.node, &found.state.addresses);
+        }
+        match options.forwarded {
+            true => tracing::warn!("{}", forward::FORWARDED_NOTE),
+            false => tracing::info!("{}", forward::DIRECT_NOTE),
+        }
+        let (agents, new_agents) = mpsc::unbounded_channel();
+        let member =
+            |f: discover::FoundNode| (f.node.clone(), Member::new(f.node, f.zone, f.state));
+        let target = Arc::new(RunningTarget {
+            context: Context {
+                pods: cluster.pods(),
+                evictions: cluster.evictions(),
+                events: cluster.events(),
+                options: options.clone(),
+                notices: self.handle.notices.clone(),
+                agents,
+                added_pods: Default::default(),
+            },
+            started_at: tokio::time::Instant::now(),
+            event_queue: Mutex::new(Some(Arc::new(events::EventQueue::start(
+                cluster.clone(),
+                options.run.clone(),
+            )))),
+            cluster,
+            pinned: cluster::pinned(&options.cluster),
+            machine_faults: machines::MachineFaults::new(
+                options.guard.clone(),
+                options.ready_timeout,
+            ),
+            controller_changes: Default::default(),
+            members: found.into_iter().map(member).collect(),
+            addresses,
+            forwards: Default::default(),
+            routing: Default::default(),
+            book: self.handle.book(),
+            machine_zones: machines.unwrap_or_default(),
+            label_selector,
+            network_agents_needed: AtomicBool::new(false),
+            prober,
+            shutdown: CancellationToken::new(),
+            watch_token: CancellationToken::new(),
+            watch_interrupted: Default::default(),
+            runner,
+            stop_requested: AtomicBool::new(false),
+        });
+        self.handle.begin(target.clone());
+        pod_watch::watch(target.clone(), new_agents);
+        pod_watch::spawn_watch(
+            &target,
+            detection_times::watch_endpoints(target.clone(), target.cluster.endpoint_slices()),
+        );
+        pod_watch::spawn_watch(&target, target.clone().check_settings());
+        if !target.machine_zones.is_empty() {
+            pod_watch::spawn_watch(
+                &target,
+                detection_times::watch_machines(target.clone(), target.cluster.machines()),
+            );
+        }
+        target.wait_until_ready().await?;
+        target.inventory().await
+    }
+
+    /// Starts an agent in every pod if any condition affects any node's network: a link is measured from both ends.
+    async fn prepare_agents(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> Result<(), TargetError> {
+        let target = self.handle.up()?;
+        for (node, condition) in &upcoming {
+            let member = target.member(node)?;
+            let state = member.state.lock().await;
+            if terminates_pod(condition)
+                && let Some(error) = pod::deletion_blocker(&state.current)
+            {
+                return Err(member.failed(error));
+            }
+        }
+        let is_network_affected = upcoming.values().any(needs_network_agent);
+        let process_conditions =
+            self.options.upcoming.iter().filter(|condition| needs_process_agent(condition));
+        let capabilities = process_conditions
+            .map(resource_faults::capabilities)
+            .max_by_key(|all| all.len())
+            .unwrap_or(&[]);
+        let needs_ptrace = self
+            .options
+            .upcoming
+            .iter()
+            .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
+        target.network_agents_needed.store(is_network_affected, Ordering::Release);
+        let agents = target.members.values().map(|member| async {
+            let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            if is_network_affected {
+                let agent = member.network_agent(&target.context, &mut state).await?;
+                // The agent reports this when it starts, which is before the first fault.
+                if let Some(error) = cannot_shape(&condition, &agent.hello.shaping) {
+                    return Err(member.failed(error));
+                }
+                let location = state.location();
+                state.node_network.record_dns_baseline(&location, &condition.dns).await;
+            }
+            state.capabilities = capabilities;
+            if prefers_agent(&condition) {
+                member.prepare_kill(&target.context, &mut state).await;
+            }
+            // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
+            if needs_process_agent(&condition) || needs_ptrace && condition.life > Life::Running {
+                member
+                    .process_agent(&target.context, &mut state)
+                    .await
+                    .map_err(|e| member.failed(e))?;
+            }
+            Ok(())
+        });
+        try_join_all(agents).await.map(drop)
+    }
+
+    async fn stop_target(&self) -> Vec<String> {
+        let Some(target) = self.handle.end() else { return vec![] };
+        target.shutdown.cancel();
+        let unready_machines = target.revert_cluster_faults().await;
+        let leftovers = target.members.values().map(|member| async {
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            let resumed = member.set_life(&target.context, &mut state, Life::Running).await;
+            state.node_network.remove_agent();
+            state.process_agent = None;
+            state.sidecar_agents.clear();
+            if let Err(e) = resumed {
+                tracing::warn!("{e}"); // the agent has exited, and its faults ended with it
+            }
+            member
+                .wait_for_agents_to_exit(&target, target.context.options.lease + AGENT_EXIT_TIMEOUT)
+                .await
+        });
+        let added_pods = target.context.added_pods.all();
+        let added_leftovers = added_pods.iter().map(|added_pod| async {
+            added_pod.state.lock().await.node_network.remove_agent();
+            added_pod
+                .wait_for_agents_to_exit(&target, target.context.options.lease + AGENT_EXIT_TIMEOUT)
+                .await
+        });
+        let (leftovers, added_leftovers) =
+            tokio::join!(join_all(leftovers), join_all(added_leftovers));
+        let leftovers = leftovers
+            .into_iter()
+            .chain(added_leftovers)
+            .flatten()
+            .chain(unready_machines)
+            .collect();
+        logs::save(&target).await;
+        let event_queue = target.event_queue.lock().take();
+        if let Some(event_queue) = event_queue {
+            events::EventQueue::flush(event_queue).await;
+        }
+        target.watch_token.cancel();
+        leftovers
+    }
+}
+
+impl Target for Kubernetes {
+    fn inventory(&self) -> Inventory {
+        managed::inventory(&self.options.nodes)
+    }
+
+    fn keep_addresses(&self, book: AddressBook) {
+        self.handle.keep_addresses(book);
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        async move {
+            let result = self.start_target().await;
+            if result.is_err() {
+                self.stop_target().await;
+            }
+            result
+        }
+        .boxed()
+    }
+
+    fn prepare(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        self.prepare_agents(upcoming).boxed()
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        self.handle.notices()
+    }
+
+    fn restores<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<firedrill_target::Restore>> {
+        async move {
+            // `apply` reports this error.
+            let Ok(target) = self.handle.up() else { return vec![] };
+            match target.member(node) {
+                Ok(member) => target.restores(member, condition).await,
+                Err(_) => vec![],
+            }
+        }
+        .boxed()
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move { self.handle.up()?.apply(node, condition).await }.boxed()
+    }
+
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
+        let proof = async {
+            let target = self.handle.up()?;
+            Ok::<_, TargetError>(target.prove(target.member(node)?).await)
+        };
+        proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn zones(&self) -> BTreeMap<NodeId, String> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        target.members.values().map(|member| (member.id.clone(), member.sync_zone())).collect()
+    }
+
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        let Ok(target) = self.handle.up() else { return vec![] };
+        let absent =
+            target.members.values().filter(|member| member.current.borrow().uid.is_empty());
+        absent.map(|member| member.id.clone()).collect()
+    }
+
+    fn stop_request(&self) -> Option<String> {
+        let requested =
+            self.handle.up().is_ok_and(|target| target.stop_requested.load(Ordering::Acquire));
+        requested.then(|| "stopped by `firedrill heal --cluster-of --force`".into())
+    }
+
+    fn announce(&self, news: &News) {
+        if let Ok(target) = self.handle.up() {
+            event_objects::announce(&target, news);
+        }
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        self.stop_target().boxed()
+    }
+}
