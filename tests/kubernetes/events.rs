@@ -108,7 +108,8 @@ fn liveness_restart_is_not_an_unexpected_death() {
 mod exclusive {
     use super::*;
 
-    /// These faults affect no pod directly, but the Events explain why a machine is cordoned or a pod is missing.
+    /// These faults affect no pod directly, but the Events explain why a Kubernetes node is cordoned or a pod is
+    /// missing.
     #[test]
     fn machines_and_controllers_have_events() {
         let Some(cluster) = cluster() else { return };

@@ -1,6 +1,6 @@
 //! A killed process leaves no changes in a cluster. These tests send SIGKILL to the runner or to an agent at random
-//! times before, during and after each fault. Then every pod, machine and controller must be in its original state.
-//! If an agent was killed, the drill continues, and must report the gap in its faults.
+//! times before, during and after each fault. Then every pod, Kubernetes node and controller must be in its original
+//! state. If an agent was killed, the drill continues, and must report the gap in its faults.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -69,7 +69,7 @@ fn scenario(members: &Members, inject: &str, holds: u64) {
 }
 
 /// The state of everything that a drill changes: each pod's network rules, paused processes and disk usage, the
-/// machines, the controller, and the list of objects.
+/// Kubernetes nodes, the controller, and the list of objects.
 fn look(
     members: &Members,
     (pod_stays, process_stays): (bool, bool),

@@ -255,8 +255,8 @@ fn plan_refuses_unsupported_traffic_shaping() {
         so(left == [0, 3], || format!("{left:?}"))
     });
     assert_eq!(agents(&members), before, "nothing was touched");
-    // Without the right to create the test pod, the plan reports the result as unknown. The drill detects the problem
-    // before it starts the load.
+    // Without the permission to create the test pod, the plan reports the result as unknown. The drill detects the
+    // problem before it starts the load.
     let account = members.account("s.yaml").unwrap();
     let unknown = ["not known yet", "cannot create resource \"jobs\"", "done without"];
     let plan = command(&members, &account, "plan s.yaml");
@@ -267,7 +267,7 @@ fn plan_refuses_unsupported_traffic_shaping() {
     members.assert_no_agents();
 }
 
-/// Creates a volume claim, and a volume for it: a writable folder on one of the machines.
+/// Creates a volume claim, and a volume for it: a writable folder on one of the Kubernetes nodes.
 fn claimed(members: &Members, claim: &str) -> (&'static str, String) {
     let (machine, namespace) = ("n1", &members.namespace);
     let folder = format!("/var/lib/firedrill-records/{namespace}");

@@ -19,7 +19,7 @@ fn one_after_the_other(faults: &[&str]) -> String {
     faults.iter().enumerate().map(line).collect()
 }
 
-/// The processes on a pod's machine whose command line contains `words`, from the last drill of these members.
+/// The processes on a pod's Kubernetes node whose command line contains `words`, from the last drill of these members.
 fn processes(members: &Members, pod: &str, words: &str) -> Vec<String> {
     let machine = members.machine_of(pod);
     let runs = members.home.runs();

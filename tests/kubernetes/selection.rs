@@ -44,7 +44,7 @@ fn prepared(cluster: &'static Cluster, fault: &str) -> Members {
     members
 }
 
-/// The pods that are not being deleted, with their machines.
+/// The pods that are not being deleted, with their Kubernetes nodes.
 fn pods(members: &Members) -> BTreeMap<String, String> {
     let all = members.get(WEB_PODS);
     let stays = |pod: &&Value| pod["metadata"]["deletionTimestamp"].is_null();
@@ -107,7 +107,7 @@ fn partition_survives_a_rollout() {
     assert!(pods(&members).keys().all(|pod| !members.network(pod).contains("drop")));
 }
 
-/// Whether the pod with this machine and address can connect to another address.
+/// Whether the pod with this Kubernetes node and address can connect to another address.
 fn reaches(members: &Members, (machine, from): &(String, String), to: &str) -> bool {
     let script = format!(
         "for ns in /run/netns/*; do if nsenter --net=$ns ip -o addr show eth0 2>/dev/null | grep -qF ' {from}/'; then \
@@ -122,7 +122,7 @@ fn zone_partition_includes_added_pods() {
         println!("skipped: only the lab's Kubernetes nodes can be looked into");
         return;
     };
-    // In the lab, each machine is a zone with the same number, and runs one node.
+    // In the lab, each Kubernetes node is a zone with the same number, and runs one node.
     let members = prepared(
         cluster,
         "  - {at: 1s, for: 10m, inject: {datacenter-loss: {zone: dc2, how: cut}}}\n",

@@ -7,8 +7,8 @@ use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
 use firedrill_testkit::{Ran, eventually, within};
 
-/// One web server behind a Service. On SIGTERM it writes a file on its machine and continues until it is killed. A
-/// new pod is ready after 4 s at the earliest.
+/// One web server behind a Service. On SIGTERM it writes a file on its Kubernetes node and continues until it is
+/// killed. A new pod is ready after 4 s at the earliest.
 const WEB: &str = r#"
 apiVersion: v1
 kind: Service
@@ -87,7 +87,7 @@ spec:
 "#;
 
 /// Web servers with two sidecars: one is listed first, and one is an init container. Each container writes a
-/// file on its machine on SIGTERM, and the server also in its preStop hook.
+/// file on its Kubernetes node on SIGTERM, and the server also in its preStop hook.
 const SIDECARS: &str = r#"
 apiVersion: apps/v1
 kind: Deployment
@@ -154,7 +154,7 @@ fn run(members: &Members, arguments: &str) -> Ran {
     members.home.start_command(members.command(arguments)).end()
 }
 
-/// The only pod that is not being deleted, and its machine.
+/// The only pod that is not being deleted, and its Kubernetes node.
 fn pod(members: &Members) -> (String, String) {
     let pods = members.get("pods?labelSelector=app=web");
     let stays = |pod: &&serde_json::Value| pod["metadata"]["deletionTimestamp"].is_null();

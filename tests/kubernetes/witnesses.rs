@@ -1,5 +1,5 @@
 //! Compares what firedrill measures of a Deployment with what independent witnesses see (see `truth`). They send their
-//! requests to the Service, from a machine or a pod of the cluster.
+//! requests to the Service, from a Kubernetes node or a pod of the cluster.
 
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab::nodes::first_process;
@@ -172,7 +172,7 @@ checks: [{availability: {at_least: 1%}}]
     scenario(&members, "db", rest);
     let note = "readiness probes and the zone's other pods are not affected";
     members.home.start_command(members.command("plan s.yaml")).end().expect(0, &[note]);
-    // In the lab, each machine is a zone with the same number.
+    // In the lab, each Kubernetes node is a zone with the same number.
     let pod = |app: &str, machine: &str| {
         let pods = members.get(&format!("pods?labelSelector=app={app}"));
         items(&pods).iter().find(|pod| at(pod, "/spec/nodeName") == machine).unwrap().clone()

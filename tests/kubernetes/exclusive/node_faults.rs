@@ -1,4 +1,4 @@
-//! Faults on machines and controllers in a real cluster: cordon, taint, drain, zone loss, power-off, eviction,
+//! Faults on Kubernetes nodes and controllers in a real cluster: cordon, taint, drain, zone loss, power-off, eviction,
 //! scaling and rolling restart. Each test also checks that the original state is restored.
 
 use firedrill_testkit::eventually;
@@ -13,7 +13,7 @@ fn prepared(members: &Members, faults: &str) {
     members.home.write("s.yaml", &text);
 }
 
-/// The settings that firedrill changes on machines and on the controller, and the marks that it writes there.
+/// The settings that firedrill changes on Kubernetes nodes and on the controller, and the marks that it writes there.
 fn settings(members: &Members) -> String {
     let places = [
         "/metadata/name",
@@ -33,7 +33,7 @@ fn uid(members: &Members, pod: &str) -> String {
 }
 
 /// Waits until the controller has replaced the pod and the new one is pending. It cannot be scheduled, because its
-/// own machine is cordoned and the pod's data is there.
+/// own Kubernetes node is cordoned and the pod's data is there.
 fn assert_waits_anew(members: &Members, pod: &str, before: &str) {
     eventually("it is made anew, and waits", || {
         let now = members.try_get(&format!("pods/{pod}"))?;
@@ -101,7 +101,7 @@ fn a_zone_is_lost_with_its_machines(members: &Members, before: &str) {
     drill.end().expect(0, &["is cordoned", "PASS  pods"]);
     assert_eq!(settings(members), before);
 
-    // The fault also cordons machines without nodes, even if the scenario uses its own names for the zones.
+    // The fault also cordons Kubernetes nodes without nodes, even if the scenario uses its own names for the zones.
     let label = "topology.kubernetes.io/zone";
     let spare = format!(
         "apiVersion: v1\nkind: Node\nmetadata: {{name: spare, labels: {{{label}: {zone}}}}}\n"
@@ -127,7 +127,7 @@ fn a_zone_is_lost_with_its_machines(members: &Members, before: &str) {
 }
 
 fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
-    // The watchdog restores the machine. If it is dead as well, `heal` does, even without the run's folder.
+    // The watchdog restores the Kubernetes node. If it is dead as well, `heal` does, even without the run's folder.
     for (watchdog, heal, fault) in [
         (true, "", "drain"),
         (false, "heal", "cordon"),
@@ -278,9 +278,9 @@ fn user_commands_power_machines_off_and_on() {
     // This fault needs a command.
     let said = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
     members.home.start_command(members.command("plan s.yaml")).end().expect(2, &said);
-    // The lab's machines are called n1 to n3, and its script takes the number.
+    // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
     let script = lab::scripts().join("node");
-    // The test ends all processes with its TMPDIR, but the machine must continue.
+    // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
     let power = format!(
         "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
         lab::folder().display(),
@@ -291,7 +291,7 @@ fn user_commands_power_machines_off_and_on() {
     let commands = format!(
         "node_commands: {{kill: {kill}, start: {start}, cut: {cut}, join: {join}}}, statefulset: etcd"
     );
-    // Another machine is disconnected at the same time. The whole system is unavailable, and recovers after the
+    // Another Kubernetes node is disconnected at the same time. The whole system is unavailable, and recovers after the
     // faults.
     prepared(
         &members,

@@ -1,4 +1,4 @@
-//! Failures of the cluster itself during a drill: of its API server, a kubelet, a machine, or the drill's own
+//! Failures of the cluster itself during a drill: of its API server, a kubelet, a Kubernetes node, or the drill's own
 //! container. Traffic recovers within the lease, and no operation is lost. The runner continues, reports what it
 //! could not measure, and leaves no changes.
 
@@ -79,7 +79,7 @@ fn assert_nothing_lost(members: &Members, ran: &Ran) {
     assert!(idle <= 3, "{idle} seconds without an operation: {ended:?}\n{}", ran.err);
 }
 
-/// Whether a machine is cordoned or has a firedrill mark.
+/// Whether a Kubernetes node is cordoned or has a firedrill mark.
 fn is_held(cluster: &Cluster, machine: &str) -> bool {
     let now = cluster.get(&format!("nodes/{machine}")).to_string();
     now.contains("firedrill.held") || now.contains("\"unschedulable\"")
@@ -100,7 +100,7 @@ fn await_cut(members: &Members) {
     });
 }
 
-/// Lets the cluster evict the current pod of etcd-1 one second after its machine is marked as lost.
+/// Lets the cluster evict the current pod of etcd-1 one second after its Kubernetes node is marked as lost.
 fn allow_eviction(members: &Members) {
     let changes = [0, 1].map(|toleration| {
         let path = format!("/spec/tolerations/{toleration}/tolerationSeconds");
@@ -109,7 +109,7 @@ fn allow_eviction(members: &Members) {
     members.kubectl(&format!("patch pod etcd-1 --type json --patch {}", json!(changes)));
 }
 
-/// Waits until the cluster considers a machine lost, and deletes etcd-1 from it.
+/// Waits until the cluster considers a Kubernetes node lost, and deletes etcd-1 from it.
 fn await_given_up(members: &Members) {
     eventually("the cluster gives its pod up", || {
         let pod = members.try_get("pods/etcd-1")?;
@@ -117,8 +117,8 @@ fn await_given_up(members: &Members) {
     });
 }
 
-/// Three drills with their own members: one with a partition, one that has to uncordon a machine during the outage,
-/// and one that cordons another machine and whose runner is killed.
+/// Three drills with their own members: one with a partition, one that has to uncordon a Kubernetes node during the
+/// outage, and one that cordons another Kubernetes node and whose runner is killed.
 #[test]
 fn drills_survive_an_api_server_outage() {
     let Some(cluster) = lab_cluster() else { return };
@@ -223,7 +223,7 @@ fn rebooted_machine_has_no_faults_left() {
 }
 
 /// If a container's first process dies, all its other processes die, including the watchdog. So a sidecar has to
-/// restore the machine.
+/// restore the Kubernetes node.
 #[test]
 fn sidecar_uncordons_after_a_killed_scheduled_drill() {
     let Some(cluster) = lab_cluster() else { return };

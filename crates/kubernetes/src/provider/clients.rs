@@ -65,7 +65,7 @@ fn unresolved_host(prepared: &Prepared) -> Option<UnresolvedHost> {
     Some(UnresolvedHost { host: host.into(), cause })
 }
 
-/// A note for the plan if the URL is unreachable. It is no error, because the drill may run elsewhere.
+/// A note for the plan if the URL is unreachable. It is not an error, because the drill may run elsewhere.
 pub(super) fn note(prepared: &Prepared) -> Option<String> {
     unresolved_host(prepared).map(|error| format!("{error}; {}", UnresolvedHost::HELP))
 }

@@ -133,7 +133,7 @@ fn run_job(
             return watched;
         }
         if let Err(left) = job.remove().await {
-            terminal::say(&left); // does not change the drill's result
+            terminal::say(&left.to_string()); // does not change the drill's result
         }
         watched
     })
@@ -208,7 +208,7 @@ async fn watch(
 async fn forward_stop(job: &Job, commands: &Commands) {
     let ask = async || {
         if let Err(why) = job.run_with_retries(&["/firedrill", "in-pod-stop"]).await {
-            terminal::say(&why);
+            terminal::say(&why.to_string());
         }
         pending::<()>().await;
     };
