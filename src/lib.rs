@@ -29,11 +29,12 @@ fn providers() -> runner::Providers {
     providers
 }
 
-/// The former paths of the runner's modules.
+/// The drill, with its events and its means to heal.
 #[doc(hidden)]
 pub mod drill {
     pub use firedrill_check::history::run::HISTORY_FILE;
     pub use firedrill_core::event;
+    pub use firedrill_runner::drill::*;
     pub use firedrill_runner::{journal, watchdog};
 }
 

@@ -2,6 +2,7 @@
 
 mod etcd;
 mod interruptions;
+mod library;
 mod monitoring;
 mod monitoring_rates;
 mod ownership;

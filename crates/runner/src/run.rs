@@ -82,7 +82,9 @@ impl Runner {
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
         let target = prepared.platform.create(prepared, &paths)?;
         let safety = self.safety(prepared, &paths)?;
-        notifier.inform_watchdog(safety.watchdog.notes(), &paths.run, metrics);
+        if let Some(watchdog) = &safety.watchdog {
+            notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
+        }
         let options = assemble::options(prepared, &paths)?;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
@@ -111,8 +113,8 @@ impl Runner {
         journal.before(Undo::RemoveFolder(paths.data.clone()))?;
         journal.before(Undo::ReapProcesses { run: paths.run.clone() })?;
         fs::create_dir_all(&paths.data).map_err(Error::write(&paths.data))?;
-        let (guard, providers) = (self.binary.clone(), self.providers.clone());
-        Ok(Safety { journal, watchdog, guard, providers })
+        let (guard, providers) = (Some(self.binary.clone()), self.providers.clone());
+        Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })
     }
 }
 

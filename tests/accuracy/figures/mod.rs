@@ -4,6 +4,7 @@
 
 mod probes;
 mod scripted;
+mod unplanned;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,12 +12,13 @@ use std::time::Duration;
 
 use firedrill::check::{self, Case, CaseKind, Spec, Verdict};
 use firedrill::condition::{Condition, Life};
-use firedrill::drill::{self, Ended, Safety, SteadyState, Stop};
+use firedrill::drill::{self, Safety, SteadyState};
 use firedrill::fault::Effect;
-use firedrill::history::{Header, Record, WorkloadFacts, file};
+use firedrill::history::{End, Header, Record, WorkloadFacts, file};
 use firedrill::inventory::NodeId;
 use firedrill::plan::{Binding, Plan, PlannedFault};
 use firedrill::quantity::{Rate, Ratio, Span};
+use firedrill::runner::{self, Controller};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Model, engine};
 use rand::{RngExt, SeedableRng};
@@ -57,7 +59,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
 }
 
 /// Runs one drill, from the steady state to the final reads.
-fn drill(system: &Arc<System>, load: Load) -> (Ended, Record) {
+fn drill(system: &Arc<System>, load: Load) -> (End, Record) {
     drill_with(system, load, |_| {})
 }
 
@@ -65,7 +67,17 @@ fn drill_with(
     system: &Arc<System>,
     load: Load,
     change: impl FnOnce(&mut drill::Options),
-) -> (Ended, Record) {
+) -> (End, Record) {
+    drill_controlled(system, load, change, async |_| {})
+}
+
+/// `control` sends commands while the drill runs.
+fn drill_controlled(
+    system: &Arc<System>,
+    load: Load,
+    change: impl FnOnce(&mut drill::Options),
+    control: impl AsyncFnOnce(Controller),
+) -> (End, Record) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -118,6 +130,8 @@ fn drill_with(
         folder: folder.path().to_path_buf(),
         header,
         plan,
+        admission: None,
+        notes: vec![],
         steady: SteadyState {
             window: Duration::from_secs(2),
             success: Ratio::new(0.99),
@@ -142,12 +156,14 @@ fn drill_with(
     };
     change(&mut options);
     let ended = runtime.block_on(async {
-        let (events, mut told) = tokio::sync::mpsc::unbounded_channel();
-        tokio::spawn(async move { while told.recv().await.is_some() {} });
+        let (controller, mut commands) = runner::channel();
         let target = Arc::new(ScriptedTarget(system.clone()));
         let driver = Arc::new(ScriptedDriver { system: system.clone(), timeout: load.timeout });
         let make = Box::new(|_: &_| Ok(driver as Arc<_>));
-        drill::run(options, target, make, Safety::default(), Stop::default(), events).await
+        let drill = async move {
+            drill::run(options, target, make, Safety::default(), &mut commands, vec![]).await
+        };
+        tokio::join!(drill, control(controller)).0
     });
     let record = file::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
     (ended.unwrap(), record)
@@ -178,7 +194,7 @@ fn drill_each(
     for &seed in seeds {
         let load = Load::of(seed);
         let (ended, record) = drill(&System::new(script(&load), 0), load);
-        assert_eq!(ended, Ended { aborted: None, left_behind: vec![] }, "{load:?}");
+        assert_eq!((ended.aborted, ended.left_behind), (None, vec![]), "{load:?}");
         holds(&load, &judge(&record, checks));
     }
 }

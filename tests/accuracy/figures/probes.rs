@@ -5,12 +5,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use firedrill::check::{self, Code, Finding, spec};
+use firedrill::drill::Options;
 use firedrill::drill::guard::Guard;
 use firedrill::drill::observation::Awaited;
 use firedrill::drill::probe_guard::ProbeGuard;
 use firedrill::drill::probing::Probing;
-use firedrill::drill::{Ended, Options};
-use firedrill::history::{Record, SampleValue, Timing};
+use firedrill::history::{End, Record, SampleValue, Timing};
 use firedrill::plan::PlannedFault;
 use firedrill::probe::{Probe, Reading};
 use firedrill::quantity::{Level, Ratio, Span};
@@ -62,12 +62,12 @@ fn limits() -> spec::Probe {
 }
 
 /// Drills a system that is down for `outage` after each injection.
-fn drill(outage: Duration, change: impl FnOnce(&mut Options)) -> (Ended, Record) {
+fn drill(outage: Duration, change: impl FnOnce(&mut Options)) -> (End, Record) {
     let system = System::new(Script::once(Manner::FailFast, outage), 0);
     drill_with(&system, Load { seed: 1, rate: 50.0, timeout: seconds(1) }, change)
 }
 
-fn guarded(figure: fn(f64) -> f64, ignores_no_data: bool) -> (Ended, Record) {
+fn guarded(figure: fn(f64) -> f64, ignores_no_data: bool) -> (End, Record) {
     drill(Duration::ZERO, |options| {
         options.probes = probe(figure, Timing::default());
         options.probe_guards =

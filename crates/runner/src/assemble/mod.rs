@@ -180,7 +180,8 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
     Ok(drill::Options {
         folder: paths.folder.clone(),
         header,
-        prepared: Arc::new(prepared.clone()),
+        plan: plan.clone(),
+        admission: Some(Arc::new(prepared.clone())),
         notes: crate::traffic::notes(prepared),
         steady: SteadyState {
             window: steady.window.0,

@@ -4,7 +4,6 @@
 //! The decision on the blast radius follows without a pause before the fault joins the timeline, so that it sees all
 //! other faults.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::Drill;
@@ -36,9 +35,10 @@ impl Drill {
         injection: Injection,
         known: Vec<PlannedFault>,
     ) -> (Injection, Result<(), Rejection>) {
-        let prepared = Arc::clone(&self.options.prepared);
+        let prepared = self.options.admission.clone();
         let (spec, length) = (injection.fault.clone(), injection.length);
         let check = move || {
+            let prepared = prepared.ok_or(Rejection::PlanEnded)?;
             let fault =
                 Unplanned { spec: &spec, id: known.len() as u32, at: Duration::ZERO, length };
             let faults = plan_fault(&prepared, &[], &fault)?;
@@ -76,7 +76,7 @@ impl Drill {
         }
         let id = timeline.faults.len() as u32;
         let fault = Unplanned { spec, id, at, length };
-        let prepared = &self.options.prepared;
+        let prepared = self.options.admission.as_ref().ok_or(Rejection::PlanEnded)?;
         for fault in plan_fault(prepared, &timeline.remaining(now), &fault)? {
             self.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
             timeline.add_unplanned(fault, prepared.scenario.recover.0);

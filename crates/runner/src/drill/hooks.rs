@@ -16,12 +16,11 @@ use firedrill_core::event::EventKind;
 impl Drill {
     /// Adds the teardown commands to the journal in reverse order, because a replay starts with the latest entry.
     /// Returns their IDs in the order of the commands.
-    pub(super) fn journal_teardown(&self) -> Result<Vec<u32>, Abort> {
+    pub(super) fn journal_teardown(&self) -> Result<Vec<Option<u32>>, Abort> {
         let before = |Hook { argv, limit }: &Hook| {
-            let undo = Undo::Teardown { argv: argv.clone(), limit: *limit };
-            self.safety.journal.before(undo).map_err(Abort::failed)
+            self.journal(Undo::Teardown { argv: argv.clone(), limit: *limit })
         };
-        let mut ids: Vec<u32> =
+        let mut ids: Vec<_> =
             self.options.teardown.iter().rev().map(before).collect::<Result<_, _>>()?;
         ids.reverse();
         Ok(ids)
@@ -43,21 +42,22 @@ impl Drill {
 
     /// Runs all teardown commands, even after a failure or the first Ctrl-C. After the second Ctrl-C, the remaining
     /// ones stay in the journal.
-    pub(super) async fn tear_down(&self, ids: &[u32]) -> Result<(), Abort> {
+    pub(super) async fn tear_down(&self, ids: &[Option<u32>]) -> Result<(), Abort> {
         if !ids.is_empty() {
             self.emit(EventKind::Stage(Stage::Teardown));
         }
-        let (journal, mut failures) = (&self.safety.journal, vec![]);
+        let mut failures = vec![];
         for (hook, id) in self.options.teardown.iter().zip(ids) {
+            let entry = self.safety.journal.as_ref().zip(*id);
             match self.run_hook(Stage::Teardown, hook, &self.stop.hard).await {
                 Ok(()) => {
-                    if let Err(e) = journal.done(*id) {
+                    if let Some(Err(e)) = entry.map(|(journal, id)| journal.done(id)) {
                         tracing::warn!("{e}"); // the teardown itself succeeded
                     }
                 }
                 Err(CommandError::Cancelled { .. }) => return Err(Abort::Interrupted),
                 Err(e) => {
-                    journal.failed(*id, e.reason());
+                    entry.iter().for_each(|(journal, id)| journal.failed(*id, e.reason()));
                     failures.push(e.into());
                 }
             }
@@ -74,7 +74,7 @@ impl Drill {
     ) -> Result<(), CommandError> {
         let mut step = Step::new(stage, command::quote(argv), self.clock.now());
         self.emit(EventKind::Step(step.clone()));
-        let env = CommandEnv { guard: Some(self.safety.guard.clone()), ..Default::default() };
+        let env = CommandEnv { guard: self.safety.guard.clone(), ..Default::default() };
         let result = tokio::select! {
             biased;
             () = stop.cancelled() => Err(CommandError::Cancelled { command: step.command.clone() }),

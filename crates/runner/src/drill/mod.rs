@@ -10,15 +10,15 @@
 
 mod admission;
 mod cleanup;
-pub(crate) mod guard;
+pub mod guard;
 mod hooks;
-pub(crate) mod live_checker;
+pub mod live_checker;
 mod members;
 mod monitor;
 mod nodes;
-pub(crate) mod observation;
-pub(crate) mod probe_guard;
-pub(crate) mod probing;
+pub mod observation;
+pub mod probe_guard;
+pub mod probing;
 mod readiness;
 mod reconcile;
 mod recovery;
@@ -38,7 +38,7 @@ use tokio_util::sync::CancellationToken;
 use crate::control::{Commands, Stop};
 use crate::error::Abort;
 use crate::events::{Bus, Subscriber};
-use crate::journal::Journal;
+use crate::journal::{Journal, Undo};
 use crate::providers::Providers;
 use crate::record::Recorder;
 use crate::watchdog::Watchdog;
@@ -48,6 +48,7 @@ use firedrill_check::history::{End, Header, Time};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_check::quantity::Ratio;
 use firedrill_core::event::{EventKind, Start};
+use firedrill_scenario::plan::Plan;
 use firedrill_target::Target;
 use firedrill_target::provider::Prepared;
 use firedrill_workload::client::{ClientError, Driver};
@@ -63,13 +64,15 @@ use samples::Samples;
 
 /// The options of a drill.
 #[derive(Debug)]
-pub(crate) struct Options {
+pub struct Options {
     /// The run's folder, for the history.
     pub folder: PathBuf,
     /// The header of the record. The drill sets `began` when its clock starts.
     pub header: Header,
-    /// The scenario with its plan and its platform.
-    pub prepared: Arc<Prepared>,
+    /// The planned faults.
+    pub plan: Plan,
+    /// The scenario and its platform, against which further faults are admitted. `None`: they are rejected.
+    pub admission: Option<Arc<Prepared>>,
     /// Remarks for the record.
     pub notes: Vec<String>,
     /// The steady state that the system must reach before the first fault.
@@ -107,7 +110,7 @@ pub(crate) struct Options {
 
 /// A command of the scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Hook {
+pub struct Hook {
     /// Program and arguments.
     pub argv: Vec<String>,
     /// Timeout.
@@ -116,7 +119,7 @@ pub(crate) struct Hook {
 
 /// The steady state that the system must reach before the first fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SteadyState {
+pub struct SteadyState {
     /// The time window before the first fault in which operations are measured.
     pub window: Duration,
     /// The minimum ratio of successful operations to all operations.
@@ -129,26 +132,25 @@ pub(crate) struct SteadyState {
     pub before_each: bool,
 }
 
-/// Mechanisms that heal even if the drill cannot.
-#[derive(Debug)]
-pub(crate) struct Safety {
+/// Mechanisms that heal even if the drill cannot. They are absent only in tests.
+#[derive(Debug, Default)]
+pub struct Safety {
     /// Records how to revert each change.
-    pub journal: Arc<Journal>,
+    pub journal: Option<Arc<Journal>>,
     /// Reverts the changes when the runner dies.
-    pub watchdog: Watchdog,
+    pub watchdog: Option<Watchdog>,
     /// The firedrill binary, which starts the user's commands and kills them when the runner dies.
-    pub guard: PathBuf,
+    pub guard: Option<PathBuf>,
     /// They revert the changes that remain in the journal.
     pub providers: Providers,
 }
 
 /// Creates the driver when the nodes' addresses are known. Clients look up addresses in the book for every new
 /// connection.
-pub(crate) type MakeDriver =
-    Box<dyn FnOnce(&AddressBook) -> Result<Arc<dyn Driver>, ClientError> + Send>;
+pub type MakeDriver = Box<dyn FnOnce(&AddressBook) -> Result<Arc<dyn Driver>, ClientError> + Send>;
 
 /// Runs a drill. Fails only if the record cannot be created; later errors are in [`End`].
-pub(crate) async fn run(
+pub async fn run(
     mut options: Options,
     target: Arc<dyn Target>,
     make_driver: MakeDriver,
@@ -158,7 +160,7 @@ pub(crate) async fn run(
 ) -> Result<End, HistoryError> {
     let clock = Clock::start();
     options.header.began = jiff::Timestamp::now().to_string();
-    let plan = &options.prepared.plan;
+    let plan = &options.plan;
     let start = Start {
         header: options.header.clone(),
         load: plan.load,
@@ -196,14 +198,17 @@ pub(crate) async fn run(
 /// commands.
 fn close(safety: Safety, hard: &CancellationToken) -> Vec<String> {
     let Safety { journal, watchdog, guard, providers } = safety;
-    let replayed = journal.finish(&providers, Some(guard), &|| hard.is_cancelled());
+    let finish = |journal: Arc<Journal>| journal.finish(&providers, guard, &|| hard.is_cancelled());
+    let replayed = journal.map(finish).unwrap_or_default();
     let retries = hard.is_cancelled() || replayed.is_worth_retrying();
     let mut left = replayed.left;
-    if !left.is_empty() && retries && !watchdog.is_lost() {
-        watchdog.hand_over();
-        left.iter_mut().for_each(|left| left.push_str("; the watchdog tries again"));
-    } else {
-        watchdog.dismiss();
+    match watchdog {
+        Some(watchdog) if !left.is_empty() && retries && !watchdog.is_lost() => {
+            watchdog.hand_over();
+            left.iter_mut().for_each(|left| left.push_str("; the watchdog tries again"));
+        }
+        Some(watchdog) => watchdog.dismiss(),
+        None => {}
     }
     left
 }
@@ -236,9 +241,15 @@ impl Drill {
         self.bus.emit(kind);
     }
 
+    /// Records how to revert a change before it is made, and returns the entry's ID.
+    fn journal(&self, undo: Undo) -> Result<Option<u32>, Abort> {
+        let journal = self.safety.journal.as_ref();
+        journal.map(|journal| journal.before(undo)).transpose().map_err(Abort::failed)
+    }
+
     /// Fails if the drill cannot continue.
     fn check_health(&self) -> Result<(), Abort> {
-        if self.safety.watchdog.is_lost() {
+        if self.safety.watchdog.as_ref().is_some_and(Watchdog::is_lost) {
             return Err(Abort::WatchdogLost);
         }
         if let Some(reason) = self.target.stop_request() {
@@ -279,9 +290,8 @@ mod tests {
         // If another test forks at this moment, the script is temporarily busy (ETXTBSY).
         let start = || Watchdog::start(&path("watchdog"), folder.path(), Duration::from_secs(9));
         let watchdog = std::iter::repeat_with(start).take(10_000).find_map(Result::ok);
-        let (journal, watchdog) = (Arc::new(journal), watchdog.unwrap());
-        let (guard, providers) = (path("guard"), Providers::default());
-        let safety = Safety { journal, watchdog, guard, providers };
+        assert!(watchdog.is_some());
+        let safety = Safety { journal: Some(Arc::new(journal)), watchdog, ..Safety::default() };
         let left = close(safety, &CancellationToken::new());
         assert!(left[0].contains("uncordon n1") && left[0].ends_with("tries again"), "{left:?}");
     }

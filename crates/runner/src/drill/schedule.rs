@@ -56,7 +56,7 @@ impl Drill {
         counts_from: &mut Time,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        let mut timeline = Timeline::new(&self.options.prepared.plan, *counts_from);
+        let mut timeline = Timeline::new(&self.options.plan, *counts_from);
         let mut changes: Changes = FuturesUnordered::new();
         let result = self
             .follow_plan(reconciler, driver, inventory, &mut timeline, &mut changes, commands)

@@ -66,12 +66,12 @@ impl Drill {
         self.emit(EventKind::Stage(Stage::Startup));
         self.watch_notices();
         for restore in self.target.restores_start() {
-            self.safety.journal.before(restore.into()).map_err(Abort::failed)?;
+            self.journal(restore.into())?;
         }
         let book = AddressBook::default();
         self.target.keep_addresses(book.clone());
         let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
-        let upcoming = self.options.prepared.plan.upcoming();
+        let upcoming = self.options.plan.upcoming();
         self.unless_stopped(self.target.prepare(upcoming)).await?.map_err(Abort::failed)?;
         self.emit(EventKind::NodesReady(inventory.clone()));
         book.complete(&inventory);
@@ -146,7 +146,7 @@ impl Drill {
         commands: &mut Commands,
     ) -> Result<Option<engine::Summary>, Abort> {
         let (target, clock) = (self.target.clone(), self.clock);
-        let (journal, guard) = (Some(self.safety.journal.clone()), Some(self.safety.guard.clone()));
+        let (journal, guard) = (self.safety.journal.clone(), self.safety.guard.clone());
         let run = self.options.header.run.clone();
         let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
         reconciler.command_targets = self.command_targets.clone();
