@@ -140,7 +140,7 @@ pub fn secrets_for_cluster(prepared: &Prepared) -> Result<ClusterSecrets, CliErr
         keys.push(SecretKey { name, field: path, value: Secret::literal(text.value) });
     }
     for field in scenario.secrets() {
-        if keys.iter().any(|key| key.of == field.path) {
+        if keys.iter().any(|key| key.field == field.path) {
             continue;
         }
         let name = match field.secret.reference() {
