@@ -328,7 +328,7 @@ async fn standings(driver: &Etcd, expected: [&str; 3]) {
     let mut said = vec![];
     for _ in 0..100 {
         let standings = driver.member_statuses().await.unwrap();
-        said = standings.into_iter().map(|(_, standing)| standing.words()).collect::<Vec<_>>();
+        said = standings.into_iter().map(|(_, standing)| standing.describe()).collect::<Vec<_>>();
         if said == expected {
             return;
         }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use firedrill::history::{Call, Membership, Outcome, Reply, Standing};
+use firedrill::history::{Call, MemberStatus, Membership, Outcome, Reply};
 use firedrill::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::exec::{Exec, Options};
@@ -157,11 +157,11 @@ async fn member_states_come_from_the_child_or_are_unknown() {
         let script = format!("read -r hello; while read -r line; do {answer}; done");
         driver(&["sh", "-c", &script], inventory.clone())
     };
-    let unknown = |why: &str| Standing::Unknown(why.into());
+    let unknown = |why: &str| MemberStatus::Unknown(why.into());
     let old = says(r#"echo '{"id":1,"unsupported":true}'"#);
     assert_eq!((old.member_statuses().await, old.member_statuses().await), (None, None));
     let knows_one = says(r#"echo '{"id":1,"standings":{"n1":{"behind":"3 entries to go"}}}'"#);
-    let behind = Standing::Behind("3 entries to go".into());
+    let behind = MemberStatus::Behind("3 entries to go".into());
     let silent = unknown("the client did not report its state");
     let expected = vec![("n1".into(), behind), ("n2".into(), silent)];
     assert_eq!(knows_one.member_statuses().await, Some(expected));

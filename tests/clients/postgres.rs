@@ -201,7 +201,7 @@ async fn standings(driver: &Postgres, expected: [&str; 2]) {
     for _ in 0..100 {
         said = driver.member_statuses().await.unwrap();
         let mut both = said.iter().zip(expected);
-        if both.all(|((_, standing), expected)| standing.words().starts_with(expected)) {
+        if both.all(|((_, standing), expected)| standing.describe().starts_with(expected)) {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;

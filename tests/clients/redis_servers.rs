@@ -180,7 +180,7 @@ pub async fn standings(driver: &Redis, expected: &str) {
     let mut said = String::new();
     for _ in 0..100 {
         let all = driver.member_statuses().await.unwrap();
-        let words = all.iter().map(|(node, standing)| format!("{node} {}", standing.words()));
+        let words = all.iter().map(|(node, standing)| format!("{node} {}", standing.describe()));
         said = words.collect::<Vec<_>>().join(", ");
         if said == expected {
             return;

@@ -204,7 +204,7 @@ impl Reader {
             self.sink.returned(id, now, self.clock.now(), outcome.clone());
             answered |= outcome.is_ok();
             let is_behind =
-                expected.as_ref().is_some_and(|expected| !expected.says_the_same(&outcome));
+                expected.as_ref().is_some_and(|expected| !expected.has_same_data(&outcome));
             if outcome.is_ok() && !(is_behind && self.clock.now() < catch_up_deadline) {
                 break;
             }

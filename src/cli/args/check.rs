@@ -103,11 +103,11 @@ impl CheckArgs {
                 * 3;
             usize::try_from(left).unwrap_or(usize::MAX)
         };
-        let budget = self.memory.map(bytes).map_or(budget, |bytes| budget.remembering(bytes));
-        let budget = budget.shared_by(parallel::at_a_time().min(self.records.len()));
+        let budget = self.memory.map(bytes).map_or(budget, |bytes| budget.with_memory_limit(bytes));
+        let budget = budget.shared_by(parallel::worker_count().min(self.records.len()));
         let is_drawn = self.explain.is_some() || self.json.is_some();
-        let budget = if is_drawn { budget } else { budget.in_words() };
-        if self.prove { budget.proving() } else { budget }
+        let budget = if is_drawn { budget } else { budget.without_explanations() };
+        if self.prove { budget.with_proofs() } else { budget }
     }
 }
 

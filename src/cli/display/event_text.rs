@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use firedrill_check::history::run::Stage;
 use firedrill_check::history::{
-    Change, FaultSpan, NodeEvent, NodeEventKind, SampleValue, Standing,
+    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
 };
 use firedrill_check::quantity::Level;
 use firedrill_core::event::{EventKind, Start};
@@ -144,12 +144,14 @@ fn describe_node(NodeEvent { node, kind, .. }: &NodeEvent) -> (Severity, String)
         NodeEventKind::Ended(how) => (Severity::Plain, format!("{node} ended as intended: {how}")),
         NodeEventKind::Died(how) => (Severity::Alarm, format!("{node} DIED unexpectedly: {how}")),
         NodeEventKind::Leads => (Severity::Plain, format!("{node} leads")),
-        NodeEventKind::Noticed(noticed) => (Severity::Plain, format!("{node} {}", noticed.words())),
-        NodeEventKind::Stands { standing: Standing::Full, .. } => {
+        NodeEventKind::Noticed(noticed) => {
+            (Severity::Plain, format!("{node} {}", noticed.describe()))
+        }
+        NodeEventKind::Stands { standing: MemberStatus::Full, .. } => {
             (Severity::Plain, format!("{node} caught up"))
         }
         NodeEventKind::Stands { standing, .. } => {
-            (Severity::Plain, format!("{node} is {}", standing.words()))
+            (Severity::Plain, format!("{node} is {}", standing.describe()))
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::Bus;
-use firedrill_check::history::{Membership, NodeEvent, NodeEventKind, Standing, Time};
+use firedrill_check::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Time};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
@@ -129,7 +129,7 @@ struct Poller {
     driver: Arc<dyn Driver>,
     bus: Arc<Bus>,
     /// Each member's state in the latest poll.
-    known: BTreeMap<NodeId, Standing>,
+    known: BTreeMap<NodeId, MemberStatus>,
     last: Option<PollTime>,
 }
 
@@ -145,7 +145,7 @@ impl Poller {
             Ok(Some(_)) => "the client did not report its state",
             Err(_) => "the client did not answer in time",
         };
-        let mut states: BTreeMap<NodeId, Standing> =
+        let mut states: BTreeMap<NodeId, MemberStatus> =
             answer.ok().flatten().into_iter().flatten().collect();
         let mut full = true;
         for node in self.nodes.clone() {
@@ -153,8 +153,8 @@ impl Poller {
                 self.known.remove(&node);
                 continue;
             }
-            let state = states.remove(&node).unwrap_or_else(|| Standing::Unknown(why.into()));
-            full &= state == Standing::Full;
+            let state = states.remove(&node).unwrap_or_else(|| MemberStatus::Unknown(why.into()));
+            full &= state == MemberStatus::Full;
             self.record_change(node, state, poll);
         }
         self.last = Some(poll);
@@ -163,12 +163,12 @@ impl Poller {
     }
 
     /// Records the state of a node if it changed.
-    fn record_change(&mut self, node: NodeId, state: Standing, poll: PollTime) {
+    fn record_change(&mut self, node: NodeId, state: MemberStatus, poll: PollTime) {
         let before = self.known.insert(node.clone(), state.clone());
-        if before.as_ref().is_some_and(|before| before.says_as(&state)) {
+        if before.as_ref().is_some_and(|before| before.eq_ignoring_digits(&state)) {
             return;
         }
-        let is_expected = before.is_none() && state == Standing::Full;
+        let is_expected = before.is_none() && state == MemberStatus::Full;
         let event = state_event(node, state, poll);
         let kind = if is_expected { EventKind::MemberState } else { EventKind::Node };
         self.bus.emit_at(event.at, kind(event));
@@ -180,12 +180,12 @@ impl Poller {
         for (node, state) in &self.known {
             self.bus.emit(EventKind::MemberState(state_event(node.clone(), state.clone(), last)));
         }
-        let absent = self.known.iter().filter(|(_, s)| matches!(s, Standing::Absent(_)));
+        let absent = self.known.iter().filter(|(_, s)| matches!(s, MemberStatus::Absent(_)));
         absent.map(|(node, _)| node.clone()).collect()
     }
 }
 
-fn state_event(node: NodeId, state: Standing, poll: PollTime) -> NodeEvent {
+fn state_event(node: NodeId, state: MemberStatus, poll: PollTime) -> NodeEvent {
     NodeEvent {
         at: poll.ended_at,
         node,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use firedrill_check::history::Standing;
+use firedrill_check::history::MemberStatus;
 
 /// How far behind a member may be and still count as caught up. A healthy replica may learn only from the next
 /// heartbeat which entries are committed.
@@ -24,14 +24,14 @@ pub(super) async fn await_catch_up<'a>(
     leader_position: u64,
     first: u64,
     unit: &str,
-    mut fetch_position: impl FnMut() -> BoxFuture<'a, Result<u64, Standing>>,
-) -> Standing {
+    mut fetch_position: impl FnMut() -> BoxFuture<'a, Result<u64, MemberStatus>>,
+) -> MemberStatus {
     let (deadline, mut position) = (Instant::now() + MAX_LAG, first);
     while position < leader_position {
         if Instant::now() >= deadline {
             let missing = leader_position - position;
             let lag = MAX_LAG.as_secs_f64();
-            return Standing::Behind(format!(
+            return MemberStatus::Behind(format!(
                 "{missing} {unit} behind the leader's position of {lag} s ago"
             ));
         }
@@ -41,7 +41,7 @@ pub(super) async fn await_catch_up<'a>(
             Err(member_status) => return member_status,
         };
     }
-    Standing::Full
+    MemberStatus::Full
 }
 
 #[cfg(test)]
@@ -49,9 +49,9 @@ mod tests {
     use super::*;
 
     /// A member whose position grows by `step` with each request.
-    async fn member(first: u64, step: u64) -> Standing {
+    async fn member(first: u64, step: u64) -> MemberStatus {
         let mut position = first;
-        let fetch_position = || -> BoxFuture<'static, Result<u64, Standing>> {
+        let fetch_position = || -> BoxFuture<'static, Result<u64, MemberStatus>> {
             position += step;
             let now = position;
             Box::pin(async move { Ok(now) })
@@ -61,17 +61,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn member_must_catch_up_in_time() {
-        assert_eq!(member(100, 0).await, Standing::Full);
-        assert_eq!(member(97, 1).await, Standing::Full);
+        assert_eq!(member(100, 0).await, MemberStatus::Full);
+        assert_eq!(member(97, 1).await, MemberStatus::Full);
         let reason = "100 entries behind the leader's position of 0.5 s ago";
-        assert_eq!(member(0, 0).await, Standing::Behind(reason.into()));
+        assert_eq!(member(0, 0).await, MemberStatus::Behind(reason.into()));
     }
 
     #[tokio::test(start_paused = true)]
     async fn problem_while_catching_up_is_reported() {
-        let absent = Standing::Absent("no connection".into());
+        let absent = MemberStatus::Absent("no connection".into());
         let reported = absent.clone();
-        let fetch_position = move || -> BoxFuture<'static, Result<u64, Standing>> {
+        let fetch_position = move || -> BoxFuture<'static, Result<u64, MemberStatus>> {
             let reported = reported.clone();
             Box::pin(async { Err(reported) })
         };

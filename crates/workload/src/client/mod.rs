@@ -48,7 +48,7 @@ pub use firedrill_http::{root_cause, tls};
 use futures::future::BoxFuture;
 
 use crate::Error;
-use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::NodeId;
 
 /// The connection of one process to the system. It handles one call at a time.
@@ -96,7 +96,7 @@ pub trait Driver: Send + Sync {
     ) -> BoxFuture<'a, Option<Outcome>>;
     /// Returns the state of each member, within [`MEMBER_STATUS_TIMEOUT`]. Members that were not asked are missing.
     /// `None`: this client cannot determine the state of members.
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async { None })
     }
     /// Asks the nodes whether they are members of the system. `None`: this client cannot tell members from other nodes.

@@ -20,7 +20,7 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status};
 
@@ -171,7 +171,7 @@ impl Driver for StoreDriver {
         .boxed()
     }
 
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         async { Some(members::check_members(&self.cluster).await) }.boxed()
     }
 

@@ -114,7 +114,7 @@ fn transactions(
     let mut read = source.transactions(format).map_err(|e| unreadable(path, &e))?;
     warn_unused(path, read.unused.as_ref());
     if let Some(initial) = args.initial {
-        read.begin_with(initial);
+        read.set_initial_value(initial);
     }
     let began = Instant::now();
     let findings = wanted.iter().map(|wanted| isolation::finding(&read, wanted));
@@ -252,7 +252,7 @@ fn operations(
     args: &CheckArgs,
 ) -> Result<CheckResult, InvalidScenario> {
     let mut is_intervals = || match args.format {
-        HistoryFormat::Auto => objects::is_intervals(source.begin()),
+        HistoryFormat::Auto => objects::is_intervals(source.peek()),
         format => format == HistoryFormat::Intervals,
     };
     if model == HistoryModel::Queue && is_intervals() {
@@ -342,7 +342,10 @@ fn initial_value(
     if record.operations.iter().any(|o| sets(&o.call)) {
         return None;
     }
-    let check = Linearizable { initial: Some(initial), ..Linearizable::within(budget.in_words()) };
+    let check = Linearizable {
+        initial: Some(initial),
+        ..Linearizable::within(budget.without_explanations())
+    };
     let judged = check.check(record);
     (judged.verdict == Verdict::Pass).then_some(initial)
 }

@@ -67,7 +67,8 @@ pub fn each<R: Send + 'static>(
     let (next, start_times) = (AtomicUsize::new(0), Mutex::default());
     let shared = Arc::new(Shared { all: all.to_vec(), next, start_times, work });
     let start = || Shared::worker(&shared, sender.clone());
-    let mut workers: Vec<_> = (0..parallel::at_a_time().min(all.len())).map(|_| start()).collect();
+    let mut workers: Vec<_> =
+        (0..parallel::worker_count().min(all.len())).map(|_| start()).collect();
     let (mut due, mut looked, mut results) = (0, Instant::now(), BTreeMap::new());
     let memory = LazyLock::new(|| bounds.memory.unwrap_or_else(available_memory));
     loop {
@@ -210,7 +211,7 @@ mod tests {
                 let others = at_work.fetch_add(1, Ordering::SeqCst);
                 thread::sleep(Duration::from_micros(n % 7 * 300));
                 at_work.fetch_sub(1, Ordering::SeqCst);
-                (n, others < parallel::at_a_time())
+                (n, others < parallel::worker_count())
             });
             assert!(results.into_iter().eq((0..count).map(|n| Ok((n, true)))));
         }

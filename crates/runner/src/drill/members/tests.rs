@@ -11,7 +11,7 @@ use firedrill_check::history::{Call, Outcome, Process};
 use firedrill_workload::client::{Client, ClientError};
 
 /// The state of all members, each starting at a time in milliseconds. `None`: the client does not support the query.
-type Script = Vec<(u64, Option<Vec<(NodeId, Standing)>>)>;
+type Script = Vec<(u64, Option<Vec<(NodeId, MemberStatus)>>)>;
 
 struct Scripted {
     started_at: Instant,
@@ -32,7 +32,7 @@ impl Driver for Scripted {
     fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async { None })
     }
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async {
             *self.polls.lock().unwrap() += 1;
             sleep(Duration::from_millis(100)).await;
@@ -43,12 +43,12 @@ impl Driver for Scripted {
     }
 }
 
-fn states_of(n1: Standing, n2: Standing) -> Option<Vec<(NodeId, Standing)>> {
+fn states_of(n1: MemberStatus, n2: MemberStatus) -> Option<Vec<(NodeId, MemberStatus)>> {
     Some(vec![("n1".into(), n1), ("n2".into(), n2)])
 }
 
-fn behind(entries: u32) -> Standing {
-    Standing::Behind(format!("{entries} entries short"))
+fn behind(entries: u32) -> MemberStatus {
+    MemberStatus::Behind(format!("{entries} entries short"))
 }
 
 /// Polls until the members have recovered after `healed`, or until `limit` (both in ms). Returns the records, the
@@ -70,7 +70,7 @@ async fn watch_members(script: Script, healed: u64, limit: u64) -> (Vec<String>,
     let written = file::read(&path).unwrap().nodes.into_iter().map(|event| match event.kind {
         NodeEventKind::Stands { standing, after } => {
             let (at, after) = (event.at.0 / 1_000_000, after.0 / 1_000_000);
-            format!("{after}..{at} {} {}", event.node, standing.words())
+            format!("{after}..{at} {} {}", event.node, standing.describe())
         }
         other => panic!("{other:?}"),
     });
@@ -80,7 +80,7 @@ async fn watch_members(script: Script, healed: u64, limit: u64) -> (Vec<String>,
 
 #[tokio::test(start_paused = true)]
 async fn changes_and_final_states_are_recorded() {
-    let full = || Standing::Full;
+    let full = || MemberStatus::Full;
     let script = vec![
         (0, states_of(full(), full())),
         (1_000, states_of(behind(9), full())),
@@ -102,16 +102,16 @@ async fn changes_and_final_states_are_recorded() {
 
 #[tokio::test(start_paused = true)]
 async fn absent_member_is_polled_until_after_the_limit() {
-    let gone = Standing::Absent("no connection".into());
+    let gone = MemberStatus::Absent("no connection".into());
     let (written, waited, _) =
-        watch_members(vec![(0, states_of(Standing::Full, gone.clone()))], 0, 2_000).await;
+        watch_members(vec![(0, states_of(MemberStatus::Full, gone.clone()))], 0, 2_000).await;
     assert_eq!(waited, 2_500);
     assert_eq!(written.last().unwrap(), "1800..2500 n2 absent: no connection");
 }
 
 #[tokio::test(start_paused = true)]
 async fn recovery_requires_a_poll_after_the_heal() {
-    let full = || states_of(Standing::Full, Standing::Full);
+    let full = || states_of(MemberStatus::Full, MemberStatus::Full);
     let (_, waited, _) = watch_members(vec![(0, full())], 5_000, 60_000).await;
     assert_eq!(waited, 5_500, "the first ask that began after the heal");
 }
@@ -127,7 +127,7 @@ async fn unsupported_query_is_not_repeated() {
 
 #[tokio::test(start_paused = true)]
 async fn omitted_member_is_unknown() {
-    let script = vec![(0, Some(vec![("n1".into(), Standing::Full)]))];
+    let script = vec![(0, Some(vec![("n1".into(), MemberStatus::Full)]))];
     let (written, ..) = watch_members(script, 0, 300).await;
     assert!(written.contains(&"0..100 n2 unknown: the client did not report its state".into()));
 }

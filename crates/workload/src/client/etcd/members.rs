@@ -1,8 +1,8 @@
 //! Determines the state of etcd's members from each member's status and the leader's member list.
 //!
-//! A member is [`Standing::Full`] if it reports no errors (an alarm is one), follows the same leader as most members,
-//! is listed under its own ID, is not a learner, and keeps up with the leader's applied index. A member that returns
-//! without its data has a new ID. It is judged by that ID, and its old ID must not remain in the list.
+//! A member is [`MemberStatus::Full`] if it reports no errors (an alarm is one), follows the same leader as most
+//! members, is listed under its own ID, is not a learner, and keeps up with the leader's applied index. A member that
+//! returns without its data has a new ID. It is judged by that ID, and its old ID must not remain in the list.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::Etcd;
 use super::gateway::Gateway;
 use crate::Error;
 use crate::client::catch_up::await_catch_up;
-use firedrill_check::history::Standing;
+use firedrill_check::history::MemberStatus;
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a member's status. It allows for a busy machine.
@@ -88,7 +88,7 @@ impl Etcd {
     }
 
     /// Returns the state of each member.
-    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let nodes = &self.members.nodes;
         let all = 0..nodes.len();
         let responses = join_all(all.map(|index| self.status(index, STATUS_TIMEOUT))).await;
@@ -121,7 +121,9 @@ impl Etcd {
             let is_proxy = proxies.contains(&node);
             async move {
                 let member_status = match is_proxy {
-                    true => Standing::Unknown("another member answers at its port `client`".into()),
+                    true => {
+                        MemberStatus::Unknown("another member answers at its port `client`".into())
+                    }
                     false => self.check_member(index, node, status, round).await,
                 };
                 (node.clone(), member_status)
@@ -136,13 +138,13 @@ impl Etcd {
         node: &NodeId,
         status: Result<Status, Error>,
         round: &Round<'_>,
-    ) -> Standing {
+    ) -> MemberStatus {
         let applied = match round.position(node, &status) {
             Ok(applied) => applied,
             Err(member_status) => return member_status,
         };
         let goal = round.leader.map_or(applied, |leader| leader.applied);
-        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+        let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
             Box::pin(async move { round.position(node, &self.status(index, STATUS_TIMEOUT).await) })
         };
         await_catch_up(goal, applied, "log entries", refresh).await
@@ -161,10 +163,10 @@ pub(super) struct Round<'a> {
 
 impl Round<'_> {
     /// Returns how far a member has applied the log, or its state if it has another problem.
-    fn position(&self, node: &NodeId, status: &Result<Status, Error>) -> Result<u64, Standing> {
+    fn position(&self, node: &NodeId, status: &Result<Status, Error>) -> Result<u64, MemberStatus> {
         let status = match status {
             Ok(status) => status,
-            Err(error) => return Err(Standing::Absent(self.explain_absence(node, error))),
+            Err(error) => return Err(MemberStatus::Absent(self.explain_absence(node, error))),
         };
         match self.find_problem(node, status) {
             Some(member_status) => Err(member_status),
@@ -184,8 +186,8 @@ impl Round<'_> {
         }
     }
 
-    fn find_problem(&self, node: &NodeId, status: &Status) -> Option<Standing> {
-        let behind = |reason: String| Some(Standing::Behind(reason));
+    fn find_problem(&self, node: &NodeId, status: &Status) -> Option<MemberStatus> {
+        let behind = |reason: String| Some(MemberStatus::Behind(reason));
         // Report the member's own errors first, because they also include `etcdserver: no leader`.
         if !status.errors.is_empty() {
             return behind(format!("it reports {}", status.errors.join(", ")));
@@ -195,7 +197,7 @@ impl Round<'_> {
             return behind("the leader of the majority does not answer".into());
         };
         if status.cluster != leader.cluster {
-            return Some(Standing::Absent("it is a member of another cluster".into()));
+            return Some(MemberStatus::Absent("it is a member of another cluster".into()));
         }
         if *followed != leader.id {
             return behind("it follows another leader than the majority".into());
@@ -203,7 +205,7 @@ impl Round<'_> {
         if let Some(listed) = self.listed {
             if !listed.contains(&status.id) {
                 let reason = format!("its ID {} is not in the member list", hex(&status.id));
-                return Some(Standing::Absent(reason));
+                return Some(MemberStatus::Absent(reason));
             }
             let former = |(id, owner): &(&String, &NodeId)| {
                 *owner == node && **id != status.id && listed.contains(id)
@@ -214,7 +216,7 @@ impl Round<'_> {
                 return behind(format!("{reason} ({})", hex(id)));
             }
         }
-        status.is_learner.then(|| Standing::Behind("it is a learner, which cannot vote".into()))
+        status.is_learner.then(|| MemberStatus::Behind("it is a learner, which cannot vote".into()))
     }
 }
 
@@ -234,7 +236,10 @@ mod tests {
     }
 
     /// Returns the result for n2, whose ID was 2, while member 1 leads and has this list of members.
-    fn position(status_result: Result<Status, Error>, listed: &[&str]) -> Result<u64, Standing> {
+    fn position(
+        status_result: Result<Status, Error>,
+        listed: &[&str],
+    ) -> Result<u64, MemberStatus> {
         let leader = status("1", Some("1"));
         let listed: Vec<String> = listed.iter().map(|id| id.to_string()).collect();
         let known_ids =
@@ -244,7 +249,7 @@ mod tests {
     }
 
     fn describe_problem(status_result: Result<Status, Error>, listed: &[&str]) -> String {
-        position(status_result, listed).unwrap_err().words()
+        position(status_result, listed).unwrap_err().describe()
     }
 
     #[test]

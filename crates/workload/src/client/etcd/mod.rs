@@ -27,7 +27,7 @@ use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, EtcdError, Unready};
-use firedrill_check::history::{self, Call, Outcome, Process, Standing};
+use firedrill_check::history::{self, Call, MemberStatus, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use gateway::{Access, Gateway, Members, revision_equals};
@@ -246,7 +246,7 @@ impl Driver for Etcd {
         })
     }
 
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async { Some(self.check_members().await) })
     }
 

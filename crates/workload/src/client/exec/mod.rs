@@ -20,7 +20,7 @@ use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
-use firedrill_check::history::{Call, Members, Membership, Outcome, Process, Reply, Standing};
+use firedrill_check::history::{Call, MemberStatus, Members, Membership, Outcome, Process, Reply};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use protocol::{Hello, Prepared, Request, Response};
@@ -237,7 +237,7 @@ impl Driver for Exec {
         })
     }
 
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async {
             if self.lacks_status_support.load(Ordering::Relaxed) {
                 return None;
@@ -248,7 +248,7 @@ impl Driver for Exec {
             match result {
                 Ok(Response::Standings(mut reported)) => {
                     let unreported =
-                        || Standing::Unknown("the client did not report its state".into());
+                        || MemberStatus::Unknown("the client did not report its state".into());
                     let mut status_of =
                         |node: &NodeId| reported.remove(node).unwrap_or_else(unreported);
                     Some(nodes.into_iter().map(|node| (node.clone(), status_of(&node))).collect())
@@ -259,7 +259,7 @@ impl Driver for Exec {
                 }
                 Err(failure) => {
                     let unknown = || {
-                        Standing::Unknown(format!(
+                        MemberStatus::Unknown(format!(
                             "cannot read the members' states: {}",
                             failure.error
                         ))

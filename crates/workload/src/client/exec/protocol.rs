@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::Model;
 use crate::error::ExecError;
-use firedrill_check::history::{Call, Outcome, Process, Reply, Standing, Step};
+use firedrill_check::history::{Call, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_check::inventory::{Endpoints, NodeId};
 
 /// The version of the protocol.
@@ -98,7 +98,7 @@ pub(super) struct Prepared {
 pub(super) enum Response {
     Outcome(Outcome),
     Leader(Option<NodeId>),
-    Standings(BTreeMap<NodeId, Standing>),
+    Standings(BTreeMap<NodeId, MemberStatus>),
     /// The data is prepared, and the child reports more about itself.
     Prepared(Prepared),
     /// The child does not support this kind of request.
@@ -117,7 +117,7 @@ struct Answered {
     unsupported: bool,
     #[serde(default, deserialize_with = "deserialize_nullable")]
     leader: Option<Option<NodeId>>,
-    standings: Option<BTreeMap<NodeId, Standing>>,
+    standings: Option<BTreeMap<NodeId, MemberStatus>>,
     members: Option<Vec<NodeId>>,
     #[serde(default)]
     cleanup: bool,
@@ -256,8 +256,8 @@ mod tests {
         let parsed = Response::parse(r#"{"id":1,"unsupported":true}"#, 1, &LEADER);
         assert_eq!(parsed.unwrap(), Response::Unsupported);
         let line = r#"{"id":5,"standings":{"n1":"full","n2":{"behind":"3 entries to go"}}}"#;
-        let n2 = Standing::Behind("3 entries to go".into());
-        let all = [("n1".into(), Standing::Full), ("n2".into(), n2)].into();
+        let n2 = MemberStatus::Behind("3 entries to go".into());
+        let all = [("n1".into(), MemberStatus::Full), ("n2".into(), n2)].into();
         assert_eq!(Response::parse(line, 5, &STATUSES).unwrap(), Response::Standings(all));
     }
 

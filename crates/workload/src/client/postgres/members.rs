@@ -1,6 +1,6 @@
 //! Determines the state of the servers from their recovery status and their position in the write-ahead log (WAL).
 //!
-//! A replica is [`Standing::Full`] if it receives the log by streaming (a WAL receiver runs), and keeps up with
+//! A replica is [`MemberStatus::Full`] if it receives the log by streaming (a WAL receiver runs), and keeps up with
 //! replaying the primary's log. A second server that accepts writes is behind, because it should follow the primary.
 //! Replicas that are fed only from an archive are not supported, and are reported as receiving no log.
 
@@ -17,7 +17,7 @@ use crate::Error;
 use crate::client::addresses::server_behind;
 use crate::client::catch_up::await_catch_up;
 use crate::client::membership::{Identity, members};
-use firedrill_check::history::{Members, Standing};
+use firedrill_check::history::{MemberStatus, Members};
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a server's status, including the login.
@@ -109,7 +109,7 @@ impl Postgres {
     }
 
     /// Returns the state of each server.
-    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let responses = join_all(self.servers.all().map(status)).await;
         let primaries = || responses.iter().flatten().filter(|status| status.timeline.is_some());
         let timelines = primaries().filter_map(|status| status.timeline.zip(status.server.clone()));
@@ -121,7 +121,7 @@ impl Postgres {
                 Ok(lsn) => lsn,
                 Err(member_status) => return (server.node.clone(), member_status),
             };
-            let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+            let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
                 Box::pin(async move { position(&server.node, &status(server).await, leader) })
             };
             let member_status =
@@ -137,12 +137,12 @@ fn position(
     node: &NodeId,
     response: &Result<Status, Error>,
     leader: Option<(&NodeId, &Status)>,
-) -> Result<u64, Standing> {
-    let status = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
+) -> Result<u64, MemberStatus> {
+    let status = response.as_ref().map_err(|e| MemberStatus::Absent(e.to_string()))?;
     if status.server.as_ref() != Some(node) {
-        return Err(Standing::Unknown("another server answers at its port `client`".into()));
+        return Err(MemberStatus::Unknown("another server answers at its port `client`".into()));
     }
-    let behind = |reason: String| Err(Standing::Behind(reason));
+    let behind = |reason: String| Err(MemberStatus::Behind(reason));
     let Some((leader, primary)) = leader else {
         return behind("there is no single primary".into());
     };
@@ -190,7 +190,7 @@ mod tests {
         let primary = PRIMARY;
         let leader = leader.as_ref().map(|leader| (leader, &primary));
         let status = status.map(|status| Status { server: Some("p2".into()), ..status });
-        position(&"p2".into(), &status, leader).map_err(|s| s.words())
+        position(&"p2".into(), &status, leader).map_err(|s| s.describe())
     }
 
     #[test]

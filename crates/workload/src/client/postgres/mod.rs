@@ -27,7 +27,7 @@ use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, PostgresError, Unready};
 use connection::Session;
-use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use objects::Objects;
@@ -186,7 +186,7 @@ impl Driver for Postgres {
         })
     }
 
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async { Some(self.check_members().await) })
     }
 

@@ -1,9 +1,9 @@
 //! Determines the state of servers and Sentinels, from each server's `INFO replication` and the primary that each
 //! Sentinel names.
 //!
-//! A replica is [`Standing::Full`] if its link to the primary is up and in sync, it has the primary's replication ID,
-//! and it keeps up with the primary's offset. A node that is only a Sentinel is full if it names the same primary as
-//! most Sentinels. If a node runs both, only its server is checked. In a cluster, a node is also full if it is a
+//! A replica is [`MemberStatus::Full`] if its link to the primary is up and in sync, it has the primary's replication
+//! ID, and it keeps up with the primary's offset. A node that is only a Sentinel is full if it names the same primary
+//! as most Sentinels. If a node runs both, only its server is checked. In a cluster, a node is also full if it is a
 //! primary that serves slots, and replicas are compared with their own primary.
 
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use super::directory::{Directory, SENTINEL, SERVER};
 use crate::client::catch_up::await_catch_up;
 use crate::client::failure::Failure;
 use crate::error::{Error, RedisClientError};
-use firedrill_check::history::Standing;
+use firedrill_check::history::MemberStatus;
 use firedrill_check::inventory::NodeId;
 
 /// The timeout for a node's status. It allows for a busy machine.
@@ -33,7 +33,7 @@ type Primary = Result<(NodeId, Info), RedisClientError>;
 
 impl Redis {
     /// Returns the state of each node.
-    pub(super) async fn check_members(&self) -> Vec<(NodeId, Standing)> {
+    pub(super) async fn check_members(&self) -> Vec<(NodeId, MemberStatus)> {
         let leader = self.directory.leader(STATUS_TIMEOUT).await;
         let nodes = &self.directory.nodes;
         let holds_data =
@@ -84,31 +84,32 @@ impl Redis {
         address: &str,
         response: &Result<Info, Error>,
         primary: &Primary,
-    ) -> Standing {
+    ) -> MemberStatus {
         let offset = match position(response, primary) {
             Ok(offset) => offset,
             Err(member_status) => return member_status,
         };
         let goal = primary.as_ref().ok().and_then(|(_, info)| number(info, "master_repl_offset"));
-        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+        let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
             Box::pin(async move { position(&self.directory.info(address).await, primary) })
         };
         await_catch_up(goal.unwrap_or(0), offset, "bytes of the replication stream", refresh).await
     }
 
-    async fn check_sentinel(&self, node: &NodeId, leader: Option<&NodeId>) -> Standing {
+    async fn check_sentinel(&self, node: &NodeId, leader: Option<&NodeId>) -> MemberStatus {
         let Some(address) = self.directory.book.endpoint(node, SENTINEL) else {
-            return Standing::Absent("it is neither a server nor a Sentinel".into());
+            return MemberStatus::Absent("it is neither a server nor a Sentinel".into());
         };
         match timeout(STATUS_TIMEOUT, self.directory.query_sentinel(&address)).await {
-            Err(_) => Standing::Absent("its Sentinel did not answer in time".into()),
-            Ok(Err(failure)) => Standing::Absent(failure.error.to_string()),
+            Err(_) => MemberStatus::Absent("its Sentinel did not answer in time".into()),
+            Ok(Err(failure)) => MemberStatus::Absent(failure.error.to_string()),
             Ok(Ok(named)) => match (named.node(), leader) {
-                (_, None) => Standing::Behind("the Sentinels do not agree on a primary".into()),
-                (node, _) if node == leader => Standing::Full,
-                _ => {
-                    Standing::Behind(format!("its Sentinel names {} as the primary", named.name()))
-                }
+                (_, None) => MemberStatus::Behind("the Sentinels do not agree on a primary".into()),
+                (node, _) if node == leader => MemberStatus::Full,
+                _ => MemberStatus::Behind(format!(
+                    "its Sentinel names {} as the primary",
+                    named.name()
+                )),
             },
         }
     }
@@ -142,11 +143,11 @@ fn number(info: &Info, name: &str) -> Option<u64> {
 }
 
 /// Returns the offset up to which a server has the primary's stream, or its state if it has another problem.
-fn position(response: &Result<Info, Error>, primary: &Primary) -> Result<u64, Standing> {
-    let info = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
+fn position(response: &Result<Info, Error>, primary: &Primary) -> Result<u64, MemberStatus> {
+    let info = response.as_ref().map_err(|e| MemberStatus::Absent(e.to_string()))?;
     let get = |name: &str| info.get(name).map_or("", String::as_str);
-    let behind = |reason: String| Err(Standing::Behind(reason));
-    let (leader, primary) = primary.as_ref().map_err(|e| Standing::Behind(e.to_string()))?;
+    let behind = |reason: String| Err(MemberStatus::Behind(reason));
+    let (leader, primary) = primary.as_ref().map_err(|e| MemberStatus::Behind(e.to_string()))?;
     if get("role") == "master" {
         return match get("master_replid") == primary.get("master_replid").map_or("", |id| id) {
             true => Ok(number(info, "master_repl_offset").unwrap_or(0)),
@@ -177,7 +178,7 @@ mod tests {
 
     fn position_of(text: &str) -> Result<u64, String> {
         let primary = Ok((NodeId::new("r1"), parse_info(PRIMARY)));
-        position(&Ok(parse_info(text)), &primary).map_err(|s| s.words())
+        position(&Ok(parse_info(text)), &primary).map_err(|s| s.describe())
     }
 
     #[test]
@@ -200,8 +201,8 @@ mod tests {
         assert_eq!(second, "behind: it acts as a primary, but the primary is r1");
         let unknown = Err(RedisClientError::UnknownPrimary);
         let without_primary = position(&Ok(parse_info(REPLICA)), &unknown).unwrap_err();
-        assert_eq!(without_primary, Standing::Behind("its primary does not answer".into()));
+        assert_eq!(without_primary, MemberStatus::Behind("its primary does not answer".into()));
         let absent = position(&Err(Error::external("no connection")), &unknown).unwrap_err();
-        assert_eq!(absent, Standing::Absent("no connection".into()));
+        assert_eq!(absent, MemberStatus::Absent("no connection".into()));
     }
 }

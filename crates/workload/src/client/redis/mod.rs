@@ -36,7 +36,7 @@ use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
 use directory::{Directory, SENTINEL, SERVER};
-use firedrill_check::history::{Call, Members, Outcome, Process, Standing};
+use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use objects::Objects;
@@ -276,7 +276,7 @@ impl Driver for Redis {
         })
     }
 
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, Standing)>>> {
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async { Some(self.check_members().await) })
     }
 

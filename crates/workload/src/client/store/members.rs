@@ -1,6 +1,6 @@
 //! Determines the state of the embedded store's nodes from the status of each.
 //!
-//! A node is [`Standing::Full`] if it follows the leader of the newest term in that term, and keeps up with the
+//! A node is [`MemberStatus::Full`] if it follows the leader of the newest term in that term, and keeps up with the
 //! entries that the leader has applied. The store's members are fixed, so no member list is checked.
 
 use std::io;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{Cluster, elected_leader};
 use crate::client::catch_up::await_catch_up;
 use crate::error::{Error, StoreError};
-use firedrill_check::history::Standing;
+use firedrill_check::history::MemberStatus;
 use firedrill_check::inventory::NodeId;
 use firedrill_store::protocol::{Request, Status};
 
@@ -20,7 +20,7 @@ use firedrill_store::protocol::{Request, Status};
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Returns the state of each node.
-pub(super) async fn check_members(cluster: &Cluster) -> Vec<(NodeId, Standing)> {
+pub(super) async fn check_members(cluster: &Cluster) -> Vec<(NodeId, MemberStatus)> {
     let responses = join_all(cluster.nodes.iter().map(|node| status(cluster, node))).await;
     let reports: Vec<Status> = responses.iter().flatten().cloned().collect();
     let leader_status = elected_leader(&reports).and_then(|leader| {
@@ -32,7 +32,7 @@ pub(super) async fn check_members(cluster: &Cluster) -> Vec<(NodeId, Standing)> 
             Err(member_status) => return (node.clone(), member_status),
         };
         let goal = leader_status.and_then(|leader| leader.applied).unwrap_or(0);
-        let refresh = || -> BoxFuture<'_, Result<u64, Standing>> {
+        let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
             Box::pin(async move { position(leader_status, &status(cluster, node).await) })
         };
         (node.clone(), await_catch_up(goal, applied, "log entries", refresh).await)
@@ -53,9 +53,12 @@ async fn status(cluster: &Cluster, node: &NodeId) -> Result<Status, Error> {
 }
 
 /// Returns how far a node has applied the log, or its state if it has another problem.
-fn position(leader: Option<&Status>, response: &Result<Status, Error>) -> Result<u64, Standing> {
-    let status = response.as_ref().map_err(|e| Standing::Absent(e.to_string()))?;
-    let behind = |reason: String| Err(Standing::Behind(reason));
+fn position(
+    leader: Option<&Status>,
+    response: &Result<Status, Error>,
+) -> Result<u64, MemberStatus> {
+    let status = response.as_ref().map_err(|e| MemberStatus::Absent(e.to_string()))?;
+    let behind = |reason: String| Err(MemberStatus::Behind(reason));
     let Some(followed) = &status.leader else {
         return behind(format!("it has no leader, and is a {}", status.role));
     };
@@ -85,7 +88,7 @@ mod tests {
 
     fn describe_problem(response: Result<Status, Error>) -> String {
         let leader = status("n1", "leader", Some("n1"), 4);
-        position(Some(&leader), &response).unwrap_err().words()
+        position(Some(&leader), &response).unwrap_err().describe()
     }
 
     #[test]
@@ -110,6 +113,6 @@ mod tests {
             "absent: no connection"
         );
         let leaderless = position(None, &Ok(status("n2", "follower", Some("n1"), 4)));
-        assert_eq!(leaderless, Err(Standing::Behind("no node is the leader".into())));
+        assert_eq!(leaderless, Err(MemberStatus::Behind("no node is the leader".into())));
     }
 }
