@@ -1,6 +1,6 @@
 //! Chooses the server for each request, and decides when a client closes its connection.
 //!
-//! Invariant: if the platform routes clients ([`AddressBook::backends`](firedrill_check::inventory::AddressBook::backends)),
+//! Invariant: if the platform routes clients (`AddressBook::backends`),
 //! they use exactly its backends, and a failure does not make them avoid one. A Service has no health check of its
 //! own, so a client that had one would hide the errors that users get. Clients take turns among the backends.
 //!
