@@ -71,7 +71,7 @@ fn devices_of_a_killed_agent_are_removed() {
     assert!(left() > 0);
     let said = firedrill::target::docker::revert(&note).unwrap().unwrap();
     assert!(said.ends_with("removed 2 network devices"), "{said}");
-    assert_eq!((left(), firedrill::target::docker::revert(&note)), (0, Ok(None)));
+    assert_eq!((left(), firedrill::target::docker::revert(&note).unwrap()), (0, None));
     leave();
     let by_hand = Command::new("sh").arg("-c").arg(note.by_hand()).output().unwrap();
     assert!(by_hand.status.success(), "{}", String::from_utf8_lossy(&by_hand.stderr));
@@ -81,8 +81,8 @@ fn devices_of_a_killed_agent_are_removed() {
     docker(&format!("stop --time 0 {container}"));
     let what = What::Devices { container, name, run, image };
     assert_eq!(
-        firedrill::target::docker::revert(&Restore { engine: None, pin: None, what }),
-        Ok(None),
+        firedrill::target::docker::revert(&Restore { engine: None, pin: None, what }).unwrap(),
+        None,
         "it has no namespace"
     );
 }

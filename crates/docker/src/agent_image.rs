@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use bollard::Docker as Api;
-use bollard::errors::Error;
+use bollard::errors::Error as ApiError;
 use bollard::models::ContainerCreateBody;
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, ImportImageOptions, ListImagesOptions, ListImagesOptionsBuilder,
@@ -23,9 +23,10 @@ use futures::StreamExt;
 use hyper::body::Bytes;
 use tokio::time::sleep;
 
-use super::engine::{connect, is_absent, is_so_already, words};
+use super::engine::{connect, is_already_done, is_not_found};
+use crate::error::{Error, ImageError, describe};
 use crate::image::{BINARY_LABEL, Image, Part, Reference, archive, fingerprint, this_machine};
-use firedrill_target::{TargetError, api};
+use firedrill_target::api;
 
 /// The repository name of the agent's images.
 const REPOSITORY: &str = "firedrill/agent";
@@ -34,39 +35,34 @@ pub(super) const SELF: &str = "/proc/self/exe";
 /// The maximum length of the run's ID in an image tag. A tag has at most 128 characters.
 const SUFFIX_MAX: usize = 100;
 /// How long a container of the image may take to disappear after it has ended.
-const ENDING: Duration = Duration::from_secs(3);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay between two attempts to remove the image.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How often an image is loaded before the engine's error counts.
 const LOAD_ATTEMPTS: usize = 3;
 
 /// Makes sure that the engine has the agent's image, and returns the image's name, which is unique to this run. The
 /// image is loaded only if no other run uses it. The engine deletes the image with its last name, so an image that
 /// existed before the run remains.
-pub(super) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String, TargetError> {
-    let unreadable = |why: String| {
-        TargetError::Other(format!(
-            "cannot build the agent's image from {}: {why}",
-            binary.display()
-        ))
-    };
+pub(super) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String, Error> {
+    let build_error = |source: ImageError| Error::BuildImage { binary: binary.into(), source };
     // Keep one file open throughout, because an upgrade may replace the file at this path.
-    let open = File::open(binary).map_err(|e| unreadable(e.to_string()))?;
-    let named = blocking(open, fingerprint).await;
-    let (file, hash) = named.map_err(|e| unreadable(e.to_string()))?;
+    let open = File::open(binary).map_err(|e| build_error(e.into()))?;
+    let hashed = blocking(open, fingerprint).await;
+    let (file, hash) = hashed.map_err(|e| build_error(e.into()))?;
     let tag = format!("{hash}-{}", suffix(run));
     let name = format!("{REPOSITORY}:{tag}");
-    let there = tags(api).await.map_err(TargetError::Other)?;
-    if there.contains(&name) {
+    let existing = tags(api).await?;
+    if existing.contains(&name) {
         return Ok(name);
     }
     // Another run may have loaded the same image, or `firedrill image --docker`, under any name.
     let label = format!("{BINARY_LABEL}={hash}");
     let filters = HashMap::from([("label", vec![label.as_str()])]);
     let options = ListImagesOptionsBuilder::default().filters(&filters).build();
-    let same = api.list_images(Some(options)).await;
-    for same in same.map_err(|e| TargetError::Other(words(&e)))? {
-        if tag_as(api, &same.id, &tag).await? {
+    let candidate = api.list_images(Some(options)).await;
+    for candidate in candidate? {
+        if tag_as(api, &candidate.id, &tag).await? {
             return Ok(name);
         }
     }
@@ -75,22 +71,22 @@ pub(super) async fn ensure(api: &Api, binary: &Path, run: &str) -> Result<String
         file.rewind()?;
         file.read_to_end(&mut bytes).map(|_| bytes)
     };
-    let (_, bytes) = blocking(file, read).await.map_err(|e| unreadable(e.to_string()))?;
-    let reference: Reference = name.parse().map_err(|e| TargetError::Other(format!("{e}")))?;
-    let make = || Image::new(Part::new(&bytes, binary)?, vec![]);
-    let image = make().map_err(|e| unreadable(e.to_string()))?;
+    let (_, bytes) = blocking(file, read).await.map_err(|e| build_error(e.into()))?;
+    let reference: Reference = name.parse()?;
+    let build = || Image::new(Part::new(&bytes, binary)?, vec![]);
+    let image = build().map_err(build_error)?;
     let archive = archive(&image, &reference, this_machine());
-    take(api, archive.map_err(|e| unreadable(e.to_string()))?, &name).await?;
+    load_archive(api, archive.map_err(|e| build_error(e.into()))?, &name).await?;
     Ok(name)
 }
 
 /// Gives an image another tag. Returns `false` if the engine refuses, as it does if the image is being deleted.
-async fn tag_as(api: &Api, image: &str, tag: &str) -> Result<bool, TargetError> {
+async fn tag_as(api: &Api, image: &str, tag: &str) -> Result<bool, Error> {
     let options = TagImageOptionsBuilder::default().repo(REPOSITORY).tag(tag).build();
     match api.tag_image(image, Some(options)).await {
         Ok(()) => Ok(true),
         Err(e) if is_refusal(&e) => Ok(false),
-        Err(e) => Err(TargetError::Other(format!("image {REPOSITORY}:{tag}: {}", words(&e)))),
+        Err(e) => Err(Error::Image { name: format!("{REPOSITORY}:{tag}"), source: e.into() }),
     }
 }
 
@@ -100,36 +96,39 @@ pub(super) async fn create_container(
     run: &str,
     name: &str,
     body: ContainerCreateBody,
-) -> Result<String, String> {
+) -> Result<String, Error> {
     let options = CreateContainerOptionsBuilder::default().name(name).build();
     let created = api.create_container(Some(options.clone()), body.clone()).await;
     let created = match created {
-        Err(e) if is_absent(&e) && words(&e).contains("No such image") => {
-            let image = ensure(api, Path::new(SELF), run).await.map_err(|e| e.to_string())?;
+        // The engine has the same status for other missing objects.
+        Err(e) if is_not_found(&e) && describe(&e).contains("No such image") => {
+            let image = ensure(api, Path::new(SELF), run).await?;
             let body = ContainerCreateBody { image: Some(image), ..body };
             api.create_container(Some(options), body).await
         }
         created => created,
     };
-    created.map(|created| created.id).map_err(|e| words(&e))
+    Ok(created?.id)
 }
 
 /// Removes a run's image, unless the engine had it before the run or another container uses it.
-pub(super) async fn release(api: &Api, run: &str) -> Result<(), String> {
+pub(super) async fn release(api: &Api, run: &str) -> Result<(), Error> {
     let suffix = format!("-{}", suffix(run));
     for name in tags(api).await?.iter().filter(|name| name.ends_with(&suffix)) {
-        let deadline = Instant::now() + ENDING;
+        let deadline = Instant::now() + REMOVAL_TIMEOUT;
         loop {
             match api.remove_image(name, None::<RemoveImageOptions>, None).await {
                 Ok(_) => break,
-                Err(e) if is_absent(&e) => break,
+                Err(e) if is_not_found(&e) => break,
                 // A container that has ended may not have been removed yet.
-                Err(e) if is_so_already(&e) && Instant::now() < deadline => sleep(LOOK).await,
-                Err(e) if is_so_already(&e) => {
-                    tracing::info!("image {name} was not removed: {}", words(&e));
+                Err(e) if is_already_done(&e) && Instant::now() < deadline => {
+                    sleep(POLL_INTERVAL).await
+                }
+                Err(e) if is_already_done(&e) => {
+                    tracing::info!("image {name} was not removed: {}", describe(&e));
                     break;
                 }
-                Err(e) => return Err(format!("image {name}: {}", words(&e))),
+                Err(e) => return Err(Error::Image { name: name.into(), source: e.into() }),
             }
         }
     }
@@ -137,7 +136,7 @@ pub(super) async fn release(api: &Api, run: &str) -> Result<(), String> {
 }
 
 /// The runs that have an image, in the form that [`suffix`] returns.
-pub(super) async fn owners(api: &Api) -> Result<BTreeSet<String>, String> {
+pub(super) async fn owners(api: &Api) -> Result<BTreeSet<String>, Error> {
     let owner = |name: &String| {
         let (hash, run) = name.strip_prefix(REPOSITORY)?.strip_prefix(':')?.split_once('-')?;
         let is_hash = hash.len() == 16 && hash.chars().all(|c| c.is_ascii_hexdigit());
@@ -147,8 +146,8 @@ pub(super) async fn owners(api: &Api) -> Result<BTreeSet<String>, String> {
 }
 
 /// The names of all agent images.
-async fn tags(api: &Api) -> Result<BTreeSet<String>, String> {
-    let all = api.list_images(None::<ListImagesOptions>).await.map_err(|e| words(&e))?;
+async fn tags(api: &Api) -> Result<BTreeSet<String>, Error> {
+    let all = api.list_images(None::<ListImagesOptions>).await?;
     let all = all.into_iter().flat_map(|image| image.repo_tags);
     Ok(all.filter(|name| name.starts_with(&format!("{REPOSITORY}:"))).collect())
 }
@@ -165,29 +164,29 @@ async fn blocking<T: Send + 'static>(
     mut file: File,
     work: impl FnOnce(&mut File) -> io::Result<T> + Send + 'static,
 ) -> io::Result<(File, T)> {
-    let work = move || work(&mut file).map(|done| (file, done));
+    let work = move || work(&mut file).map(|result| (file, result));
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
 /// Loads an image archive into the engine that the environment names. Blocks.
-pub fn load(archive: Vec<u8>, name: &str) -> Result<(), TargetError> {
-    let loaded = api::block_on(async || take(&connect(None).await?, archive, name).await);
-    loaded.map_err(TargetError::Other)?
+pub fn load(archive: Vec<u8>, name: &str) -> Result<(), Error> {
+    let loaded = api::block_on(async || load_archive(&connect(None).await?, archive, name).await);
+    loaded.map_err(Error::runtime)?
 }
 
 /// Loads an image archive. Tries again if the engine refuses, because another run may be deleting the same image.
-async fn take(api: &Api, archive: Vec<u8>, name: &str) -> Result<(), TargetError> {
+async fn load_archive(api: &Api, archive: Vec<u8>, name: &str) -> Result<(), Error> {
     let (archive, mut attempt) = (Bytes::from(archive), 1);
     loop {
         match import(api, archive.clone(), name).await {
             Err(e) if is_refusal(&e) && attempt < LOAD_ATTEMPTS => attempt += 1,
-            Err(e) => return Err(TargetError::Other(format!("image {name}: {}", words(&e)))),
+            Err(e) => return Err(Error::Image { name: name.into(), source: e.into() }),
             Ok(()) => return Ok(()),
         }
     }
 }
 
-async fn import(api: &Api, archive: Bytes, name: &str) -> Result<(), Error> {
+async fn import(api: &Api, archive: Bytes, name: &str) -> Result<(), ApiError> {
     let body = bollard::body_full(archive);
     let mut steps = std::pin::pin!(api.import_image(ImportImageOptions::default(), body, None));
     while let Some(step) = steps.next().await {
@@ -198,39 +197,40 @@ async fn import(api: &Api, archive: Bytes, name: &str) -> Result<(), Error> {
 }
 
 /// Whether the engine answered with an error, as opposed to a failed connection.
-fn is_refusal(error: &Error) -> bool {
-    matches!(error, Error::DockerResponseServerError { .. } | Error::DockerStreamError { .. })
+fn is_refusal(error: &ApiError) -> bool {
+    matches!(error, ApiError::DockerResponseServerError { .. } | ApiError::DockerStreamError { .. })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
+    use std::sync::Arc;
 
     use http_body_util::{BodyExt, Full};
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
     use hyper::{Request, Response};
     use hyper_util::rt::TokioIo;
+    use parking_lot::Mutex;
     use tokio::net::TcpListener;
 
     use super::*;
 
     /// A status and a body.
-    type Answer = (u16, &'static str);
+    type MockResponse = (u16, &'static str);
 
-    const LOADED: Answer = (200, r#"{"stream":"Loaded image: agent:1"}"#);
-    const BROKEN: Answer = (200, r#"{"errorDetail":{"message":"failed to get digest"}}"#);
-    const FOUND: Answer = (200, "{}");
-    const ABSENT: Answer = (404, r#"{"message":"No such image: agent:1"}"#);
+    const LOADED: MockResponse = (200, r#"{"stream":"Loaded image: agent:1"}"#);
+    const BROKEN: MockResponse = (200, r#"{"errorDetail":{"message":"failed to get digest"}}"#);
+    const FOUND: MockResponse = (200, "{}");
+    const ABSENT: MockResponse = (404, r#"{"message":"No such image: agent:1"}"#);
 
     /// Starts an engine that gives these answers in order. Also returns the answers that are left.
-    async fn scripted(answers: &[Answer]) -> (Api, Arc<Mutex<Vec<Answer>>>) {
+    async fn mock_engine(responses: &[MockResponse]) -> (Api, Arc<Mutex<Vec<MockResponse>>>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
-        let left = Arc::new(Mutex::new(answers.to_vec()));
-        let script = left.clone();
+        let remaining = Arc::new(Mutex::new(responses.to_vec()));
+        let script = remaining.clone();
         let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-            let (status, body) = script.lock().unwrap().remove(0);
+            let (status, body) = script.lock().remove(0);
             async move {
                 request.into_body().collect().await.unwrap();
                 Response::builder().status(status).body(Full::new(Bytes::from(format!("{body}\n"))))
@@ -242,27 +242,28 @@ mod tests {
                 tokio::spawn(server.serve_connection(TokioIo::new(stream), service.clone()));
             }
         });
-        (Api::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap(), left)
+        (Api::connect_with_http(&address, 120, bollard::API_DEFAULT_VERSION).unwrap(), remaining)
     }
 
     #[tokio::test]
     async fn image_that_is_deleted_while_it_loads_is_loaded_again() {
-        let (api, left) = scripted(&[LOADED, ABSENT, BROKEN, LOADED, FOUND]).await;
-        take(&api, b"archive".into(), "agent:1").await.unwrap();
-        assert_eq!(*left.lock().unwrap(), []);
+        let (api, remaining) = mock_engine(&[LOADED, ABSENT, BROKEN, LOADED, FOUND]).await;
+        load_archive(&api, b"archive".into(), "agent:1").await.unwrap();
+        assert_eq!(*remaining.lock(), []);
     }
 
     #[tokio::test]
     async fn archive_without_an_image_fails_after_three_attempts() {
-        let (api, left) = scripted(&[LOADED, ABSENT].repeat(3)).await;
-        let error = take(&api, b"archive".into(), "agent:1").await.unwrap_err();
+        let (api, remaining) = mock_engine(&[LOADED, ABSENT].repeat(3)).await;
+        let error = load_archive(&api, b"archive".into(), "agent:1").await.unwrap_err();
         assert_eq!(error.to_string(), "image agent:1: No such image: agent:1");
-        assert_eq!(*left.lock().unwrap(), []);
+        assert_eq!(*remaining.lock(), []);
     }
 
     #[tokio::test]
     async fn image_that_is_deleted_while_it_is_tagged_counts_as_gone() {
-        let (api, _) = scripted(&[(500, r#"{"message":"failed to get digest"}"#), (201, "")]).await;
+        let (api, _) =
+            mock_engine(&[(500, r#"{"message":"failed to get digest"}"#), (201, "")]).await;
         assert!(!tag_as(&api, "sha256:1", "1").await.unwrap());
         assert!(tag_as(&api, "sha256:1", "1").await.unwrap());
     }

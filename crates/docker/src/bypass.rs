@@ -3,10 +3,13 @@
 //!
 //! The sender's agent counts these packets. Each proof reads the counts since the previous one, and reports a lapse if
 //! the link had a fault at either proof. So the traffic before a fault counts as well as the traffic during it.
+//!
+//! Rejected: applying the fault to the published port, because the receiver cannot tell peers from clients there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::discover::Binding;
 use super::host::is_loopback;
@@ -42,20 +45,16 @@ pub(super) struct Counter {
     bypasses: bool,
 }
 
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Bypasses {
     /// Adds addresses of the engine's host.
     pub fn add_host(&self, addresses: impl IntoIterator<Item = IpAddr>) {
-        lock(&self.host).extend(addresses.into_iter().filter(|address| !is_loopback(*address)));
+        self.host.lock().extend(addresses.into_iter().filter(|address| !is_loopback(*address)));
     }
 
     /// Records the current state of a node.
     pub fn record(&self, node: &NodeId, exposure: Exposure) {
-        self.add_host(exposure.bindings.iter().map(|binding| binding.at.ip()));
-        lock(&self.nodes).insert(node.clone(), exposure);
+        self.add_host(exposure.bindings.iter().map(|binding| binding.address.ip()));
+        self.nodes.lock().insert(node.clone(), exposure);
     }
 
     /// Replaces the `counters` of a node's agent, and returns the lapses that the old ones show.
@@ -72,8 +71,8 @@ impl Bypasses {
         let old = std::mem::replace(counters, new);
         match agent.request(Order::Watch(watched)).await {
             Ok(Done::Watched(packets)) => lapses(&old, &packets, counters),
-            Err(why) if old.iter().chain(&*counters).any(|counter| counter.bypasses) => {
-                vec![format!("cannot find out whether traffic bypasses its links: {why}")]
+            Err(error) if old.iter().chain(&*counters).any(|counter| counter.bypasses) => {
+                vec![format!("cannot find out whether traffic bypasses its links: {error}")]
             }
             _ => vec![],
         }
@@ -81,31 +80,32 @@ impl Bypasses {
 
     /// Returns the packets to count at a node, and the meaning of each count.
     fn paths(&self, node: &NodeId) -> (Vec<Watched>, Vec<Counter>) {
-        let (host, nodes) = (lock(&self.host).clone(), lock(&self.nodes));
+        let (host, nodes) = (self.host.lock().clone(), self.nodes.lock());
         let (mut watched, mut counters) = (vec![], vec![]);
-        let Some(own) = nodes.get(node) else { return (watched, counters) };
-        let (gateways, others) = host.iter().copied().partition(|ip| own.gateways.contains(ip));
+        let Some(exposure) = nodes.get(node) else { return (watched, counters) };
+        let (gateways, others) =
+            host.iter().copied().partition(|ip| exposure.gateways.contains(ip));
         for (addresses, is_gateway) in [(gateways, true), (others, false)] {
             let mut ports = vec![];
             for (id, peer) in nodes.iter().filter(|(id, _)| *id != node) {
-                for binding in peer.bindings.iter().filter(|b| !b.at.ip().is_loopback()) {
+                for binding in peer.bindings.iter().filter(|b| !b.address.ip().is_loopback()) {
                     // The packets belong to the peer's link to the clients, and at a gateway also to the node's.
-                    let crossed = [Some(&peer.links), is_gateway.then_some(&own.links)];
+                    let crossed = [Some(&peer.links), is_gateway.then_some(&exposure.links)];
                     let crossed: Vec<&Links> = crossed.into_iter().flatten().collect();
-                    let bypasses = is_bypassed(&own.links, id, binding.port, &crossed);
+                    let bypasses = is_bypassed(&exposure.links, id, binding.port, &crossed);
                     let lapse = format!(
                         "it reaches {id} through the published port {}, which the faults of their \
                          link do not affect; let the nodes use each other's service names or \
                          addresses",
-                        binding.at.port()
+                        binding.address.port()
                     );
-                    ports.push((binding.transport, binding.at.port()));
+                    ports.push((binding.transport, binding.address.port()));
                     counters.push(Counter { lapse, bypasses });
                 }
             }
             watched.push(Watched::Ports { addresses, ports });
         }
-        if own.spares_multicast {
+        if exposure.spares_multicast {
             let lapse = "it sent multicast, which cannot have different faults for different \
                          receivers; give the fault to all links of this node (`nodes`)";
             watched.push(Watched::Multicast);
@@ -119,14 +119,14 @@ impl Bypasses {
 /// the peer and, if they apply, those of the node, whose faults of clients affect that traffic.
 fn is_bypassed(links: &Links, peer: &NodeId, port: u16, crossed: &[&Links]) -> bool {
     let fault = |links: &Links, peer: &Peer, is_outgoing: bool| {
-        let (whole, ports) = match is_outgoing {
+        let (by_peer, ports) = match is_outgoing {
             true => (&links.to, &links.ports_to),
             false => (&links.from, &links.ports_from),
         };
         let is_port = |cut: &Port| matches!(cut, Port::Number(number) if number.get() == port);
         match ports.get(peer).is_some_and(|cut| cut.iter().any(is_port)) {
             true => Link::CUT,
-            false => whole.get(peer).copied().unwrap_or_default(),
+            false => by_peer.get(peer).copied().unwrap_or_default(),
         }
     };
     [true, false].into_iter().any(|is_outgoing| {
@@ -142,12 +142,13 @@ fn is_bypassed(links: &Links, peer: &NodeId, port: u16, crossed: &[&Links]) -> b
 /// Returns the lapses of the counted packets that bypassed a fault then, or would bypass one now.
 fn lapses(old: &[Counter], packets: &[u64], new: &[Counter]) -> Vec<String> {
     // The counters of both kinds of addresses have the same text, so they are matched by position.
-    let bypasses_now = |index: usize, then: &Counter| {
-        new.get(index).is_some_and(|now| now.bypasses && now.lapse == then.lapse)
+    let bypasses_now = |index: usize, earlier: &Counter| {
+        new.get(index).is_some_and(|now| now.bypasses && now.lapse == earlier.lapse)
     };
     let used = old.iter().zip(packets).enumerate().filter(|(_, (_, packets))| **packets > 0);
-    let found = used.filter(|(index, (then, _))| then.bypasses || bypasses_now(*index, then));
-    let found: BTreeSet<String> = found.map(|(_, (then, _))| then.lapse.clone()).collect();
+    let found =
+        used.filter(|(index, (earlier, _))| earlier.bypasses || bypasses_now(*index, earlier));
+    let found: BTreeSet<String> = found.map(|(_, (earlier, _))| earlier.lapse.clone()).collect();
     found.into_iter().collect()
 }
 
@@ -163,14 +164,16 @@ mod tests {
     }
 
     /// The counters of `a` for its gateway and for another address of the host, if `b` publishes one port.
-    fn counters(of_a: Links, of_b: Links) -> Vec<Counter> {
+    fn counters(links_of_a: Links, links_of_b: Links) -> Vec<Counter> {
         let bypasses = Bypasses::default();
         let gateways = BTreeSet::from([IpAddr::from([10, 9, 0, 1])]);
         bypasses.add_host([[10, 9, 0, 1], [192, 0, 2, 1]].map(IpAddr::from));
-        let at = "0.0.0.0:22302".parse().unwrap();
-        let bindings = [Binding { port: 2380, transport: Transport::Tcp, at }].into();
-        bypasses.record(&"a".into(), Exposure { gateways, links: of_a, ..Exposure::default() });
-        bypasses.record(&"b".into(), Exposure { bindings, links: of_b, ..Exposure::default() });
+        let address = "0.0.0.0:22302".parse().unwrap();
+        let bindings = [Binding { port: 2380, transport: Transport::Tcp, address }].into();
+        bypasses
+            .record(&"a".into(), Exposure { gateways, links: links_of_a, ..Exposure::default() });
+        bypasses
+            .record(&"b".into(), Exposure { bindings, links: links_of_b, ..Exposure::default() });
         bypasses.paths(&"a".into()).1
     }
 

@@ -6,18 +6,19 @@ use std::fs::File;
 use std::io::Seek;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::address_changes::{Moves, PinnedPorts};
 use super::compose_output::{self, as_text};
-use super::engine::{self, words};
+use super::engine;
 use super::isolate::{Isolated, isolate};
-use super::moves::{Moves, PinnedPorts};
-use super::occupied::Occupied;
+use super::used_resources::UsedResources;
+use crate::error::{BoxError, Error, ProjectError};
 use firedrill_agent::process;
-use firedrill_target::TargetError;
 
 /// A Compose project that the drill creates.
 #[derive(Debug, Clone)]
@@ -40,7 +41,7 @@ pub struct Compose {
     /// The Compose file with all paths and variables resolved, once it has been read.
     model: Arc<OnceLock<Value>>,
     /// Allows one Compose command at a time, so that a project is not removed while it is still starting.
-    turn: Arc<Mutex<()>>,
+    command_lock: Arc<Mutex<()>>,
 }
 
 /// A service of the Compose file.
@@ -53,7 +54,7 @@ pub struct Service {
     /// The labels of its containers.
     pub labels: BTreeMap<String, String>,
     /// Whether another service waits for it to complete, as for a migration.
-    pub ends: bool,
+    pub is_one_shot: bool,
     /// The service whose network namespace it joins.
     pub joins: Option<String>,
 }
@@ -91,7 +92,7 @@ struct RawService {
 
 impl RawService {
     /// Whether this service starts only after `service` has completed successfully.
-    fn waits_for_end(&self, service: &str) -> bool {
+    fn waits_for_completion(&self, service: &str) -> bool {
         self.depends_on[service]["condition"] == "service_completed_successfully"
     }
 }
@@ -110,30 +111,19 @@ struct Labels(BTreeMap<String, serde_json::Value>);
 impl Compose {
     /// Returns the project of these Compose files. `all`: the user named no services. Fails if a file or Compose is
     /// missing.
-    pub fn of(
-        files: &[PathBuf],
-        engine: Option<String>,
-        all: bool,
-    ) -> Result<Compose, TargetError> {
-        let other = |why: String| TargetError::Other(why);
+    pub fn of(files: &[PathBuf], engine: Option<String>, all: bool) -> Result<Compose, Error> {
         let mut files = files.iter().map(|file| {
             std::fs::canonicalize(file)
-                .map_err(|e| other(format!("compose file {}: {e}", file.display())))
+                .map_err(|source| Error::ComposeFile { path: file.clone(), source })
         });
-        let file = files.next().ok_or_else(|| other("`compose` names no file".into()))??;
+        let file = files.next().ok_or(Error::NoComposeFile)??;
         let overrides = files.collect::<Result<_, _>>()?;
         let candidates = [vec!["docker", "compose"], vec!["docker-compose"]];
         let found = candidates.into_iter().find_map(|argv| Some((version(&argv)?, argv)));
-        let (version, program) = found.ok_or_else(|| {
-            other(
-                "neither `docker compose` nor `docker-compose` is installed: install Docker's \
-                 Compose plugin (package docker-compose-plugin or docker-compose)"
-                    .into(),
-            )
-        })?;
+        let (version, program) = found.ok_or(Error::ComposeNotInstalled)?;
         let program = program.into_iter().map(String::from).collect();
         let is_legacy = version.starts_with("docker-compose version 1.");
-        let (profiles, pinned, model, turn) = Default::default();
+        let (profiles, pinned, model, command_lock) = Default::default();
         Ok(Compose {
             program,
             is_legacy,
@@ -144,18 +134,18 @@ impl Compose {
             engine,
             all,
             model,
-            turn,
+            command_lock,
         })
     }
 
     /// The services of the file, sorted by name.
-    pub fn services(&self) -> Result<Vec<Service>, TargetError> {
-        let config = Config::deserialize(self.model()?).map_err(|e| self.unclear(&e))?;
+    pub fn services(&self) -> Result<Vec<Service>, Error> {
+        let config = Config::deserialize(self.model()?).map_err(|e| self.invalid_output(e))?;
         let service = |(name, raw): (&String, &RawService)| Service {
             name: name.clone(),
             containers: raw.scale.or(raw.deploy.replicas).unwrap_or(1),
             labels: raw.labels.0.iter().map(|(k, v)| (k.clone(), as_text(v))).collect(),
-            ends: config.services.values().any(|other| other.waits_for_end(name)),
+            is_one_shot: config.services.values().any(|other| other.waits_for_completion(name)),
             joins: config.joined_by(raw),
         };
         Ok(config.services.iter().map(service).collect())
@@ -163,28 +153,27 @@ impl Compose {
 
     /// The services that are nodes if the scenario names none: all except those that end by themselves, and those that
     /// join the network namespace of another.
-    pub fn lasting(&self) -> Result<Vec<String>, TargetError> {
-        let services = self.services()?.into_iter().filter(|s| !s.ends && s.joins.is_none());
+    pub fn lasting(&self) -> Result<Vec<String>, Error> {
+        let services = self.services()?.into_iter().filter(|s| !s.is_one_shot && s.joins.is_none());
         Ok(services.map(|service| service.name).collect())
     }
 
     /// The merged Compose files with all paths and variables resolved, and only the services of active profiles.
-    fn model(&self) -> Result<&Value, TargetError> {
-        if self.model.get().is_none() {
-            let files = [&self.file].into_iter().chain(&self.overrides);
-            let mut argv = self.program.clone();
-            argv.extend(files.flat_map(|file| ["--file".into(), file.display().to_string()]));
-            argv.extend(self.profiles.iter().map(|profile| format!("--profile={profile}")));
-            argv.push("config".into());
-            let output = self.run_command(&mut command(&argv), &argv)?;
-            let text = String::from_utf8_lossy(&output.stdout);
-            let mut model = compose_output::parse(&text).map_err(|e| self.unclear(&e))?;
-            let active = self.is_legacy.then(|| self.active_profiles());
-            select(&mut model, active.as_deref(), &self.profiles)
-                .map_err(|why| TargetError::Other(format!("{}: {why}", self.file.display())))?;
-            let _ = self.model.set(model); // another thread may have set the same model
+    fn model(&self) -> Result<&Value, Error> {
+        if let Some(model) = self.model.get() {
+            return Ok(model);
         }
-        self.model.get().ok_or_else(|| self.unclear(&"it was not read"))
+        let files = [&self.file].into_iter().chain(&self.overrides);
+        let mut argv = self.program.clone();
+        argv.extend(files.flat_map(|file| ["--file".into(), file.display().to_string()]));
+        argv.extend(self.profiles.iter().map(|profile| format!("--profile={profile}")));
+        argv.push("config".into());
+        let output = self.run_command(&mut command(&argv), &argv)?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let mut model = compose_output::parse(&text).map_err(|e| self.project_error(e))?;
+        let active = self.is_legacy.then(|| self.active_profiles());
+        select(&mut model, active.as_deref(), &self.profiles).map_err(|e| self.project_error(e))?;
+        Ok(self.model.get_or_init(|| model)) // another thread may have set the same model
     }
 
     /// The profiles that Compose 1 would start. It prints the services of all profiles.
@@ -192,48 +181,51 @@ impl Compose {
         if !self.profiles.is_empty() {
             return self.profiles.clone();
         }
-        let of_file = || {
+        let from_env_file = || {
             let text = std::fs::read_to_string(self.file.with_file_name(".env")).ok()?;
             let mut lines = text.lines().rev().map(|line| line.trim_start_matches("export "));
             let value = lines.find_map(|line| line.strip_prefix("COMPOSE_PROFILES="))?;
             Some(value.trim().trim_matches(['"', '\'']).to_string())
         };
-        let list = std::env::var("COMPOSE_PROFILES").ok().or_else(of_file).unwrap_or_default();
+        let list =
+            std::env::var("COMPOSE_PROFILES").ok().or_else(from_env_file).unwrap_or_default();
         list.split(',').map(String::from).collect()
     }
 
-    fn unclear(&self, why: &dyn std::fmt::Display) -> TargetError {
-        TargetError::Other(format!("{}: unexpected output: {why}", self.file.display()))
+    fn project_error(&self, error: ProjectError) -> Error {
+        Error::Project { file: self.file.clone(), source: error.into() }
+    }
+
+    fn invalid_output(&self, error: impl Into<BoxError>) -> Error {
+        self.project_error(ProjectError::InvalidOutput(error.into()))
     }
 
     /// Returns the project that the drill starts in place of the user's. It shares no volume, network, container
     /// name, host port or image name with anything else. Fails if the project can only run on data that another
     /// container is writing. If no engine answers, no container is running.
-    pub(super) async fn isolated(&self) -> Result<Isolated, TargetError> {
+    pub(super) async fn isolated(&self) -> Result<Isolated, Error> {
         let engine = self.engine.as_deref();
-        let occupied = match engine::connect(engine).await {
-            Ok(api) => {
-                Occupied::at(&api, engine).await.map_err(|e| TargetError::Other(words(&e)))?
-            }
-            Err(_) => Occupied::default(),
+        let used_resources = match engine::connect(engine).await {
+            Ok(api) => UsedResources::read(&api, engine).await?,
+            Err(_) => UsedResources::default(),
         };
-        isolate(self.model()?.clone(), &occupied, &self.pinned, engine::is_local(engine))
-            .map_err(|why| TargetError::Other(format!("{}: {why}", self.file.display())))
+        isolate(self.model()?.clone(), &used_resources, &self.pinned, engine::is_local(engine))
+            .map_err(|e| self.project_error(e))
     }
 
     /// Returns the ports and addresses that would differ from the file if the drill started now.
-    pub async fn moves(&self) -> Result<Moves, TargetError> {
+    pub async fn moves(&self) -> Result<Moves, Error> {
         Ok(self.isolated().await?.moves)
     }
 
     /// Whether a service can write to a folder of the host, where its data outlives the drill.
-    pub async fn writes_to_host(&self) -> Result<bool, TargetError> {
+    pub async fn writes_to_host(&self) -> Result<bool, Error> {
         Ok(self.isolated().await?.writes_to_host)
     }
 
     /// Returns notes for the user before the project starts: the folders that it writes to, and differences from the
     /// file. Fails if the project cannot run without affecting other containers.
-    pub async fn notes(&self) -> Result<Vec<String>, TargetError> {
+    pub async fn notes(&self) -> Result<Vec<String>, Error> {
         let mut notes = self.isolated().await?.notes;
         let files = ["override.yaml", "override.yml"].map(|end| self.file.with_extension(end));
         let unused = files.iter().filter_map(|file| std::fs::canonicalize(file).ok());
@@ -245,25 +237,21 @@ impl Compose {
 
     /// Creates and starts all containers, and returns before they are ready. Compose runs through `guard`, the
     /// firedrill binary, which stops it from creating more containers if the runner dies.
-    pub(super) fn up(
-        &self,
-        project: &str,
-        isolated: &Isolated,
-        guard: &Path,
-    ) -> Result<(), TargetError> {
+    pub(super) fn up(&self, project: &str, isolated: &Isolated, guard: &Path) -> Result<(), Error> {
         let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
         // Pass the model on standard input: it contains the values of variables, which may be secret.
         let file = ["--file", "-", "--project-directory", &folder, "--project-name", project];
         let argv = self.argv(&[&file[..], &["up", "--detach", "--no-color"]].concat());
-        let mut command = process::guarded(guard, &argv).map_err(TargetError::platform)?;
-        apart(&mut command).stdin(input(&isolated.model).map_err(|e| self.unclear(&e))?);
+        let mut command = process::guarded(guard, &argv)?;
+        in_new_process_group(&mut command)
+            .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);
         self.run_command(&mut command, &argv).map(drop)
     }
 
     /// Waits until no Compose command of this project is running, so that all containers that it created can be found
     /// and removed.
-    pub fn settle(&self) {
-        drop(self.turn.lock().unwrap_or_else(PoisonError::into_inner));
+    pub fn wait_until_idle(&self) {
+        drop(self.command_lock.lock());
     }
 
     fn argv(&self, arguments: &[&str]) -> Vec<String> {
@@ -271,19 +259,21 @@ impl Compose {
         self.program.iter().cloned().chain(arguments).collect()
     }
 
-    fn run_command(&self, command: &mut Command, argv: &[String]) -> Result<Output, TargetError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        let shown = argv.join(" ");
+    fn run_command(&self, command: &mut Command, argv: &[String]) -> Result<Output, Error> {
+        let _guard = self.command_lock.lock();
+
         command.envs(engine::environment(self.engine.as_deref()));
         let output = command.output();
-        let output = output.map_err(|e| TargetError::Other(format!("`{shown}`: {e}")))?;
+        let output =
+            output.map_err(|source| Error::RunCompose { command: argv.join(" "), source })?;
         if output.status.success() {
             return Ok(output);
         }
-        let said = String::from_utf8_lossy(&output.stderr);
-        let last: Vec<&str> = said.lines().filter(|l| !l.trim().is_empty()).collect();
-        let last = last.get(last.len().saturating_sub(8)..).unwrap_or_default().join("\n  ");
-        Err(TargetError::Other(format!("`{shown}` failed ({}):\n  {last}", output.status)))
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let lines = stderr.lines().filter(|line| !line.trim().is_empty());
+        let mut lines: Vec<String> = lines.map(String::from).collect();
+        let last_lines = lines.split_off(lines.len().saturating_sub(8));
+        Err(Error::ComposeFailed { command: argv.join(" "), status: output.status, last_lines })
     }
 }
 
@@ -297,14 +287,14 @@ fn input(model: &Value) -> std::io::Result<Stdio> {
 }
 
 fn command(argv: &[String]) -> Command {
-    let mut words = argv.iter();
-    let mut command = Command::new(words.next().map_or("", String::as_str));
-    apart(command.args(words));
+    let mut arguments = argv.iter();
+    let mut command = Command::new(arguments.next().map_or("", String::as_str));
+    in_new_process_group(command.args(arguments));
     command
 }
 
 /// Runs the command in a process group of its own, so that Ctrl-C in the terminal reaches only the runner.
-fn apart(command: &mut Command) -> &mut Command {
+fn in_new_process_group(command: &mut Command) -> &mut Command {
     use std::os::unix::process::CommandExt;
     command.stdin(std::process::Stdio::null()).process_group(0)
 }
@@ -318,19 +308,23 @@ fn version(argv: &[&str]) -> Option<String> {
 
 /// Removes the services whose profiles are all inactive, and the profiles of the others, so that they always start.
 /// `active` is `None` if Compose has already removed these services. Fails if a `required` profile has no service.
-fn select(model: &mut Value, active: Option<&[String]>, required: &[String]) -> Result<(), String> {
+fn select(
+    model: &mut Value,
+    active: Option<&[String]>,
+    required: &[String],
+) -> Result<(), ProjectError> {
     let Some(Value::Object(services)) = model.get_mut("services") else { return Ok(()) };
     let mut known = vec!["*".to_string()];
     services.retain(|_, service| {
-        let own = service.as_object_mut().and_then(|service| service.remove("profiles"));
-        let own: Vec<String> =
-            own.iter().filter_map(Value::as_array).flatten().map(as_text).collect();
-        known.extend(own.iter().cloned());
-        let is_active = |profile: &String| profile == "*" || own.contains(profile);
-        own.is_empty() || active.is_none_or(|active| active.iter().any(is_active))
+        let profiles = service.as_object_mut().and_then(|service| service.remove("profiles"));
+        let profiles: Vec<String> =
+            profiles.iter().filter_map(Value::as_array).flatten().map(as_text).collect();
+        known.extend(profiles.iter().cloned());
+        let is_active = |profile: &String| profile == "*" || profiles.contains(profile);
+        profiles.is_empty() || active.is_none_or(|active| active.iter().any(is_active))
     });
     match required.iter().find(|profile| !known.contains(profile)) {
-        Some(unknown) => Err(format!("no service has the profile `{unknown}`; correct `profiles`")),
+        Some(unknown) => Err(ProjectError::UnknownProfile { profile: unknown.clone() }),
         None => Ok(()),
     }
 }
@@ -346,11 +340,11 @@ mod tests {
                 serde_json::json!({"services": {"a": {}, "b": {"profiles": ["debug"]}}});
             select(&mut model, active, required).map(|()| model["services"].to_string())
         };
-        let (debug, both) = (["debug".to_string()], Ok(r#"{"a":{},"b":{}}"#.to_string()));
+        let (debug, both) = (["debug".to_string()], r#"{"a":{},"b":{}}"#);
         assert_eq!(selected(Some(&[]), &[]).unwrap(), r#"{"a":{}}"#);
-        assert_eq!(selected(Some(&debug), &debug), both);
-        assert_eq!(selected(None, &[]), both);
-        assert!(selected(None, &["debgu".into()]).unwrap_err().contains("`debgu`"));
+        assert_eq!(selected(Some(&debug), &debug).unwrap(), both);
+        assert_eq!(selected(None, &[]).unwrap(), both);
+        assert!(selected(None, &["debgu".into()]).unwrap_err().to_string().contains("`debgu`"));
     }
 
     #[test]
@@ -367,7 +361,8 @@ mod tests {
                        b: {}\n  c: {depends_on: [b]}\n";
         let config: Config = serde_yaml::from_str(depends).unwrap();
         assert!(
-            config.services["a"].waits_for_end("b") && !config.services["c"].waits_for_end("b")
+            config.services["a"].waits_for_completion("b")
+                && !config.services["c"].waits_for_completion("b")
         );
     }
 }

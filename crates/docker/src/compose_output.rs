@@ -9,14 +9,18 @@ use std::collections::HashMap;
 use serde_json::{Number, Value};
 use serde_yaml::granit_parser::{Event, Parser, ScalarStyle};
 
+use crate::error::ProjectError;
+
 /// Parses one document.
-pub(super) fn parse(text: &str) -> Result<Value, String> {
+pub(super) fn parse(text: &str) -> Result<Value, ProjectError> {
     // The open collections with their anchors. The items of a mapping are keys and values in turn.
     let mut open: Vec<(usize, Vec<Value>)> = vec![];
     let mut anchors = HashMap::new();
     for event in Parser::new_from_str(text) {
-        let (anchor, value) = match event.map_err(|e| e.to_string())?.0 {
-            Event::Scalar(text, ScalarStyle::Plain, anchor, _) => (anchor, plain(&text)),
+        let (anchor, value) = match event.map_err(|e| ProjectError::InvalidOutput(e.into()))?.0 {
+            Event::Scalar(text, ScalarStyle::Plain, anchor, _) => {
+                (anchor, parse_plain_scalar(&text))
+            }
             Event::Scalar(text, _, anchor, _) => (anchor, Value::String(text.into_owned())),
             Event::Alias(anchor) => (0, anchors.get(&anchor).cloned().unwrap_or_default()),
             Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
@@ -43,7 +47,7 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
             None => return Ok(value),
         }
     }
-    Err("it is empty".into())
+    Err(ProjectError::EmptyOutput)
 }
 
 /// A scalar as text, without quotes.
@@ -51,7 +55,7 @@ pub(super) fn as_text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), String::from)
 }
 
-fn plain(text: &str) -> Value {
+fn parse_plain_scalar(text: &str) -> Value {
     let is_decimal = text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-'));
     let number = text.parse::<Number>().ok().filter(|_| is_decimal);
     match (text, number) {

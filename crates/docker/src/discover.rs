@@ -12,10 +12,10 @@ use bollard::models::{
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::compose::Service;
-use super::engine::{self, containers, words};
+use super::engine::{self, containers};
+use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_check::inventory::NodeId;
-use firedrill_target::TargetError;
 pub(super) use firedrill_target::restore_docker::PROJECT;
 
 /// Labels that Compose sets on its containers.
@@ -24,7 +24,7 @@ pub(super) const NUMBER: &str = "com.docker.compose.container-number";
 /// Set to `True` on containers of `docker compose run`.
 pub(super) const ONE_OFF: &str = "com.docker.compose.oneoff";
 /// The zone of a node if the scenario sets none.
-const ZONE: &str = "default";
+const DEFAULT_ZONE: &str = "default";
 
 /// Selects the containers that are nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum Which {
 
 impl Which {
     /// Whether the user named each node or its service. If so, a container that has completed is still a node.
-    fn names_each(&self) -> bool {
+    fn is_explicit(&self) -> bool {
         match self {
             Which::Project { services, .. } => !services.is_empty(),
             Which::Labels(_) => false,
@@ -63,33 +63,31 @@ pub struct Zones {
 }
 
 impl Zones {
-    fn of(&self, node: &str, labels: &HashMap<String, String>) -> Result<String, TargetError> {
+    fn zone_of(&self, node: &str, labels: &HashMap<String, String>) -> Result<String, Error> {
         if let Some(zone) = self.of.get(node) {
             return Ok(zone.clone());
         }
         match &self.label {
-            None => Ok(ZONE.into()),
-            Some(label) => labels.get(label).cloned().ok_or_else(|| {
-                TargetError::Other(format!(
-                    "node {node} has no label `{label}` to name its zone; add the label, or set \
-                     the zone in `zones`"
-                ))
-            }),
+            None => Ok(DEFAULT_ZONE.into()),
+            Some(label) => labels
+                .get(label)
+                .cloned()
+                .ok_or_else(|| Error::NoZoneLabel { node: node.into(), label: label.clone() }),
         }
     }
 }
 
 /// A container that is a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct DiscoveredNode {
     pub node: NodeId,
     pub zone: String,
-    pub state: State,
+    pub state: ContainerState,
 }
 
 /// The state of a container, as the engine reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct State {
+pub(super) struct ContainerState {
     /// The container's ID.
     pub container: String,
     pub name: String,
@@ -113,7 +111,7 @@ pub(super) struct State {
     /// The TCP ports that its image or its service exposes.
     pub declared: BTreeSet<u16>,
     /// It has exited with 0, and its restart policy does not start it again.
-    pub is_done: bool,
+    pub has_completed: bool,
     /// Published ports: the container's port, and the address that leads to it.
     pub published: BTreeMap<u16, String>,
     /// It shares the host's network, so a network fault would affect the host.
@@ -137,7 +135,7 @@ pub(super) struct Binding {
     pub port: u16,
     pub transport: Transport,
     /// The address on the engine's host.
-    pub at: SocketAddr,
+    pub address: SocketAddr,
 }
 
 /// Explains that a container is not a node, because it shares the network namespace of one.
@@ -148,44 +146,38 @@ pub(super) fn not_a_node(name: &str, node: &str) -> String {
     )
 }
 
-fn shared_network(one: &str, other: &str) -> TargetError {
-    TargetError::Other(format!(
-        "{one} and {other} share a network namespace (`network_mode`), so faults cannot separate \
-         them; select only one of them as a node"
-    ))
+fn shared_network(one: &str, other: &str) -> Error {
+    Error::SharedNetwork { first: one.into(), second: other.into() }
 }
 
 /// The nodes that a Compose project will have, with their zones.
 pub(super) fn planned(
     services: &[Service],
-    wanted: &[String],
+    selected: &[String],
     zones: &Zones,
-) -> Result<Vec<(NodeId, String)>, TargetError> {
-    if let Some(unknown) = wanted.iter().find(|name| !services.iter().any(|s| s.name == **name)) {
-        let known: Vec<&str> = services.iter().map(|s| s.name.as_str()).collect();
-        return Err(TargetError::Other(format!(
-            "unknown service `{unknown}`; the Compose file has {} in its active `profiles`",
-            known.join(", ")
-        )));
+) -> Result<Vec<(NodeId, String)>, Error> {
+    if let Some(unknown) = selected.iter().find(|name| !services.iter().any(|s| s.name == **name)) {
+        let known = services.iter().map(|s| s.name.clone()).collect();
+        return Err(Error::UnknownService { name: unknown.clone(), known });
     }
     let (mut nodes, mut namespaces) = (vec![], HashMap::new());
-    for service in services.iter().filter(|s| wanted.is_empty() || wanted.contains(&s.name)) {
+    for service in services.iter().filter(|s| selected.is_empty() || selected.contains(&s.name)) {
         let namespace = service.joins.as_ref().unwrap_or(&service.name);
         if let Some(other) = namespaces.insert(namespace, &service.name) {
             return Err(shared_network(other, &service.name));
         }
         for number in 1..=service.containers {
-            let name = name(&service.name, number, service.containers);
+            let name = node_name(&service.name, number, service.containers);
             let labels = service.labels.clone().into_iter().collect();
-            let zone = zones.of(&name, &labels)?;
+            let zone = zones.zone_of(&name, &labels)?;
             nodes.push((NodeId::new(name), zone));
         }
     }
     Ok(nodes)
 }
 
-fn name(service: &str, number: u32, of: u32) -> String {
-    if of == 1 { service.to_string() } else { format!("{service}-{number}") }
+fn node_name(service: &str, number: u32, replicas: u32) -> String {
+    if replicas == 1 { service.to_string() } else { format!("{service}-{number}") }
 }
 
 /// Returns the current nodes, sorted by name.
@@ -193,7 +185,7 @@ pub(super) async fn find(
     api: &Api,
     which: &Which,
     zones: &Zones,
-) -> Result<Vec<Found>, TargetError> {
+) -> Result<Vec<DiscoveredNode>, Error> {
     Ok(find_all(api, which, zones).await?.0)
 }
 
@@ -202,7 +194,7 @@ pub(super) async fn find_all(
     api: &Api,
     which: &Which,
     zones: &Zones,
-) -> Result<(Vec<Found>, Vec<String>), TargetError> {
+) -> Result<(Vec<DiscoveredNode>, Vec<String>), Error> {
     let labels = match which {
         Which::Project { project, .. } => vec![format!("{PROJECT}={project}")],
         Which::Labels(labels) => labels.clone(),
@@ -211,8 +203,9 @@ pub(super) async fn find_all(
     let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let listed = containers(api, Some(options)).await;
-    let listed = listed.map_err(|e| TargetError::Other(format!("containers: {}", words(&e))))?;
-    let rows = listed.into_iter().map(Row::of).filter(|row| row.is_wanted(which)).collect();
+    let listed = listed.map_err(|e| Error::ListContainers(e.into()))?;
+    let rows =
+        listed.into_iter().map(ListedContainer::new).filter(|row| row.is_selected(which)).collect();
     let rows = match which {
         Which::Project { .. } => newest(rows),
         Which::Labels(_) | Which::Names(_) => rows,
@@ -222,48 +215,49 @@ pub(super) async fn find_all(
         *sizes.entry(row.labels.get(SERVICE).cloned().unwrap_or_default()).or_default() += 1;
     }
     let (mut found, mut notes) = (vec![], vec![]);
-    for Row { id, name: own, labels, .. } in rows {
+    for ListedContainer { id, name: container_name, labels, .. } in rows {
         let node = match (which, labels.get(SERVICE)) {
             (Which::Project { .. }, Some(service)) => {
-                name(service, number(&labels), sizes.get(service).copied().unwrap_or(1))
+                node_name(service, number(&labels), sizes.get(service).copied().unwrap_or(1))
             }
-            _ => own.clone(),
+            _ => container_name.clone(),
         };
         // The container may have been removed since the engine listed it.
         let Some(state) = inspect(api, &id).await? else { continue };
-        if state.is_done && !which.names_each() {
+        if state.has_completed && !which.is_explicit() {
             notes.push(format!(
-                "container {own} has exited with code 0, so it is not a node; to include it in the \
-                 drill, start it"
+                "container {container_name} has exited with code 0, so it is not a node; to \
+                 include it in the drill, start it"
             ));
             continue;
         }
-        let zone = zones.of(&node, &labels)?;
-        found.push(Found { node: NodeId::new(node), zone, state });
+        let zone = zones.zone_of(&node, &labels)?;
+        found.push(DiscoveredNode { node: NodeId::new(node), zone, state });
     }
     let mut found = one_per_namespace(found, which, &mut notes)?;
     found.sort_by(|a, b| a.node.cmp(&b.node));
     if let Which::Names(names) = which
         && let Some(missing) = names.iter().find(|n| !found.iter().any(|f| f.node.as_str() == **n))
     {
-        return Err(TargetError::Other(format!("container `{missing}` does not exist")));
+        return Err(Error::UnknownContainer { name: missing.clone() });
     }
     Ok((found, notes))
 }
 
 /// Keeps one container of each network namespace, if possible its owner.
 fn one_per_namespace(
-    mut all: Vec<Found>,
+    mut all: Vec<DiscoveredNode>,
     which: &Which,
     notes: &mut Vec<String>,
-) -> Result<Vec<Found>, TargetError> {
+) -> Result<Vec<DiscoveredNode>, Error> {
     all.sort_by_key(|found| (found.state.joins.is_some(), found.node.clone()));
-    let namespace = |state: &State| state.joins.clone().unwrap_or_else(|| state.container.clone());
-    let mut kept: Vec<Found> = vec![];
+    let namespace =
+        |state: &ContainerState| state.joins.clone().unwrap_or_else(|| state.container.clone());
+    let mut kept: Vec<DiscoveredNode> = vec![];
     for found in all {
         let name = found.node.as_str();
         match kept.iter().find(|other| namespace(&other.state) == namespace(&found.state)) {
-            Some(other) if which.names_each() => {
+            Some(other) if which.is_explicit() => {
                 return Err(shared_network(other.node.as_str(), name));
             }
             Some(other) => notes.push(not_a_node(name, other.node.as_str())),
@@ -275,7 +269,7 @@ fn one_per_namespace(
 
 /// A container in the engine's list.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Row {
+struct ListedContainer {
     id: String,
     name: String,
     labels: HashMap<String, String>,
@@ -284,10 +278,10 @@ struct Row {
     created: i64,
 }
 
-impl Row {
-    fn of(listed: ContainerSummary) -> Row {
+impl ListedContainer {
+    fn new(listed: ContainerSummary) -> ListedContainer {
         let names = listed.names.unwrap_or_default();
-        Row {
+        ListedContainer {
             id: listed.id.unwrap_or_default(),
             name: names.first().map(|n| n.trim_start_matches('/').into()).unwrap_or_default(),
             labels: listed.labels.unwrap_or_default(),
@@ -296,7 +290,7 @@ impl Row {
         }
     }
 
-    fn is_wanted(&self, which: &Which) -> bool {
+    fn is_selected(&self, which: &Which) -> bool {
         let one_off = self.labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
         let is_own = self.labels.contains_key(firedrill_agent::control::RUN_LABEL);
         !is_own
@@ -305,8 +299,8 @@ impl Row {
                 Which::Names(names) => names.contains(&self.name),
                 Which::Project { services, .. } => {
                     let service = self.labels.get(SERVICE);
-                    let wanted = service.is_some_and(|service| services.contains(service));
-                    !one_off && (services.is_empty() || wanted)
+                    let selected = service.is_some_and(|service| services.contains(service));
+                    !one_off && (services.is_empty() || selected)
                 }
             }
     }
@@ -317,24 +311,24 @@ fn number(labels: &HashMap<String, String>) -> u32 {
 }
 
 /// Keeps one container for each instance of a service. While Compose recreates a container, there are two.
-fn newest(mut rows: Vec<Row>) -> Vec<Row> {
+fn newest(mut rows: Vec<ListedContainer>) -> Vec<ListedContainer> {
     rows.sort_by_key(|row| std::cmp::Reverse((row.running, row.created)));
-    let mut places = HashSet::new();
+    let mut instances = HashSet::new();
     rows.retain(|row| {
         let service = row.labels.get(SERVICE);
-        service.is_none_or(|service| places.insert((service.clone(), number(&row.labels))))
+        service.is_none_or(|service| instances.insert((service.clone(), number(&row.labels))))
     });
     rows
 }
 
 /// Returns the state of a container, or `None` if the container does not exist.
-pub(super) async fn inspect(api: &Api, container: &str) -> Result<Option<State>, TargetError> {
-    let found = engine::inspect(api, container).await.map_err(TargetError::Other)?;
-    let Some(own) = found.map(state) else { return Ok(None) };
-    let Some(owner) = &own.joins else { return Ok(Some(own)) };
-    let owner = engine::inspect(api, owner).await.map_err(TargetError::Other)?;
-    let Some(owner) = owner.map(state) else { return Ok(Some(own)) };
-    Ok(Some(State {
+pub(super) async fn inspect(api: &Api, container: &str) -> Result<Option<ContainerState>, Error> {
+    let found = engine::inspect(api, container).await?;
+    let Some(state) = found.map(parse_state) else { return Ok(None) };
+    let Some(owner) = &state.joins else { return Ok(Some(state)) };
+    let owner = engine::inspect(api, owner).await?;
+    let Some(owner) = owner.map(parse_state) else { return Ok(Some(state)) };
+    Ok(Some(ContainerState {
         joins: Some(owner.container),
         addresses: owner.addresses,
         networks: owner.networks,
@@ -344,11 +338,11 @@ pub(super) async fn inspect(api: &Api, container: &str) -> Result<Option<State>,
         host_network: owner.host_network,
         hardware: owner.hardware,
         bindings: owner.bindings,
-        ..own
+        ..state
     }))
 }
 
-fn state(inspected: ContainerInspectResponse) -> State {
+fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let state = inspected.state.unwrap_or_default();
     let host = inspected.host_config.unwrap_or_default();
     let settings = inspected.network_settings.unwrap_or_default();
@@ -356,21 +350,23 @@ fn state(inspected: ContainerInspectResponse) -> State {
     let address = |text: &Option<String>| text.as_deref().and_then(|t| t.parse::<IpAddr>().ok());
     let (mut by_network, mut gateways, mut fixed) = (BTreeMap::new(), BTreeSet::new(), false);
     for (name, network) in &networks {
-        let own = [&network.ip_address, &network.global_ipv6_address];
-        let own: BTreeSet<IpAddr> = own.into_iter().filter_map(address).collect();
-        by_network.insert(name.clone(), own);
+        let addresses = [&network.ip_address, &network.global_ipv6_address];
+        by_network.insert(
+            name.clone(),
+            addresses.into_iter().filter_map(address).collect::<BTreeSet<_>>(),
+        );
         gateways.extend(address(&network.gateway));
         gateways.extend(address(&network.ipv6_gateway));
-        let asked = network.ipam_config.as_ref();
-        fixed |= asked.and_then(|a| a.ipv4_address.as_deref()).is_some_and(|a| !a.is_empty());
+        let ipam = network.ipam_config.as_ref();
+        fixed |= ipam.and_then(|a| a.ipv4_address.as_deref()).is_some_and(|a| !a.is_empty());
     }
     // A stopped container has only the ports of its configuration, without those that the engine chooses.
     let configured = host.port_bindings.unwrap_or_default();
     let bindings = bindings(configured.into_iter().chain(settings.ports.unwrap_or_default()));
     // The engine lists the IPv4 address first, and current ports have priority over configured ones.
-    let first = bindings.iter().filter_map(|of_port| of_port.first());
+    let first = bindings.iter().filter_map(|port_bindings| port_bindings.first());
     let first = first.filter(|binding| binding.transport == Transport::Tcp);
-    let published = first.map(|binding| (binding.port, binding.at.to_string())).collect();
+    let published = first.map(|binding| (binding.port, binding.address.to_string())).collect();
     let hardware = networks.values().filter_map(|network| mac(network.mac_address.as_deref()?));
     let joins = host.network_mode.as_deref().and_then(|mode| mode.strip_prefix("container:"));
     let config = inspected.config.unwrap_or_default();
@@ -380,7 +376,7 @@ fn state(inspected: ContainerInspectResponse) -> State {
     let restarts = matches!(restarts, Some(Policy::ALWAYS | Policy::UNLESS_STOPPED));
     let exited = state.status == Some(ContainerStateStatusEnum::EXITED);
     let health = state.health.and_then(|h| h.status);
-    State {
+    ContainerState {
         container: inspected.id.unwrap_or_default(),
         name: inspected.name.unwrap_or_default().trim_start_matches('/').to_string(),
         restarting: state.status == Some(ContainerStateStatusEnum::RESTARTING),
@@ -399,7 +395,7 @@ fn state(inspected: ContainerInspectResponse) -> State {
         fixed,
         service: config.labels.and_then(|labels| labels.get(SERVICE).cloned()),
         declared: exposed.filter_map(tcp).collect(),
-        is_done: exited && state.exit_code == Some(0) && !restarts,
+        has_completed: exited && state.exit_code == Some(0) && !restarts,
         published,
         auto_remove: host.auto_remove.unwrap_or_default(),
         host_network: host.network_mode.as_deref() == Some("host"),
@@ -415,21 +411,21 @@ fn mac(text: &str) -> Option<Mac> {
     bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
-impl State {
+impl ContainerState {
     /// The address at which clients reach one port.
     pub fn endpoint(&self, port: u16) -> Option<String> {
         let published = self.published.get(&port).cloned();
-        let own = self.addresses.first().map(|own| SocketAddr::new(*own, port).to_string());
+        let direct = self.addresses.first().map(|ip| SocketAddr::new(*ip, port).to_string());
         // Prefer a fixed address to a published port, because a proxy listens on the published port even if the node
         // does not.
-        if self.fixed { own.or(published) } else { published.or(own) }
+        if self.fixed { direct.or(published) } else { published.or(direct) }
     }
 }
 
 /// Returns the bindings of each TCP and UDP port.
 fn bindings(ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>) -> Vec<Vec<Binding>> {
-    let of_port = |(own, bindings): (String, Option<Vec<PortBinding>>)| {
-        let (port, transport) = match own.split_once('/').unwrap_or((&own, "tcp")) {
+    let port_bindings = |(key, bindings): (String, Option<Vec<PortBinding>>)| {
+        let (port, transport) = match key.split_once('/').unwrap_or((&key, "tcp")) {
             (port, "tcp") => (port.parse().ok()?, Transport::Tcp),
             (port, "udp") => (port.parse().ok()?, Transport::Udp),
             _ => return None,
@@ -437,12 +433,12 @@ fn bindings(ports: impl Iterator<Item = (String, Option<Vec<PortBinding>>)>) -> 
         let binding = |binding: PortBinding| {
             let ip = binding.host_ip.filter(|ip| !ip.is_empty());
             let ip: IpAddr = ip.map_or(Ok(Ipv4Addr::UNSPECIFIED.into()), |ip| ip.parse()).ok()?;
-            let at = SocketAddr::new(ip, binding.host_port?.parse().ok()?);
-            Some(Binding { port, transport, at })
+            let address = SocketAddr::new(ip, binding.host_port?.parse().ok()?);
+            Some(Binding { port, transport, address })
         };
         Some(bindings?.into_iter().filter_map(binding).collect())
     };
-    ports.filter_map(of_port).collect()
+    ports.filter_map(port_bindings).collect()
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
-use bollard::errors::Error;
+use bollard::errors::Error as ApiError;
 use bollard::models::{ContainerInspectResponse, ContainerSummary};
 use bollard::query_parameters::{
     InspectContainerOptions, ListContainersOptions, RemoveContainerOptions,
@@ -14,31 +14,32 @@ use bollard::{API_DEFAULT_VERSION, Docker as Api};
 use tokio::time::{Instant, sleep};
 
 use super::ssh;
+use crate::error::Error;
+use firedrill_target::api;
 pub(super) use firedrill_target::docker_client::{Address, find};
 pub(super) use firedrill_target::restore_docker::Pin;
-use firedrill_target::{TargetError, api};
 
 /// Timeout of an API call, in seconds.
-const PATIENCE: u64 = 120;
+const API_TIMEOUT_SECS: u64 = 120;
 /// Timeout for an engine to return its ID.
-const IDENTIFIED: Duration = Duration::from_secs(10);
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long Podman may take to clean up a container that has ended, and the delay between two polls.
-const ENDING: Duration = Duration::from_secs(10);
-const LOOK: Duration = Duration::from_millis(100);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Identifies the engine at the address `engine`, or else at the address that Docker's client uses.
 pub(super) async fn pin(engine: Option<&str>) -> Pin {
-    let Pin { host, certificates, .. } = unidentified(engine);
-    let asked = tokio::time::timeout(IDENTIFIED, async {
+    let Pin { host, certificates, .. } = pin_without_id(engine);
+    let id = tokio::time::timeout(IDENTITY_TIMEOUT, async {
         let api = connect(engine).await.ok()?;
         let id = identity(&api).await?;
         // An engine that returns a new ID with each answer cannot be identified by it.
         (identity(&api).await.as_ref() == Some(&id)).then_some(id)
     });
-    Pin { host, certificates, id: asked.await.ok().flatten() }
+    Pin { host, certificates, id: id.await.ok().flatten() }
 }
 
-fn unidentified(engine: Option<&str>) -> Pin {
+fn pin_without_id(engine: Option<&str>) -> Pin {
     match find(engine) {
         Ok(Address { host, certificates, .. }) => Pin { host, certificates, id: None },
         Err(_) => Pin { host: "unknown".into(), certificates: None, id: None },
@@ -47,24 +48,19 @@ fn unidentified(engine: Option<&str>) -> Pin {
 
 /// Like `pin`, for callers outside async code. Blocks.
 pub(super) fn pin_blocking(engine: Option<&str>) -> Pin {
-    api::block_on(|| pin(engine)).unwrap_or_else(|_| unidentified(engine))
+    api::block_on(|| pin(engine)).unwrap_or_else(|_| pin_without_id(engine))
 }
 
 /// Connects to this engine. Fails if a different engine answers at its address.
-pub(super) async fn connect_pinned(pin: &Pin) -> Result<Api, String> {
+pub(super) async fn connect_pinned(pin: &Pin) -> Result<Api, Error> {
     let Pin { host, certificates, id } = pin;
     let api = open(host, certificates.as_deref());
-    let silent = |e| format!("no Docker engine answers at {host}: {}", words(&e));
-    let api = api.map_err(silent)?.negotiate_version().await.map_err(silent)?;
+    let no_engine = |e: ApiError| Error::NoPinnedEngine { host: host.clone(), source: e.into() };
+    let api = api.map_err(no_engine)?.negotiate_version().await.map_err(no_engine)?;
     let Some(id) = id else { return Ok(api) };
     match identity(&api).await {
         Some(found) if found == *id => Ok(api),
-        found => Err(format!(
-            "the run used engine {id} at {host}, but {} answers there now; nothing was \
-             changed: start that engine, or run `firedrill heal` on a machine where it \
-             answers at {host}",
-            found.map_or("an engine without an id".into(), |found| format!("engine {found}"))
-        )),
+        found => Err(Error::DifferentEngine { host: host.clone(), expected: id.clone(), found }),
     }
 }
 
@@ -77,26 +73,26 @@ async fn identity(api: &Api) -> Option<String> {
 
 /// Returns the engine's clock in seconds since 1970, or 0 if the engine does not report it.
 pub(super) async fn now(api: &Api) -> i32 {
-    let said = api.info().await.ok().and_then(|info| info.system_time);
-    let time = said.and_then(|time| time.parse::<jiff::Timestamp>().ok());
+    let system_time = api.info().await.ok().and_then(|info| info.system_time);
+    let time = system_time.and_then(|time| time.parse::<jiff::Timestamp>().ok());
     time.and_then(|time| i32::try_from(time.as_second()).ok()).unwrap_or(0)
 }
 
 /// Returns a client for the engine at this address. `certificates`: the folder with those for TLS.
-fn open(host: &str, certificates: Option<&Path>) -> Result<Api, Error> {
+fn open(host: &str, certificates: Option<&Path>) -> Result<Api, ApiError> {
     let scheme = host.split_once("://").map_or("", |(scheme, _)| scheme);
     match (scheme, certificates) {
-        ("unix", _) => Api::connect_with_unix(host, PATIENCE, API_DEFAULT_VERSION),
-        ("ssh", _) => ssh::client(host, PATIENCE),
+        ("unix", _) => Api::connect_with_unix(host, API_TIMEOUT_SECS, API_DEFAULT_VERSION),
+        ("ssh", _) => ssh::client(host, API_TIMEOUT_SECS),
         ("tcp" | "http" | "https", Some(folder)) => {
             let [key, cert, ca] = ["key.pem", "cert.pem", "ca.pem"].map(|f| folder.join(f));
             let host = with_port(host, 2376);
-            Api::connect_with_ssl(&host, &key, &cert, &ca, PATIENCE, API_DEFAULT_VERSION)
+            Api::connect_with_ssl(&host, &key, &cert, &ca, API_TIMEOUT_SECS, API_DEFAULT_VERSION)
         }
         ("tcp" | "http", None) => {
-            Api::connect_with_http(&with_port(host, 2375), PATIENCE, API_DEFAULT_VERSION)
+            Api::connect_with_http(&with_port(host, 2375), API_TIMEOUT_SECS, API_DEFAULT_VERSION)
         }
-        _ => Err(Error::UnsupportedURISchemeError { uri: host.into() }),
+        _ => Err(ApiError::UnsupportedURISchemeError { uri: host.into() }),
     }
 }
 
@@ -107,17 +103,16 @@ fn with_port(host: &str, port: u16) -> String {
 }
 
 /// Connects, and negotiates the API version. `engine` overrides the address that Docker's client uses.
-pub(super) async fn connect(engine: Option<&str>) -> Result<Api, TargetError> {
-    let Address { host, certificates, source, .. } = find(engine).map_err(TargetError::Other)?;
-    let failed = |e: Error| {
-        let why = words(&e);
-        TargetError::Other(format!(
-            "no Docker engine answers at {host} ({source}): {why}; start one, or set its address \
-             with `docker context use`, DOCKER_HOST or `engine`"
-        ))
+pub(super) async fn connect(engine: Option<&str>) -> Result<Api, Error> {
+    let Address { host, certificates, source, .. } =
+        find(engine).map_err(|e| Error::ClientSettings(e.into()))?;
+    let no_engine = |e: ApiError| Error::NoEngine {
+        host: host.clone(),
+        setting: source.clone(),
+        source: e.into(),
     };
-    let api = open(&host, certificates.as_deref()).map_err(failed)?;
-    api.negotiate_version().await.map_err(failed)
+    let api = open(&host, certificates.as_deref()).map_err(no_engine)?;
+    api.negotiate_version().await.map_err(no_engine)
 }
 
 /// Whether the engine runs on this machine, so that the host folders that its containers mount are on this machine
@@ -157,36 +152,30 @@ pub(super) fn environment(engine: Option<&str>) -> Vec<(&'static str, String)> {
 pub(super) async fn containers(
     api: &Api,
     options: Option<ListContainersOptions>,
-) -> Result<Vec<ContainerSummary>, Error> {
-    let deadline = Instant::now() + ENDING;
+) -> Result<Vec<ContainerSummary>, ApiError> {
+    let deadline = Instant::now() + CLEANUP_TIMEOUT;
     loop {
         match api.list_containers(options.clone()).await {
-            Err(Error::JsonDataError { .. }) if Instant::now() < deadline => sleep(LOOK).await,
+            Err(ApiError::JsonDataError { .. }) if Instant::now() < deadline => {
+                sleep(POLL_INTERVAL).await
+            }
             listed => return listed,
         }
     }
 }
 
-/// Describes an error as a sentence fragment: the engine's message if there is one.
-pub(super) fn words(error: &Error) -> String {
-    match error {
-        Error::DockerResponseServerError { message, .. } => message.trim().to_string(),
-        other => api::words(other),
-    }
-}
-
 /// Whether the engine reports that the object does not exist.
-pub(super) fn is_absent(error: &Error) -> bool {
-    matches!(error, Error::DockerResponseServerError { status_code: 404, .. })
+pub(super) fn is_not_found(error: &ApiError) -> bool {
+    matches!(error, ApiError::DockerResponseServerError { status_code: 404, .. })
 }
 
 /// Whether the engine reports that the object already is in the requested state.
-pub(super) fn is_so_already(error: &Error) -> bool {
-    matches!(error, Error::DockerResponseServerError { status_code: 304 | 409, .. })
+pub(super) fn is_already_done(error: &ApiError) -> bool {
+    matches!(error, ApiError::DockerResponseServerError { status_code: 304 | 409, .. })
 }
 
 /// Removes a container with its anonymous volumes, even if it runs.
-pub(super) fn removal() -> RemoveContainerOptions {
+pub(super) fn force_remove_options() -> RemoveContainerOptions {
     RemoveContainerOptionsBuilder::default().force(true).v(true).build()
 }
 
@@ -194,10 +183,10 @@ pub(super) fn removal() -> RemoveContainerOptions {
 pub(super) async fn inspect(
     api: &Api,
     container: &str,
-) -> Result<Option<ContainerInspectResponse>, String> {
+) -> Result<Option<ContainerInspectResponse>, Error> {
     match api.inspect_container(container, None::<InspectContainerOptions>).await {
         Ok(found) => Ok(Some(found)),
-        Err(e) if is_absent(&e) => Ok(None),
-        Err(e) => Err(words(&e)),
+        Err(e) if is_not_found(&e) => Ok(None),
+        Err(e) => Err(e.into()),
     }
 }

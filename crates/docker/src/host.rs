@@ -15,7 +15,7 @@ use firedrill_agent::network;
 /// The name of the host in the containers of Docker Desktop.
 pub(super) const DESKTOP_NAME: &str = "host.docker.internal";
 /// Its names with other engines.
-const NAMES: [&str; 3] =
+const OTHER_NAMES: [&str; 3] =
     ["gateway.docker.internal", "host.containers.internal", "host.lima.internal"];
 
 /// The machine that an engine runs on.
@@ -29,16 +29,16 @@ pub(super) struct Host {
 
 impl Host {
     /// Finds the host of the engine at the address `engine`.
-    pub async fn of(api: &Api, engine: Option<&str>) -> Result<Host, Error> {
+    pub async fn discover(api: &Api, engine: Option<&str>) -> Result<Host, Error> {
         let networks = api.list_networks(None::<ListNetworksOptions>).await?.into_iter();
         let bridges = networks.filter(|network| network.driver.as_deref() == Some("bridge"));
         let subnets: Vec<_> = bridges.filter_map(|bridge| bridge.ipam?.config).flatten().collect();
         // An engine does not always report a default gateway.
-        let gateways = subnets.iter().filter_map(|one| {
-            let gateway = one.gateway.as_deref().and_then(|gateway| gateway.parse().ok());
-            gateway.or_else(|| first_address(one.subnet.as_deref()?))
+        let gateways = subnets.iter().filter_map(|config| {
+            let gateway = config.gateway.as_deref().and_then(|gateway| gateway.parse().ok());
+            gateway.or_else(|| first_address(config.subnet.as_deref()?))
         });
-        let (name, own) = match engine::is_local(engine) {
+        let (name, candidates) = match engine::is_local(engine) {
             true => {
                 let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
                 (name, network::addresses().unwrap_or_default().into_iter().collect())
@@ -50,27 +50,27 @@ impl Host {
             }
         };
         // In a container, the runner has an address in a network of the engine.
-        let is_of_host = |own: &IpAddr| {
-            let mut subnets = subnets.iter().filter_map(|one| one.subnet.as_deref());
-            !is_loopback(*own) && !subnets.any(|subnet| contains(subnet, *own))
+        let is_host_address = |ip: &IpAddr| {
+            let mut subnets = subnets.iter().filter_map(|config| config.subnet.as_deref());
+            !is_loopback(*ip) && !subnets.any(|subnet| contains(subnet, *ip))
         };
-        let addresses = gateways.chain(own.into_iter().filter(is_of_host)).collect();
+        let addresses = gateways.chain(candidates.into_iter().filter(is_host_address)).collect();
         Ok(Host {
             addresses,
             names: Some(name).filter(|name| name != "localhost").into_iter().collect(),
         })
     }
 
-    /// Like [`Host::is_at`]. A plain word before a number, as in `sleep 80`, is not worth a DNS query.
-    pub fn is_in(&self, mention: &Mention, loopback: bool) -> bool {
+    /// Like [`Host::matches_name`]. A plain word before a number, as in `sleep 80`, is not worth a DNS query.
+    pub fn matches_mention(&self, mention: &Mention, loopback: bool) -> bool {
         let Mention { host, suffix, .. } = mention;
         let is_name = suffix.is_some() || *host == "localhost" || host.contains(['.', ':']);
-        self.is_at(host, loopback && is_name)
+        self.matches_name(host, loopback && is_name)
     }
 
     /// Whether a name or address means this host. `loopback`: for a program in the host's own network namespace.
-    pub fn is_at(&self, name: &str, loopback: bool) -> bool {
-        if name == DESKTOP_NAME || NAMES.contains(&name) || self.names.contains(name) {
+    pub fn matches_name(&self, name: &str, loopback: bool) -> bool {
+        if name == DESKTOP_NAME || OTHER_NAMES.contains(&name) || self.names.contains(name) {
             return true;
         }
         // In a container, a name without dots is that of a service.
@@ -103,7 +103,7 @@ fn resolve(name: &str) -> Vec<IpAddr> {
     // A resolver would take a plain number for an address.
     let is_name = name.starts_with(|c: char| c != '-') && name.contains(char::is_alphabetic);
     let found = is_name.then(|| (name, 0).to_socket_addrs().ok()).flatten();
-    found.into_iter().flatten().map(|at| at.ip()).collect()
+    found.into_iter().flatten().map(|address| address.ip()).collect()
 }
 
 fn first_address(subnet: &str) -> Option<IpAddr> {

@@ -3,6 +3,9 @@
 //!
 //! The input is the resolved model of `docker compose config`, in which all paths are absolute and all variables are
 //! replaced.
+//!
+//! Compose reads the result from standard input, so no value of a variable reaches the disk. Rejected: an override
+//! file, which cannot remove published ports, nor `external` in all versions of Compose.
 
 mod configuration;
 mod mount;
@@ -12,15 +15,16 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
+use super::address_changes::{Moves, PinnedPorts, Published};
 use super::compose_output::as_text;
 use super::host;
-use super::moves::{Moves, PinnedPorts, Published};
-use super::occupied::{Folder, Occupied, tagged};
 use super::subnet::subnet_of;
+use super::used_resources::{Folder, UsedResources, tagged};
+use crate::error::ProjectError;
 use mount::Mount;
 
 /// The keys of a service's fixed addresses in a network.
-const FIXED: [&str; 2] = ["ipv4_address", "ipv6_address"];
+const FIXED_ADDRESS_KEYS: [&str; 2] = ["ipv4_address", "ipv6_address"];
 
 /// A rewritten project that shares nothing with other projects.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,48 +44,51 @@ pub(super) struct Isolated {
 /// connect to another project.
 pub(super) fn isolate(
     mut model: Value,
-    occupied: &Occupied,
+    used_resources: &UsedResources,
     pinned: &PinnedPorts,
     local: bool,
-) -> Result<Isolated, String> {
-    let (host, used) = (occupied.host.clone(), occupied.ports.keys().copied().collect());
+) -> Result<Isolated, ProjectError> {
+    let (host, used) =
+        (used_resources.host.clone(), used_resources.ports.keys().copied().collect());
     let moves = Moves { host, used, pinned: pinned.clone(), ..Moves::default() };
     let (notes, folders) = Default::default();
-    let mut rewriting = Rewriting { occupied, local, notes, folders, moves, writes_to_host: false };
-    let Some(root) = model.as_object_mut() else { return Err("expected a mapping".into()) };
+    let mut rewriter =
+        Rewriter { used_resources, local, notes, folders, moves, writes_to_host: false };
+    let Some(root) = model.as_object_mut() else { return Err(ProjectError::NotAMapping) };
     root.remove("name");
-    let mut services = taken(root, "services");
-    let (mut volumes, mut networks) = (taken(root, "volumes"), taken(root, "networks"));
+    let mut services = take_mapping(root, "services");
+    let (mut volumes, mut networks) =
+        (take_mapping(root, "volumes"), take_mapping(root, "networks"));
     let containers = container_names(&services);
-    let builds = missing_images(&services, occupied);
+    let builds = missing_images(&services, used_resources);
     for (name, service) in &mut services {
         let Some(service) = service.as_object_mut() else { continue };
-        join_own(name, service, &containers)?;
-        rename(service);
-        rewriting.ports(name, service);
-        rewriting.mounts(name, service)?;
-        build_own(service, &builds);
+        join_drill_service(name, service, &containers)?;
+        replace_name_with_alias(service);
+        rewriter.ports(name, service);
+        rewriter.mounts(name, service)?;
+        build_unnamed(service, &builds);
         service.remove("volume_driver");
     }
     let mounts = services.values().filter_map(|s| s.get("volumes")?.as_array()).flatten();
-    let mounts: Vec<Mount> = mounts.filter_map(Mount::of).collect();
+    let mounts: Vec<Mount> = mounts.filter_map(Mount::parse).collect();
     for (name, volume) in &mut volumes {
-        rewriting.volume(name, volume, &mounts);
+        rewriter.volume(name, volume, &mounts);
     }
     // Only the addresses that services lose. Their configuration may also name a replaced subnet, as a filter.
     let mut dropped = Moves::default();
     for (name, network) in &mut networks {
         dropped.subnets.extend(drop_fixed_addresses(name, network, &mut services));
-        rewriting.network(name, network, &services)?;
+        rewriter.network(name, network, &services)?;
     }
-    for folder in rewriting.folders.values() {
+    for folder in rewriter.folders.values() {
         volumes.insert(folder.clone(), json!({}));
     }
     let names: Vec<String> = services.keys().cloned().collect();
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    let Rewriting { mut notes, mut moves, writes_to_host, .. } = rewriting;
+    let Rewriter { mut notes, mut moves, writes_to_host, .. } = rewriter;
     moves.container_names = containers.into_keys().collect();
     for name in &names {
         configuration::check_ports(name, &model, &mut moves)?;
@@ -95,7 +102,7 @@ pub(super) fn isolate(
     Ok(Isolated { model, notes, moves, writes_to_host })
 }
 
-fn taken(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
+fn take_mapping(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
     match root.remove(key) {
         Some(Value::Object(map)) => map,
         _ => Map::new(),
@@ -116,24 +123,25 @@ fn container_names(services: &Map<String, Value>) -> BTreeMap<String, String> {
 
 /// Makes a service that joins a container by name join the drill's own service instead. Fails if the container is not
 /// part of the drill, because faults in the service's network would affect that container too.
-fn join_own(
+fn join_drill_service(
     name: &str,
     service: &mut Map<String, Value>,
     containers: &BTreeMap<String, String>,
-) -> Result<(), String> {
+) -> Result<(), ProjectError> {
     for key in ["network_mode", "pid", "ipc"] {
         let Some(joined) = text(service, key).and_then(|mode| mode.strip_prefix("container:"))
         else {
             continue;
         };
-        let Some(own) = containers.get(joined) else {
-            return Err(format!(
-                "service `{name}` joins container `{joined}` (`{key}`), which does not belong to \
-                 the drill; to drill running containers, use `project:`"
-            ));
+        let Some(target) = containers.get(joined) else {
+            return Err(ProjectError::JoinsExternalContainer {
+                service: name.into(),
+                container: joined.into(),
+                key,
+            });
         };
-        let own = format!("service:{own}");
-        service.insert(key.into(), own.into());
+        let mode = format!("service:{target}");
+        service.insert(key.into(), mode.into());
     }
     let Some(Value::Array(from)) = service.get_mut("volumes_from") else { return Ok(()) };
     for entry in from {
@@ -142,14 +150,13 @@ fn join_own(
         };
         let (joined, mode) = rest.split_once(':').unwrap_or((rest, "rw"));
         *entry = match containers.get(joined) {
-            Some(own) => format!("{own}:{mode}").into(),
+            Some(target) => format!("{target}:{mode}").into(),
             None if mode == "ro" => continue,
             None => {
-                return Err(format!(
-                    "service `{name}` writes to volumes of container `{joined}` (`volumes_from`), \
-                     which does not belong to the drill; add `:ro`, or use `project:` to drill \
-                     running containers"
-                ));
+                return Err(ProjectError::WritesExternalVolumes {
+                    service: name.into(),
+                    container: joined.into(),
+                });
             }
         };
     }
@@ -158,7 +165,7 @@ fn join_own(
 
 /// Removes the fixed container name, and adds it as a network alias, so that other services still reach the container
 /// by it.
-fn rename(service: &mut Map<String, Value>) {
+fn replace_name_with_alias(service: &mut Map<String, Value>) {
     let Some(Value::String(name)) = service.remove("container_name") else { return };
     if service.contains_key("network_mode") {
         return;
@@ -185,9 +192,12 @@ fn rename(service: &mut Map<String, Value>) {
 }
 
 /// The images that the engine does not have and that services build, each with the service's `build`.
-fn missing_images(services: &Map<String, Value>, occupied: &Occupied) -> BTreeMap<String, Value> {
+fn missing_images(
+    services: &Map<String, Value>,
+    used_resources: &UsedResources,
+) -> BTreeMap<String, Value> {
     let build = |service: &Value| {
-        let image = service["image"].as_str().filter(|image| !occupied.has_image(image))?;
+        let image = service["image"].as_str().filter(|image| !used_resources.has_image(image))?;
         Some((tagged(image), service.get("build")?.clone()))
     };
     services.values().filter_map(build).collect()
@@ -195,7 +205,7 @@ fn missing_images(services: &Map<String, Value>, occupied: &Occupied) -> BTreeMa
 
 /// Makes each service that uses such an image build it without a name. Compose then names the image after the
 /// project, and it is removed with the project.
-fn build_own(service: &mut Map<String, Value>, builds: &BTreeMap<String, Value>) {
+fn build_unnamed(service: &mut Map<String, Value>, builds: &BTreeMap<String, Value>) {
     if let Some(build) = text(service, "image").and_then(|image| builds.get(&tagged(image))) {
         service.remove("image");
         service.entry("build").or_insert_with(|| build.clone());
@@ -217,13 +227,15 @@ fn drop_fixed_addresses(
     }
     let joined = services.values_mut().filter_map(|s| s.get_mut("networks")?.get_mut(name));
     let joined = joined.filter_map(Value::as_object_mut);
-    let fixed = joined.flat_map(|own| FIXED.map(|key| own.remove(key))).flatten();
+    let fixed = joined
+        .flat_map(|attachment| FIXED_ADDRESS_KEYS.map(|key| attachment.remove(key)))
+        .flatten();
     let addresses = fixed.filter_map(|address| host::address(address.as_str()?));
     addresses.map(|address| (subnet_of(address), name.to_string())).collect()
 }
 
-struct Rewriting<'a> {
-    occupied: &'a Occupied,
+struct Rewriter<'a> {
+    used_resources: &'a UsedResources,
     local: bool,
     notes: Vec<String>,
     /// Host folders that do not exist, with the volumes that replace them.
@@ -232,7 +244,7 @@ struct Rewriting<'a> {
     moves: Moves,
 }
 
-impl Rewriting<'_> {
+impl Rewriter<'_> {
     /// Replaces a published host port with its pinned port. If it has none, and another container uses it, the engine
     /// chooses a free one.
     fn ports(&mut self, name: &str, service: &mut Map<String, Value>) {
@@ -252,14 +264,14 @@ impl Rewriting<'_> {
             let bound = address.or(entry["host_ip"].as_str()).and_then(host::address);
             self.moves.host.addresses.extend(bound.filter(|ip| !host::is_loopback(*ip)));
             let ports = first..=last.max(first);
-            let taken = self.occupied.port_in(ports.clone());
-            let taken_by = taken.map(|(_, by)| by.to_string());
+            let in_use = self.used_resources.port_in(ports.clone());
+            let taken_by = in_use.map(|(_, owner)| owner.to_string());
             self.moves.published.push(Published { service: name.into(), ports, taken_by });
             let pinned = self.moves.pinned.get(&first).copied().filter(|_| first == last);
-            match taken {
-                Some((port, by)) => self.notes.push(format!(
-                    "port {port} of the host is used by container {by}: service {name} gets a free \
-                     port, and the scenario's addresses follow it"
+            match in_use {
+                Some((port, owner)) => self.notes.push(format!(
+                    "port {port} of the host is used by container {owner}: service {name} gets a \
+                     free port, and the scenario's addresses follow it"
                 )),
                 None if pinned.is_none_or(|pinned| pinned == first) => continue,
                 None => {}
@@ -281,10 +293,10 @@ impl Rewriting<'_> {
 
     /// Replaces a missing host folder with a volume of the drill, because the engine would create the folder and
     /// never remove it. An existing folder is used, unless another container writes to it.
-    fn mounts(&mut self, name: &str, service: &mut Map<String, Value>) -> Result<(), String> {
+    fn mounts(&mut self, name: &str, service: &mut Map<String, Value>) -> Result<(), ProjectError> {
         let Some(Value::Array(mounts)) = service.get_mut("volumes") else { return Ok(()) };
         for value in mounts {
-            let Some(mount) = Mount::of(value).filter(|mount| mount.is_folder) else { continue };
+            let Some(mount) = Mount::parse(value).filter(|mount| mount.is_folder) else { continue };
             let path = PathBuf::from(&mount.source);
             if self.local && mount.creates && !path.exists() {
                 let next = format!("folder-{}", self.folders.len() + 1);
@@ -292,30 +304,32 @@ impl Rewriting<'_> {
                 let mode = if mount.writable { "nocopy" } else { "ro,nocopy" };
                 *value = format!("{volume}:{}:{mode}", mount.target).into();
             } else if mount.writable {
-                self.writes(&format!("service {name}"), &path)?;
+                self.check_writable(name, &path)?;
             }
         }
         Ok(())
     }
 
     /// Checks a folder or file of the host that the drill will write to. Fails if a running container writes to it too.
-    fn writes(&mut self, what: &str, path: &Path) -> Result<(), String> {
-        let folder = if self.local { Folder::of(path) } else { Folder::Unseen };
+    fn check_writable(&mut self, service: &str, path: &Path) -> Result<(), ProjectError> {
+        let folder = if self.local { Folder::inspect(path) } else { Folder::Remote };
         if folder == Folder::None && !path.is_file() {
             return Ok(()); // a socket or device
         }
-        if let Some(writer) = self.occupied.writer(path, self.local) {
-            return Err(format!(
-                "{what} would write to {}, and so does the running container {}; stop that \
-                 container, mount it with `:ro`, or drill the running containers (`{}`)",
-                path.display(),
-                writer.container,
-                writer.remedy()
-            ));
+        if let Some(writer) = self.used_resources.writer(path, self.local) {
+            return Err(ProjectError::PathInUse {
+                service: service.into(),
+                path: path.into(),
+                container: writer.container.clone(),
+                project: writer.project.clone(),
+            });
         }
         self.writes_to_host |= folder != Folder::None;
         if !matches!(folder, Folder::Empty | Folder::None) {
-            self.notes.push(format!("{what} writes to {}, which contains data", path.display()));
+            self.notes.push(format!(
+                "service {service} writes to {}, which contains data",
+                path.display()
+            ));
         }
         Ok(())
     }
@@ -347,7 +361,7 @@ impl Rewriting<'_> {
         name: &str,
         network: &mut Value,
         services: &Map<String, Value>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ProjectError> {
         let Some(network) = network.as_object_mut() else { return Ok(()) };
         let is_builtin = |name: &str| ["host", "none", "bridge"].contains(&name);
         if network.contains_key("external") && text(network, "name").is_some_and(is_builtin) {
@@ -364,21 +378,23 @@ impl Rewriting<'_> {
             ));
         }
         let subnets = network.get("ipam").and_then(|ipam| ipam.get("config")?.as_array());
-        let subnets = subnets.into_iter().flatten().filter_map(|one| one.get("subnet")?.as_str());
-        let taken = subnets.filter_map(|subnet| Some((subnet, self.occupied.subnet(subnet)?)));
-        let Some((subnet, by)) = taken.map(|(s, by)| (s.to_string(), by.to_string())).next() else {
+        let subnets =
+            subnets.into_iter().flatten().filter_map(|config| config.get("subnet")?.as_str());
+        let in_use =
+            subnets.filter_map(|subnet| Some((subnet, self.used_resources.subnet(subnet)?)));
+        let Some((subnet, owner)) =
+            in_use.map(|(s, owner)| (s.to_string(), owner.to_string())).next()
+        else {
             return Ok(());
         };
         let is_fixed = |service: &Value| {
-            let own = service.get("networks").and_then(|networks| networks.get(name));
-            own.is_some_and(|own| FIXED.iter().any(|k| !own[k].is_null()))
+            let attachment = service.get("networks").and_then(|networks| networks.get(name));
+            attachment.is_some_and(|attachment| {
+                FIXED_ADDRESS_KEYS.iter().any(|k| !attachment[k].is_null())
+            })
         };
         if services.values().any(is_fixed) {
-            return Err(format!(
-                "services have fixed addresses in network {name} ({subnet}), which overlaps with \
-                 network {by} of the engine; stop the project that uses that network, or drill it \
-                 (`project:`)"
-            ));
+            return Err(ProjectError::SubnetInUse { network: name.into(), subnet, other: owner });
         }
         network.remove("ipam");
         self.moves.subnets.push((subnet, name.into()));

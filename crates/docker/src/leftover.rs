@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::agent_image;
-use super::engine::{self, is_absent, is_so_already, removal, words};
+use super::engine::{self, force_remove_options, is_already_done, is_not_found};
+use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::api;
 use firedrill_target::restore_docker::PROJECT;
@@ -14,7 +15,7 @@ use firedrill_target::restore_docker::PROJECT;
 pub const PROJECT_PREFIX: &str = "firedrill-";
 
 /// How long a container may take from its creation to its start, in seconds.
-const STARTING: i64 = 60;
+const START_TIMEOUT_SECS: i64 = 60;
 
 /// Containers and projects that earlier runs left on an engine.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -29,29 +30,30 @@ pub struct Leftover {
 
 /// Lists what earlier runs left, and removes helper containers that have ended. Returns `None` if no engine answers.
 /// Blocks.
-pub fn sweep() -> Option<Result<Leftover, String>> {
-    let swept = api::block_on(async || {
+pub fn sweep() -> Option<Result<Leftover, Error>> {
+    let result = api::block_on(async || {
         let api = engine::connect(None).await.ok()?;
-        Some(look(&api).await)
+        Some(sweep_engine(&api).await)
     });
-    swept.ok().flatten()
+    result.ok().flatten()
 }
 
-async fn look(api: &bollard::Docker) -> Result<Leftover, String> {
-    let (mut leftover, mut going) = (Leftover::default(), BTreeSet::new());
+async fn sweep_engine(api: &bollard::Docker) -> Result<Leftover, Error> {
+    let (mut leftover, mut active_runs) = (Leftover::default(), BTreeSet::new());
     let now = i64::from(engine::now(api).await);
     for label in [RUN_LABEL, PROJECT] {
         let filters = HashMap::from([("label", vec![label])]);
         let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-        for container in engine::containers(api, Some(options)).await.map_err(|e| words(&e))? {
+        for container in engine::containers(api, Some(options)).await? {
             let name = container.labels.unwrap_or_default().remove(label).unwrap_or_default();
             let running = container.state.is_some_and(|state| {
                 use bollard::models::ContainerSummaryStateEnum as S;
                 matches!(state, S::RUNNING | S::PAUSED | S::RESTARTING)
-                    || state == S::CREATED && now < container.created.unwrap_or(0) + STARTING
+                    || state == S::CREATED
+                        && now < container.created.unwrap_or(0) + START_TIMEOUT_SECS
             });
             if label == RUN_LABEL && running {
-                going.insert(agent_image::suffix(&name));
+                active_runs.insert(agent_image::suffix(&name));
             }
             if label == PROJECT {
                 if name.starts_with(PROJECT_PREFIX) {
@@ -61,16 +63,16 @@ async fn look(api: &bollard::Docker) -> Result<Leftover, String> {
                 *leftover.running.entry(name).or_default() += 1;
             } else {
                 let id = container.id.unwrap_or_default();
-                match api.remove_container(&id, Some(removal())).await {
+                match api.remove_container(&id, Some(force_remove_options())).await {
                     Ok(()) => *leftover.removed.entry(name).or_default() += 1,
-                    Err(e) if is_absent(&e) || is_so_already(&e) => {}
-                    Err(e) => return Err(words(&e)),
+                    Err(e) if is_not_found(&e) || is_already_done(&e) => {}
+                    Err(e) => return Err(e.into()),
                 }
             }
         }
     }
     // A run that is about to start loads its image again.
-    for run in agent_image::owners(api).await?.difference(&going) {
+    for run in agent_image::owners(api).await?.difference(&active_runs) {
         agent_image::release(api, run).await?;
     }
     Ok(leftover)

@@ -4,13 +4,25 @@
 //! Invariant: firedrill does not modify running containers, except to inject faults. Each fault is reverted by
 //! [`Target::stop`], by the end of the agents' streams, or by the steps that [`Target::restores`] returns.
 //!
-//! This module does not schedule faults, and does not know which software the nodes run.
+//! This crate does not schedule faults, and does not know which software the nodes run.
+//!
+//! A node is a member with a name. Its container, process, address and namespaces can change during a drill.
+//!
+//! | purpose | modules |
+//! |---|---|
+//! | the connection to the engine | `engine`, `engine_info`, `ssh` |
+//! | planning | `provider`, `discover`, `ports`, `survey`, `supported_faults` |
+//! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
+//! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
+//! | nodes during a drill | `running`, `member`, `events`, `ready`, `logs` |
+//! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper` |
+//! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
+//! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
+//! | the agent's image | [`image`], `agent_image`, [`registry`] |
+//! | errors and their messages | [`error`] |
 
-mod ability;
-mod address;
+mod agent_container;
 mod agent_image;
-mod attached;
-mod beside;
 mod bypass;
 mod client_agent;
 mod compose;
@@ -18,32 +30,36 @@ mod compose_output;
 mod crash;
 mod discover;
 mod engine;
-mod errand;
+mod engine_info;
+pub mod error;
 mod events;
+mod helper;
 mod host;
 pub mod image;
 mod isolate;
-mod kernel;
-mod left;
+mod network_agent;
+mod supported_faults;
+
+mod address_changes;
+mod external_changes;
 mod leftover;
 mod logs;
 mod member;
 mod mentions;
-mod moves;
-mod occupied;
 mod ports;
 mod prove;
 mod provider;
 mod ready;
 pub mod registry;
+mod resource_agents;
 mod resource_faults;
 pub mod restore;
 mod route;
+mod running;
 mod ssh;
 mod subnet;
 mod survey;
-mod up;
-mod within;
+mod used_resources;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -55,22 +71,24 @@ use futures::future::{BoxFuture, FutureExt, join_all};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-pub use ability::{cannot, shaping};
-pub use address::described;
 pub use agent_image::load;
 pub use compose::Compose;
 pub use discover::{Which, Zones};
-pub use kernel::kernel;
+pub use engine_info::{described, kernel};
+pub use error::Error;
+pub use supported_faults::{cannot, shaping};
+
+pub use address_changes::Moves;
 pub use leftover::{PROJECT_PREFIX, sweep};
-pub use moves::Moves;
 pub use ports::PortNumber;
 pub use provider::{DockerProvider, project_of};
 pub use restore::revert;
 pub use survey::{Survey, survey};
 
 use bypass::Bypasses;
-use discover::{Found, State};
+use discover::{ContainerState, DiscoveredNode};
 use engine::Pin;
+use external_changes::Left;
 use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Shaping;
@@ -79,11 +97,10 @@ use firedrill_core::condition::{Condition, Life};
 use firedrill_target::handle::Handle;
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 use host::Host;
-use left::Left;
 use member::{Context, Member, NodeState};
 use restore::What;
 use route::Route;
-use up::RunningTarget;
+use running::RunningTarget;
 
 /// How long a container without a limit of its own may take to stop, as with `docker stop`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -123,12 +140,12 @@ pub struct Options {
 impl Options {
     /// Whether containers may exit with code 0 while the project starts. They may if the drill starts the project and
     /// the user named no services.
-    fn may_end(&self) -> bool {
+    fn allows_completion(&self) -> bool {
         self.compose.as_ref().is_some_and(|(compose, _)| compose.all)
     }
 
     /// How long a container may take to end after a stop request.
-    fn grace_period(&self, container: &State) -> Duration {
+    fn grace_period(&self, container: &ContainerState) -> Duration {
         self.stop_timeout.or(container.stop_timeout).unwrap_or(STOP_TIMEOUT)
     }
 }
@@ -139,7 +156,7 @@ pub async fn nodes(
     compose: Option<&Compose>,
     which: &Which,
     zones: &Zones,
-) -> Result<(Vec<(NodeId, String)>, Vec<String>), TargetError> {
+) -> Result<(Vec<(NodeId, String)>, Vec<String>), Error> {
     if let (Some(compose), Which::Project { services, .. }) = (compose, which) {
         let all = compose.services()?;
         let joining = all.iter().filter(|_| compose.all);
@@ -152,10 +169,7 @@ pub async fn nodes(
 }
 
 /// Fails if a port is set for a service that has no node.
-pub fn check_ports(
-    ports: &BTreeMap<String, PortNumber>,
-    nodes: &Inventory,
-) -> Result<(), TargetError> {
+pub fn check_ports(ports: &BTreeMap<String, PortNumber>, nodes: &Inventory) -> Result<(), Error> {
     ports::check(ports, &nodes.ids().collect::<Vec<_>>())
 }
 
@@ -177,7 +191,7 @@ impl Docker {
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
         let options = &self.options;
         let api = engine::connect(options.engine.as_deref()).await?;
-        let since = engine::now(&api).await;
+        let started_at = engine::now(&api).await;
         let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
         if let (Some((compose, _)), Which::Project { project, .. }) =
             (&options.compose, &options.which)
@@ -194,24 +208,22 @@ impl Docker {
             addresses.record(&found.node, &found.state.addresses);
             addresses.record_hardware(&found.node, &found.state.hardware);
         }
-        let host = Host::of(&api, options.engine.as_deref()).await;
+        let host = Host::discover(&api, options.engine.as_deref()).await;
         let bypasses = Bypasses::default();
-        bypasses.add_host(host.map_err(|e| TargetError::Other(engine::words(&e)))?.addresses);
-        let prober = Prober::bind().map_err(|e| {
-            TargetError::Other(format!("cannot open a socket to measure links: {e}"))
-        })?;
+        bypasses.add_host(host.map_err(Error::from)?.addresses);
+        let prober = Prober::bind().map_err(Error::ProbeSocket)?;
         let (agents, new_agents) = mpsc::unbounded_channel();
-        let ports = ports::of_nodes(&options.ports, &found);
-        let member = |found: Found| {
-            let own = ports.get(&found.node).cloned().unwrap_or_default();
-            (found.node.clone(), Member::new(found, own))
+        let ports = ports::resolve(&options.ports, &found);
+        let member = |found: DiscoveredNode| {
+            let node_ports = ports.get(&found.node).cloned().unwrap_or_default();
+            (found.node.clone(), Member::new(found, node_ports))
         };
-        let up = Arc::new(RunningTarget {
-            with: Context {
+        let target = Arc::new(RunningTarget {
+            context: Context {
                 api,
                 options: options.clone(),
                 image,
-                route: Route::to(options.engine.as_deref()),
+                route: Route::new(options.engine.as_deref()),
                 notices: self.handle.notices.clone(),
                 agents,
             },
@@ -220,64 +232,74 @@ impl Docker {
             addresses,
             bypasses,
             book: self.handle.book(),
-            begun: AtomicBool::new(false),
-            since,
+            agents_started: AtomicBool::new(false),
+            started_at,
             prober,
-            ending: CancellationToken::new(),
+            shutdown: CancellationToken::new(),
         });
-        self.handle.begin(up.clone());
-        let began = up.begin().await;
-        match began {
+        self.handle.begin(target.clone());
+        let started = target.start_agents().await;
+        match started {
             Ok(()) => {
-                up.begun.store(true, Ordering::Release);
-                events::watch(up.clone(), new_agents);
-                ready::find_served(&up);
-                Ok(up.inventory().await)
+                target.agents_started.store(true, Ordering::Release);
+                events::watch(target.clone(), new_agents);
+                ready::find_fallback_port(&target);
+                Ok(target.inventory().await)
             }
-            Err(why) => {
-                drop(up);
-                self.take_down().await;
-                Err(why)
+            Err(error) => {
+                drop(target);
+                self.tear_down().await;
+                Err(error)
             }
         }
     }
 
-    async fn take_down(&self) -> Vec<String> {
-        let Some(up) = self.handle.end() else { return self.compose_down().await };
-        up.ending.cancel();
-        let kept = match &self.options.compose {
+    async fn tear_down(&self) -> Vec<String> {
+        let Some(target) = self.handle.end() else { return self.compose_down().await };
+        target.shutdown.cancel();
+        let keeps_containers = match &self.options.compose {
             Some((_, keep)) => *keep,
             None => true,
         };
-        let mut left = vec![];
-        for member in up.members.values() {
-            let mut known = member.state.lock().await;
-            known.node_network.remove_agent();
-            known.asked = ProcessFaults::default();
-            if kept && let Err(why) = member.suffer(&up.with, &mut known).await {
-                tracing::warn!("{why}"); // the journal still lists the remaining changes
+        let mut remaining = vec![];
+        for member in target.members.values() {
+            let mut state = member.state.lock().await;
+            state.node_network.remove_agent();
+            state.requested = ProcessFaults::default();
+            if keeps_containers
+                && let Err(error) = member.apply_resource_faults(&target.context, &mut state).await
+            {
+                tracing::warn!("{error}"); // the journal still lists the remaining changes
             }
-            known.within.forget();
-            if kept && let Err(e) = member.live(&up.with, &mut known, Life::Running).await {
-                if known.is_somebody_elses(&up.with.api).await {
+            state.resource_agents.forget();
+            if keeps_containers
+                && let Err(e) = member.set_life(&target.context, &mut state, Life::Running).await
+            {
+                if state.is_changed_externally(&target.context.api).await {
                     tracing::warn!("{e}");
                     continue;
                 }
-                let what = self.what(known.life, &known.now, None);
-                let by_hand = what.map(|what| format!("{} ({e})", self.restore(what).by_hand()));
-                left.extend(by_hand);
+                let change = self.life_change(state.life, &state.observed, None);
+                let by_hand =
+                    change.map(|change| format!("{} ({e})", self.restore(change).by_hand()));
+                remaining.extend(by_hand);
             }
         }
         // A drill that is interrupted during its start may have requests pending at the engine.
-        let patience =
-            if up.begun.load(Ordering::Acquire) { Duration::ZERO } else { restore::UNDERWAY };
-        if let Err(why) = restore::remove_helpers(&up.with.api, &self.options.run, patience).await {
-            left.push(format!("{} ({why})", self.helpers().by_hand()));
+        let pending_timeout = if target.agents_started.load(Ordering::Acquire) {
+            Duration::ZERO
+        } else {
+            restore::PENDING_TIMEOUT
+        };
+        if let Err(error) =
+            restore::remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
+        {
+            remaining.push(format!("{} ({error})", self.helpers_restore().by_hand()));
         }
         // Only the removal of the drill's own containers has to wait for the logs.
-        logs::save(&up).await;
-        left.extend(self.compose_down().await);
-        left
+        logs::save(&target).await;
+        remaining.extend(self.compose_down().await);
+        remaining
     }
 
     async fn compose_down(&self) -> Vec<String> {
@@ -287,63 +309,68 @@ impl Docker {
             return vec![];
         };
         let compose = compose.clone();
-        let settled = blocking(move || {
-            compose.settle();
+        let idle = blocking(move || {
+            compose.wait_until_idle();
             Ok(())
         });
-        if let Err(e) = settled.await {
+        if let Err(e) = idle.await {
             tracing::warn!("{e}");
         }
-        let down = self.restore(self.project(project));
-        let by_hand = down.by_hand();
-        match tokio::task::spawn_blocking(move || revert(&down)).await {
-            Ok(Ok(_)) => vec![],
-            Ok(Err(why)) => vec![format!("{by_hand} ({why})")],
-            Err(e) => vec![format!("{by_hand} (a thread panicked: {e})")],
+        let removal = self.restore(self.project_change(project));
+        let by_hand = removal.by_hand();
+        match blocking(move || revert(&removal)).await {
+            Ok(_) => vec![],
+            Err(e) => vec![format!("{by_hand} ({e})")],
         }
     }
 
     /// How to remove the Compose project that the drill created.
-    fn project(&self, project: &str) -> What {
+    fn project_change(&self, project: &str) -> What {
         What::Project { project: project.to_string(), runner: std::process::id() }
     }
 
-    fn restore(&self, what: What) -> restore::Restore {
+    fn restore(&self, change: What) -> restore::Restore {
         let engine = self.options.engine.clone();
         let pin = self.pin.get_or_init(|| engine::pin_blocking(engine.as_deref())).clone();
-        restore::Restore { engine, pin: Some(pin), what }
+        restore::Restore { engine, pin: Some(pin), what: change }
     }
 
-    fn helpers(&self) -> restore::Restore {
+    fn helpers_restore(&self) -> restore::Restore {
         self.restore(What::Helpers { run: self.options.run.clone(), runner: std::process::id() })
     }
 
     /// How to remove the devices of an agent that shapes traffic with netem. They remain if the agent is killed.
-    fn devices(
+    fn device_change(
         &self,
-        up: &RunningTarget,
+        target: &RunningTarget,
         condition: &Condition,
-        known: &NodeState,
+        state: &NodeState,
     ) -> Option<What> {
         let netem = |agent: &Arc<Agent>| agent.hello.shaping == Shaping::Netem;
         // Assume netem for an agent that has not started yet.
-        let stays = is_shaped(condition) && known.node_network.agent.as_ref().is_none_or(netem);
-        stays.then(|| What::Devices {
-            container: known.now.container.clone(),
-            name: known.now.name.clone(),
+        let may_remain =
+            is_shaped(condition) && state.node_network.agent.as_ref().is_none_or(netem);
+        may_remain.then(|| What::Devices {
+            container: state.observed.container.clone(),
+            name: state.observed.name.clone(),
             run: self.options.run.clone(),
-            image: up.with.image.clone(),
+            image: target.context.image.clone(),
         })
     }
 
     /// How to revert a change to the node's life.
-    fn what(&self, life: Life, now: &State, left: Option<Left>) -> Option<What> {
-        let (container, name) = (now.container.clone(), now.name.clone());
+    fn life_change(
+        &self,
+        life: Life,
+        observed: &ContainerState,
+        left: Option<Left>,
+    ) -> Option<What> {
+        let (container, name) = (observed.container.clone(), observed.name.clone());
         let grace = match life {
             Life::Running => return None,
             Life::Paused => return Some(What::Unpause { container, name }),
             Life::Crashed | Life::Killed => Duration::ZERO,
-            Life::Evicted | Life::Stopped => self.options.grace_period(now),
+            Life::Evicted | Life::Stopped => self.options.grace_period(observed),
         };
         let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
         Some(What::Start { container, name, grace_ms, left })
@@ -351,10 +378,9 @@ impl Docker {
 }
 
 async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, TargetError> + Send + 'static,
-) -> Result<T, TargetError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|e| Err(TargetError::Other(format!("a thread panicked: {e}"))))
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    tokio::task::spawn_blocking(work).await?
 }
 
 impl Target for Docker {
@@ -363,13 +389,13 @@ impl Target for Docker {
     }
 
     fn restores_start(&self) -> Vec<Restore> {
-        let mut all = vec![Restore::from(self.helpers())];
+        let mut restores = vec![Restore::from(self.helpers_restore())];
         if let (Some((_, false)), Which::Project { project, .. }) =
             (&self.options.compose, &self.options.which)
         {
-            all.push(Restore::from(self.restore(self.project(project))));
+            restores.push(Restore::from(self.restore(self.project_change(project))));
         }
-        all
+        restores
     }
 
     fn restores<'a>(
@@ -378,15 +404,16 @@ impl Target for Docker {
         condition: &'a Condition,
     ) -> BoxFuture<'a, Vec<Restore>> {
         async move {
-            let Ok(up) = self.handle.up() else { return vec![] };
-            let Ok(member) = up.member(node) else { return vec![] };
-            let mut known = member.state.lock().await;
-            let left = known.leave(&up.with.api, condition.life).await;
-            let life = left.and_then(|left| self.what(condition.life, &known.now, left));
-            let devices = self.devices(&up, condition, &known);
-            let limits = up.limits_to_give_back(member, &mut known, condition).await;
-            let what = life.into_iter().chain(devices).chain(limits);
-            what.map(|what| Restore::from(self.restore(what))).collect()
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let Ok(member) = target.member(node) else { return vec![] };
+            let mut state = member.state.lock().await;
+            let left = state.snapshot_before(&target.context.api, condition.life).await;
+            let life =
+                left.and_then(|left| self.life_change(condition.life, &state.observed, left));
+            let devices = self.device_change(&target, condition, &state);
+            let limits = target.limits_to_restore(member, &mut state, condition).await;
+            let change = life.into_iter().chain(devices).chain(limits);
+            change.map(|change| Restore::from(self.restore(change))).collect()
         }
         .boxed()
     }
@@ -404,22 +431,22 @@ impl Target for Docker {
         upcoming: BTreeMap<NodeId, Condition>,
     ) -> BoxFuture<'_, Result<(), TargetError>> {
         async move {
-            let up = self.handle.up()?;
-            up.refuse_done(&upcoming).await?;
+            let target = self.handle.up()?;
+            target.refuse_completed(&upcoming).await?;
             let ready = upcoming.into_iter().filter_map(|(node, condition)| {
-                let member = up.members.get(&node)?;
-                let up = &up;
+                let member = target.members.get(&node)?;
+                let target = &target;
                 Some(async move {
-                    let mut known = member.state.lock().await;
-                    member.prepare(&up.with, &mut known, &condition).await;
-                    let place = known.place();
-                    known.node_network.record_dns_baseline(&place, &condition.dns).await;
+                    let mut state = member.state.lock().await;
+                    member.prepare(&target.context, &mut state, &condition).await;
+                    let place = state.place();
+                    state.node_network.record_dns_baseline(&place, &condition.dns).await;
                 })
             });
             // If this is interrupted, requests may still be pending at the engine.
-            up.begun.store(false, Ordering::Release);
+            target.agents_started.store(false, Ordering::Release);
             join_all(ready).await;
-            up.begun.store(true, Ordering::Release);
+            target.agents_started.store(true, Ordering::Release);
             Ok(())
         }
         .boxed()
@@ -439,13 +466,13 @@ impl Target for Docker {
 
     fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
         let proof = async {
-            let up = self.handle.up()?;
-            Ok::<_, TargetError>(up.prove(up.member(node)?).await)
+            let target = self.handle.up()?;
+            Ok::<_, TargetError>(target.prove(target.member(node)?).await)
         };
         proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
     }
 
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
-        self.take_down().boxed()
+        self.tear_down().boxed()
     }
 }

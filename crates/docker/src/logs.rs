@@ -7,21 +7,21 @@ use futures::StreamExt;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use super::engine::words;
-use super::up::RunningTarget;
+use super::running::RunningTarget;
+use crate::error::describe;
 use firedrill_target::node_log::{self, LINES, NodeLog, PATIENCE};
 
 /// The maximum number of log chunks that are written at once.
-const PARTS: usize = 1000;
+const CHUNKS_MAX: usize = 1000;
 
 /// Saves the nodes' logs since the drill began.
-pub(super) async fn save(up: &RunningTarget) {
-    let Some(folder) = node_log::folder(&up.with.options.folder) else { return };
+pub(super) async fn save(target: &RunningTarget) {
+    let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
     let deadline = Instant::now() + PATIENCE;
-    let saved = up.members.values().map(|member| async {
+    let saved = target.members.values().map(|member| async {
         let log = NodeLog::create(&folder, member.id.as_str());
         let saved = match log {
-            Ok(log) => read(up, &member.container(), log, deadline).await,
+            Ok(log) => read(target, &member.container(), log, deadline).await,
             Err(e) => Err(e),
         };
         if let Err(e) = saved {
@@ -32,7 +32,7 @@ pub(super) async fn save(up: &RunningTarget) {
 }
 
 async fn read(
-    up: &RunningTarget,
+    target: &RunningTarget,
     container: &str,
     mut log: NodeLog,
     deadline: Instant,
@@ -41,21 +41,21 @@ async fn read(
         .stdout(true)
         .stderr(true)
         .timestamps(true)
-        .since(up.since)
+        .since(target.started_at)
         .tail(&LINES.to_string())
         .build();
     // The engine sends each line as a chunk of its own.
-    let mut parts = up.with.api.logs(container, Some(options)).ready_chunks(PARTS);
+    let mut chunks = target.context.api.logs(container, Some(options)).ready_chunks(CHUNKS_MAX);
     loop {
-        match timeout_at(deadline, parts.next()).await {
-            Ok(Some(parts)) => {
+        match timeout_at(deadline, chunks.next()).await {
+            Ok(Some(chunks)) => {
                 let mut bytes = vec![];
-                for part in parts {
-                    match part {
-                        Ok(part) => bytes.extend_from_slice(&part.into_bytes()),
+                for chunk in chunks {
+                    match chunk {
+                        Ok(chunk) => bytes.extend_from_slice(&chunk.into_bytes()),
                         Err(e) => {
                             log.write(&bytes)?;
-                            return log.end(Some(&words(&e)));
+                            return log.end(Some(&describe(&e)));
                         }
                     }
                 }

@@ -1,11 +1,11 @@
 //! A node: its container across restarts, and the agents that apply its faults.
 //!
-//! Invariant: `asked` is the condition that firedrill requested last. It stays the same when the container dies by
+//! Invariant: `requested` is the condition that firedrill requested last. It stays the same when the container dies by
 //! itself, because that death is a finding and firedrill does not repair it. If an agent is lost, firedrill starts a
 //! new one, which applies the faults again. The time without faults is a lapse, and the next proof reports it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bollard::Docker as Api;
@@ -15,17 +15,18 @@ use bollard::query_parameters::{
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::attached::Place;
+use super::agent_container::AgentSpec;
 use super::bypass::Counter;
-use super::discover::{self, Found, State};
-use super::engine::{is_so_already, words};
-use super::left::Left;
+use super::discover::{self, ContainerState, DiscoveredNode};
+use super::engine::is_already_done;
+use super::external_changes::Left;
 use super::ports::Ports;
 use super::restore;
 use super::route::Route;
-use super::survey::removed_at_end;
-use super::within::Within;
-use super::{Options, beside, crash};
+use crate::error::{Error, NodeError, describe};
+
+use super::resource_agents::ResourceAgents;
+use super::{Options, crash, network_agent};
 use firedrill_agent::control::{self, Agent, NodeNetwork, ProcessFaults};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
@@ -34,11 +35,11 @@ use firedrill_target::managed::NewAgent;
 use firedrill_target::{Notice, TargetError};
 
 /// How long the engine may take to complete a change after it has accepted the request.
-const SETTLED: Duration = Duration::from_secs(10);
+const TRANSITION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the engine may take to notice that a process has ended.
-const NOTICED: Duration = Duration::from_millis(500);
+const EXIT_DETECTION_TIMEOUT: Duration = Duration::from_millis(500);
 /// The delay between two polls of the engine.
-pub(super) const LOOK: Duration = Duration::from_millis(10);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// One node of the drill.
 #[derive(Debug)]
@@ -48,30 +49,30 @@ pub(super) struct Member {
     /// Its ports, by name.
     pub ports: Ports,
     /// The first port on which it accepted a connection, if none of its ports is the ready port.
-    pub served: OnceLock<u16>,
+    pub fallback_port: OnceLock<u16>,
     /// Locked while the node is being changed.
     pub state: tokio::sync::Mutex<NodeState>,
     /// Whether firedrill is ending the process on purpose.
-    pub meant: AtomicBool,
+    pub expects_exit: AtomicBool,
     /// Whether its death has been reported, after an engine event or because it was found stopped.
-    pub told_dead: AtomicBool,
+    pub exit_reported: AtomicBool,
     /// The ID of its container, for callers that must not wait for the lock on `state`.
-    container: std::sync::Mutex<String>,
+    container: parking_lot::Mutex<String>,
 }
 
 /// The known state of a node, and the condition that firedrill requested.
 #[derive(Debug, Default, Clone)]
 pub(super) struct NodeState {
     /// The container's state in the engine's last answer.
-    pub now: State,
+    pub observed: ContainerState,
     /// The requested life.
     pub life: Life,
     /// The requested faults of its resources.
-    pub asked: ProcessFaults,
+    pub requested: ProcessFaults,
     /// Its network faults, and its network agent.
     pub node_network: NodeNetwork,
     /// Its resource agents.
-    pub within: Within,
+    pub resource_agents: ResourceAgents,
     /// Periods in which a requested fault was not in effect, as text.
     pub lapses: Vec<String>,
     /// The packets that its network agent counts, because they may bypass its links.
@@ -83,22 +84,22 @@ pub(super) struct NodeState {
     left_container: String,
     pub ready: bool,
     /// Whether a command of the user is in effect, which may stop the node or close its port.
-    pub commanded: bool,
+    pub has_user_command: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
-    pub is_done: bool,
+    pub has_completed: bool,
 }
 
 impl NodeState {
     /// Forgets the node's agents: its process has ended, so no process uses their namespaces any more.
-    pub fn alone(&mut self) {
+    pub fn forget_agents(&mut self) {
         self.node_network.remove_agent();
-        self.within.forget();
+        self.resource_agents.forget();
     }
 
     /// Returns the state in which `life` will leave the container. The state is read before the change, and is the
     /// same for as long as `life` lasts. The outer `None`: this run does not change the container.
-    pub async fn leave(&mut self, api: &Api, life: Life) -> Option<Option<Left>> {
-        let container = self.now.container.clone();
+    pub async fn snapshot_before(&mut self, api: &Api, life: Life) -> Option<Option<Left>> {
+        let container = self.observed.container.clone();
         match life {
             Life::Running => return None,
             Life::Paused => return Some(None), // while it is paused, its state is unchanged
@@ -107,18 +108,22 @@ impl NodeState {
         if life == self.life {
             return (self.left_container == container).then(|| self.left.clone());
         }
-        self.left = super::left::now(api, &container, life == Life::Crashed).await.ok().flatten();
+        self.left = super::external_changes::snapshot(api, &container, life == Life::Crashed)
+            .await
+            .ok()
+            .flatten();
         self.left_container = container;
         Some(self.left.clone())
     }
 
     /// Whether its container is gone, or was stopped or replaced by something other than the drill.
-    pub async fn is_somebody_elses(&self, api: &Api) -> bool {
-        let State { container, name, .. } = &self.now;
-        match restore::state(api, container).await {
+    pub async fn is_changed_externally(&self, api: &Api) -> bool {
+        let ContainerState { container, name, .. } = &self.observed;
+        match restore::running_and_paused(api, container).await {
             Ok(None) => true,
             Ok(Some((false, _))) => {
-                let changed = restore::changed(api, container, name, self.left.as_ref()).await;
+                let changed =
+                    restore::external_change(api, container, name, self.left.as_ref()).await;
                 matches!(changed, Ok(Some(_)))
             }
             _ => false,
@@ -127,7 +132,8 @@ impl NodeState {
 
     /// The node's place in the network.
     pub fn place(&self) -> control::NetworkLocation {
-        let State { name, running, paused, addresses, networks, gateways, .. } = &self.now;
+        let ContainerState { name, running, paused, addresses, networks, gateways, .. } =
+            &self.observed;
         control::NetworkLocation {
             name: name.clone(),
             running: *running,
@@ -150,255 +156,292 @@ pub(super) struct Context {
     /// How this machine reaches the nodes.
     pub route: Route,
     pub notices: mpsc::UnboundedSender<Notice>,
-    /// Receives each new agent, so that the node is visited when the agent is gone.
+    /// Receives each new agent, so that the node is reconciled when the agent is gone.
     pub agents: mpsc::UnboundedSender<NewAgent>,
 }
 
 impl Member {
-    pub fn new(Found { node: id, zone, state: now }: Found, ports: Ports) -> Member {
-        let container = std::sync::Mutex::new(now.container.clone());
-        let state = tokio::sync::Mutex::new(NodeState { now, ready: true, ..NodeState::default() });
-        let (meant, told_dead) = (AtomicBool::new(false), AtomicBool::new(false));
-        Member { id, zone, ports, served: OnceLock::new(), state, meant, told_dead, container }
+    pub fn new(
+        DiscoveredNode { node: id, zone, state: observed }: DiscoveredNode,
+        ports: Ports,
+    ) -> Member {
+        let container = parking_lot::Mutex::new(observed.container.clone());
+        let state =
+            tokio::sync::Mutex::new(NodeState { observed, ready: true, ..NodeState::default() });
+        let (expects_exit, exit_reported) = (AtomicBool::new(false), AtomicBool::new(false));
+        Member {
+            id,
+            zone,
+            ports,
+            fallback_port: OnceLock::new(),
+            state,
+            expects_exit,
+            exit_reported,
+            container,
+        }
     }
 
     /// The ID of its container.
     pub fn container(&self) -> String {
-        self.container.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.container.lock().clone()
     }
 
     /// Moves the node to a new container.
-    pub async fn rename(&self, now: State) {
-        let mut known = self.state.lock().await;
-        *self.container.lock().unwrap_or_else(PoisonError::into_inner) = now.container.clone();
-        known.alone();
-        known.within.own = None; // the limits of the new container may differ
-        known.ready = false;
-        known.now = State { pid: 0, ..now };
+    pub async fn replace_container(&self, observed: ContainerState) {
+        let mut state = self.state.lock().await;
+        *self.container.lock() = observed.container.clone();
+        state.forget_agents();
+        state.resource_agents.original_limits = None; // the limits of the new container may differ
+        state.ready = false;
+        state.observed = ContainerState { pid: 0, ..observed };
     }
 
-    pub fn failed(&self, why: impl Into<String>) -> TargetError {
-        TargetError::Node { node: self.id.clone(), why: why.into() }
+    pub fn error(&self, error: impl Into<NodeError>) -> TargetError {
+        TargetError::Node { node: self.id.clone(), why: error.into().to_string() }
     }
 
-    pub fn notice(&self, with: &Context, kind: NodeEventKind) {
+    pub fn notice(&self, context: &Context, kind: NodeEventKind) {
         // The receiver may be gone.
-        let _ = with.notices.send(Notice { at: Instant::now(), node: self.id.clone(), kind });
+        let _ = context.notices.send(Notice { at: Instant::now(), node: self.id.clone(), kind });
     }
 
     /// Reads the container's state from the engine. If the container has a new process, the node has to become ready
     /// again, and the agents of the old process are forgotten.
-    pub async fn look(&self, with: &Context, known: &mut NodeState) -> Result<(), TargetError> {
-        let container = &known.now.container;
-        let now = discover::inspect(&with.api, container).await;
-        let gone = || self.failed(format!("No such container: {container}"));
-        let now = now.map_err(|e| self.failed(e.to_string()))?.ok_or_else(gone)?;
-        let another = now.running && now.pid != known.now.pid;
-        known.ready &= now.running && !another;
-        if another {
-            known.alone();
+    pub async fn refresh(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let container = &state.observed.container;
+        let observed = discover::inspect(&context.api, container).await;
+        let gone = || self.error(NodeError::NoContainer { container: container.clone() });
+        let observed = observed.map_err(|e| self.error(e))?.ok_or_else(gone)?;
+        let has_new_process = observed.running && observed.pid != state.observed.pid;
+        state.ready &= observed.running && !has_new_process;
+        if has_new_process {
+            state.forget_agents();
         }
-        known.now = now;
-        with.route.adapt(&mut known.now);
+        state.observed = observed;
+        context.route.adapt(&mut state.observed);
         Ok(())
     }
 
     /// Changes the node's life, for example from running to paused. Idempotent.
-    pub async fn live(
+    pub async fn set_life(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         life: Life,
     ) -> Result<(), TargetError> {
-        let before = known.life;
+        let before = state.life;
         if before == life {
             return Ok(());
         }
         if before == Life::Paused || before >= Life::Evicted {
             // If this fails, the change itself reports the error.
-            let seen = self.look(with, known).await.is_ok();
-            if seen && known.now.running && !known.now.paused {
-                known.lapses.push("the fault ended early: its container was running again".into());
+            let is_refreshed = self.refresh(context, state).await.is_ok();
+            if is_refreshed && state.observed.running && !state.observed.paused {
+                state.lapses.push("the fault ended early: its container was running again".into());
             }
         }
         if life > Life::Paused || life == Life::Crashed {
-            self.stays(with, known).await?;
+            self.refuse_auto_remove(context, state).await?;
         }
         match life {
             Life::Running | Life::Paused if !before.has_process() => {
-                self.start(with, known).await?
+                self.start_container(context, state).await?
             }
-            Life::Running if before == Life::Crashed => self.start(with, known).await?,
+            Life::Running if before == Life::Crashed => {
+                self.start_container(context, state).await?
+            }
             Life::Running | Life::Paused | Life::Crashed => {}
             Life::Evicted | Life::Stopped | Life::Killed => {
-                self.end(with, known, life == Life::Killed).await?
+                self.stop_container(context, state, life == Life::Killed).await?
             }
         }
-        let container = known.now.container.clone();
-        let said = match (before, life) {
-            (_, Life::Paused) => with.api.pause_container(&container).await,
+        let container = state.observed.container.clone();
+        let result = match (before, life) {
+            (_, Life::Paused) => context.api.pause_container(&container).await,
             (Life::Paused, Life::Running | Life::Crashed) => {
-                let said = with.api.unpause_container(&container).await;
+                let result = context.api.unpause_container(&container).await;
                 // Another program has already unpaused it, which is fine. Engines have no status code for this case.
-                said.or_else(|e| if words(&e).contains("is not paused") { Ok(()) } else { Err(e) })
+                result.or_else(
+                    |e| if describe(&e).contains("is not paused") { Ok(()) } else { Err(e) },
+                )
             }
             _ => Ok(()),
         };
-        self.fine(said)?;
+        self.check_response(result)?;
         if life == Life::Crashed {
-            self.crash(with, known).await?;
+            self.crash(context, state).await?;
         }
-        known.life = life;
+        state.life = life;
         Ok(())
     }
 
-    fn fine(&self, said: Result<(), bollard::errors::Error>) -> Result<(), TargetError> {
-        match said {
-            Err(e) if !is_so_already(&e) => Err(self.failed(words(&e))),
+    fn check_response(
+        &self,
+        result: Result<(), bollard::errors::Error>,
+    ) -> Result<(), TargetError> {
+        match result {
+            Err(e) if !is_already_done(&e) => Err(self.error(Error::from(e))),
             _ => Ok(()),
         }
     }
 
     /// Fails if the engine would remove the container as soon as it ends.
-    async fn stays(&self, with: &Context, known: &mut NodeState) -> Result<(), TargetError> {
-        self.look(with, known).await?;
-        match known.now.auto_remove {
-            true => Err(self.failed(removed_at_end(&known.now.name))),
+    async fn refuse_auto_remove(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        self.refresh(context, state).await?;
+        match state.observed.auto_remove {
+            true => {
+                Err(self.error(NodeError::AutoRemove { container: state.observed.name.clone() }))
+            }
             false => Ok(()),
         }
     }
 
-    async fn start(&self, with: &Context, known: &mut NodeState) -> Result<(), TargetError> {
-        let container = known.now.container.clone();
-        self.look(with, known).await?;
-        if !known.now.running {
-            let (name, left) = (&known.now.name, known.left.as_ref());
-            let changed = restore::changed(&with.api, &container, name, left).await;
-            if let Some(why) = changed.map_err(|why| self.failed(why))? {
-                return Err(self.failed(format!("cannot start it again: {why}")));
+    async fn start_container(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let container = state.observed.container.clone();
+        self.refresh(context, state).await?;
+        if !state.observed.running {
+            let (name, left) = (&state.observed.name, state.left.as_ref());
+            let changed = restore::external_change(&context.api, &container, name, left).await;
+            if let Some(change) = changed.map_err(|e| self.error(e))? {
+                return Err(self.error(NodeError::ChangedExternally(change)));
             }
-            known.ready = false;
-            let said = with.api.start_container(&container, None::<StartContainerOptions>).await;
-            self.fine(said)?;
+            state.ready = false;
+            let result =
+                context.api.start_container(&container, None::<StartContainerOptions>).await;
+            self.check_response(result)?;
         }
-        self.until(with, known, "run", |now| now.running).await
+        self.wait_until(context, state, "run", |observed| observed.running).await
     }
 
     /// Ends the container: with SIGKILL, or first with a stop request.
-    async fn end(
+    async fn stop_container(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         kill: bool,
     ) -> Result<(), TargetError> {
-        self.meant.store(true, Ordering::Release);
-        let container = &known.now.container;
-        self.fine(match kill {
+        self.expects_exit.store(true, Ordering::Release);
+        let container = &state.observed.container;
+        self.check_response(match kill {
             true => {
                 let options = KillContainerOptionsBuilder::default().signal("SIGKILL").build();
-                with.api.kill_container(container, Some(options)).await
+                context.api.kill_container(container, Some(options)).await
             }
             false => {
-                let grace = with.options.grace_period(&known.now);
+                let grace = context.options.grace_period(&state.observed);
                 let seconds = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
                 let options = StopContainerOptionsBuilder::default().t(seconds).build();
                 // The engine answers only after the container has ended.
-                let api = with.api.clone().with_timeout(with.api.timeout() + grace);
+                let api = context.api.clone().with_timeout(context.api.timeout() + grace);
                 api.stop_container(container, Some(options)).await
             }
         })?;
-        known.alone();
-        self.until(with, known, "end", |now| !now.running).await
+        state.forget_agents();
+        self.wait_until(context, state, "end", |observed| !observed.running).await
     }
 
     /// Kills the process, and leaves the restart to the container's restart policy.
-    async fn crash(&self, with: &Context, known: &mut NodeState) -> Result<(), TargetError> {
-        self.look(with, known).await?;
-        if !known.now.running {
-            return Err(self.failed("it is not running, so it cannot crash"));
+    async fn crash(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
+        self.refresh(context, state).await?;
+        if !state.observed.running {
+            return Err(self.error(NodeError::NotRunning));
         }
-        self.meant.store(true, Ordering::Release);
-        let pid = known.now.pid;
-        known.crashed = Some(pid);
-        known.ready = false;
-        let killed = crash::kill(&with.api, self.agent_place(with), pid).await;
-        killed.map_err(|why| self.failed(why))?;
-        known.alone();
-        self.until(with, known, "crash", |now| !now.running || now.pid != pid).await
+        self.expects_exit.store(true, Ordering::Release);
+        let pid = state.observed.pid;
+        state.crashed = Some(pid);
+        state.ready = false;
+        let killed = crash::kill(&context.api, self.agent_spec(context), pid).await;
+        killed.map_err(|e| self.error(e))?;
+        state.forget_agents();
+        self.wait_until(context, state, "crash", |observed| {
+            !observed.running || observed.pid != pid
+        })
+        .await
     }
 
-    async fn until(
+    async fn wait_until(
         &self,
-        with: &Context,
-        known: &mut NodeState,
-        what: &str,
-        so: impl Fn(&State) -> bool,
+        context: &Context,
+        state: &mut NodeState,
+        transition: &'static str,
+        is_reached: impl Fn(&ContainerState) -> bool,
     ) -> Result<(), TargetError> {
-        let deadline = Instant::now() + SETTLED;
+        let deadline = Instant::now() + TRANSITION_TIMEOUT;
         loop {
-            self.look(with, known).await?;
-            if so(&known.now) {
+            self.refresh(context, state).await?;
+            if is_reached(&state.observed) {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let name = &known.now.name;
-                return Err(
-                    self.failed(format!("container {name} did not {what} within {SETTLED:?}"))
-                );
+                let container = state.observed.name.clone();
+                return Err(self.error(NodeError::TransitionTimeout {
+                    container,
+                    transition,
+                    timeout: TRANSITION_TIMEOUT,
+                }));
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Whether `process` has ended. Waits for a moment, because the engine may not have noticed yet.
-    pub async fn has_ended(&self, with: &Context, known: &mut NodeState, process: i64) -> bool {
-        let deadline = Instant::now() + NOTICED;
+    /// Whether `pid` has ended. Waits for a moment, because the engine may not have noticed yet.
+    pub async fn has_ended(&self, context: &Context, state: &mut NodeState, pid: i64) -> bool {
+        let deadline = Instant::now() + EXIT_DETECTION_TIMEOUT;
         loop {
-            if self.look(with, known).await.is_err() {
+            if self.refresh(context, state).await.is_err() {
                 return false;
             }
-            if !known.now.running || known.now.pid != process {
+            if !state.observed.running || state.observed.pid != pid {
                 return true;
             }
             if Instant::now() >= deadline {
                 return false;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the node's network agent, and starts one if there is none.
     pub async fn agent(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
     ) -> Result<Arc<Agent>, TargetError> {
-        if let Some(agent) = known.node_network.alive() {
+        if let Some(agent) = state.node_network.alive() {
             return Ok(agent.clone());
         }
-        if known.now.host_network {
-            return Err(self.failed(
-                "it uses the host's network, and a fault would affect the host; use a separate \
-                 network",
-            ));
+        if state.observed.host_network {
+            return Err(self.error(NodeError::HostNetwork));
         }
-        let network = format!("container:{}", known.now.container);
-        let agent = beside::start(&with.api, self.agent_place(with), &network).await;
-        let agent = Arc::new(agent.map_err(|why| self.failed(why))?);
-        let _ = with.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
-        known.node_network.set_agent(agent.clone());
+        let network = format!("container:{}", state.observed.container);
+        let agent = network_agent::start(&context.api, self.agent_spec(context), &network).await;
+        let agent = Arc::new(agent.map_err(|e| self.error(e))?);
+        let _ = context.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
+        state.node_network.set_agent(agent.clone());
         Ok(agent)
     }
 
     /// A place for an agent of this node, without a command and without access to the node.
-    pub fn agent_place(&self, with: &Context) -> Place {
-        Place {
-            run: with.options.run.clone(),
-            image: with.image.clone(),
-            lease: with.options.lease,
+    pub fn agent_spec(&self, context: &Context) -> AgentSpec {
+        AgentSpec {
+            run: context.options.run.clone(),
+            image: context.image.clone(),
+            lease: context.options.lease,
             node: self.id.to_string(),
             command: vec![],
-            host: Place::bare(),
+            host: AgentSpec::bare(),
         }
     }
 }

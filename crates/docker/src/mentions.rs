@@ -18,11 +18,11 @@ pub(super) struct Mention<'a> {
 }
 
 /// Splits a text into names and numbers, each with its offset. An IPv6 address must be in brackets.
-pub(super) fn words(text: &str) -> Vec<(usize, &str)> {
+pub(super) fn tokens(text: &str) -> Vec<(usize, &str)> {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let (mut words, mut at) = (vec![], 0);
-    while let Some(skipped) = text[at..].find(|c| is_part(c) || c == '[') {
-        let start = at + skipped;
+    let (mut tokens, mut offset) = (vec![], 0);
+    while let Some(skipped) = text[offset..].find(|c| is_part(c) || c == '[') {
+        let start = offset + skipped;
         let rest = &text[start..];
         let length = match rest.strip_prefix('[') {
             Some(inner) => match inner.find(|c: char| !c.is_ascii_hexdigit() && c != ':') {
@@ -31,10 +31,10 @@ pub(super) fn words(text: &str) -> Vec<(usize, &str)> {
             },
             None => rest.find(|c| !is_part(c)).unwrap_or(rest.len()),
         };
-        at = start + length;
-        words.extend(Some((start, &rest[..length])).filter(|(_, word)| *word != "["));
+        offset = start + length;
+        tokens.extend(Some((start, &rest[..length])).filter(|(_, token)| *token != "["));
     }
-    words
+    tokens
 }
 
 /// Returns the key without its ending, if it has one of these.
@@ -45,31 +45,32 @@ fn stem(key: &str, endings: &[&str]) -> Option<String> {
 
 /// Returns the ports that follow a key such as `DB_PORT` or `-p`, each with the rest of its key.
 pub(super) fn keyed_ports(text: &str) -> Vec<(String, u16)> {
-    let words = words(text);
+    let tokens = tokens(text);
     let port = |(key, value): (&(usize, &str), &(usize, &str))| {
         let port = value.1.parse().ok()?;
         Some((stem(key.1, &PORT_KEYS)?, port))
     };
-    words.iter().zip(words.iter().skip(1)).filter_map(port).collect()
+    tokens.iter().zip(tokens.iter().skip(1)).filter_map(port).collect()
 }
 
 /// Returns each `HOST:PORT` and `HOST PORT`, each host of an HTTP URL, and each host whose key matches that of a port.
 pub(super) fn mentions(text: &str) -> Vec<Mention<'_>> {
-    let (words, keyed, mut found) = (words(text), keyed_ports(text), vec![]);
-    for (index, &(start, host)) in words.iter().enumerate() {
+    let (tokens, keyed, mut found) = (tokens(text), keyed_ports(text), vec![]);
+    for (index, &(start, host)) in tokens.iter().enumerate() {
         let end = start + host.len();
         let mention = |port, suffix| Mention { host, port, suffix, start };
-        let next = words.get(index + 1).and_then(|&(at, word)| {
-            Some((&text[end..at], word.parse::<u16>().ok()?, at + word.len()))
+        let next = tokens.get(index + 1).and_then(|&(offset, token)| {
+            Some((&text[end..offset], token.parse::<u16>().ok()?, offset + token.len()))
         });
         match (next, default_port(&text[..start])) {
-            (Some((":", port, until)), _) => found.push(mention(port, Some(end..until))),
+            (Some((":", port, port_end)), _) => found.push(mention(port, Some(end..port_end))),
             (_, Some(port)) => found.push(mention(port, Some(end..end))),
             (Some((gap, port, _)), _) if gap.trim_matches([' ', '\t']).is_empty() => {
                 found.push(mention(port, None));
             }
             _ => {
-                let key = index.checked_sub(1).and_then(|before| stem(words[before].1, &HOST_KEYS));
+                let key =
+                    index.checked_sub(1).and_then(|before| stem(tokens[before].1, &HOST_KEYS));
                 let ports = keyed.iter().filter(|(stem, _)| Some(stem) == key.as_ref());
                 found.extend(ports.map(|(_, port)| mention(*port, None)));
             }

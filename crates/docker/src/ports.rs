@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
-use super::discover::Found;
+use super::discover::DiscoveredNode;
+use crate::error::Error;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Links, Peer, Port};
-use firedrill_target::TargetError;
 
 /// The number of a named port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,39 +27,37 @@ impl From<u16> for PortNumber {
 pub(super) type Ports = BTreeMap<String, u16>;
 
 /// Returns the ports of each node.
-pub(super) fn of_nodes(
+pub(super) fn resolve(
     named: &BTreeMap<String, PortNumber>,
-    found: &[Found],
+    found: &[DiscoveredNode],
 ) -> BTreeMap<NodeId, Ports> {
-    let of = |node: &Found| -> Ports {
+    let ports_of = |node: &DiscoveredNode| -> Ports {
         let number = |number: &PortNumber| match number {
-            PortNumber::Same(number) => (!lacks(node, *number, found)).then_some(*number),
+            PortNumber::Same(number) => (!lacks_port(node, *number, found)).then_some(*number),
             PortNumber::Of(numbers) => {
                 let service = node.state.service.as_ref();
-                let own = numbers.get(node.node.as_str());
-                own.or_else(|| numbers.get(service?)).copied()
+                let by_node = numbers.get(node.node.as_str());
+                by_node.or_else(|| numbers.get(service?)).copied()
             }
         };
         named.iter().filter_map(|(name, port)| Some((name.clone(), number(port)?))).collect()
     };
-    found.iter().map(|node| (node.node.clone(), of(node))).collect()
+    found.iter().map(|node| (node.node.clone(), ports_of(node))).collect()
 }
 
 /// Whether other nodes declare this port, and this node declares ports that they do not have. A node that declares a
 /// subset of their ports may run the same service, with fewer ports published.
-fn lacks(node: &Found, port: u16, all: &[Found]) -> bool {
-    let own = &node.state.declared;
+fn lacks_port(node: &DiscoveredNode, port: u16, all: &[DiscoveredNode]) -> bool {
+    let declared = &node.state.declared;
     let mut declaring = all.iter().map(|other| &other.state.declared).filter(|d| d.contains(&port));
     let first = declaring.next();
-    first.is_some_and(|first| !own.is_subset(first)) && declaring.all(|d| !own.is_subset(d))
+    first.is_some_and(|first| !declared.is_subset(first))
+        && declaring.all(|d| !declared.is_subset(d))
 }
 
 /// Fails if `ports` names a service that has no node.
-pub(super) fn check(
-    named: &BTreeMap<String, PortNumber>,
-    nodes: &[&NodeId],
-) -> Result<(), TargetError> {
-    let is_of = |service: &str, node: &NodeId| {
+pub(super) fn check(named: &BTreeMap<String, PortNumber>, nodes: &[&NodeId]) -> Result<(), Error> {
+    let belongs_to = |service: &str, node: &NodeId| {
         let rest = node.as_str().strip_prefix(service);
         rest.is_some_and(|rest| {
             let number = rest.strip_prefix('-').unwrap_or("-");
@@ -68,25 +66,26 @@ pub(super) fn check(
     };
     for (name, port) in named {
         let PortNumber::Of(numbers) = port else { continue };
-        if let Some(unknown) = numbers.keys().find(|key| !nodes.iter().any(|n| is_of(key, n))) {
-            let nodes: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
-            return Err(TargetError::Other(format!(
-                "port `{name}` is defined for `{unknown}`, which is not a node or service; the \
-                 nodes are {}",
-                nodes.join(", ")
-            )));
+        if let Some(unknown) = numbers.keys().find(|key| !nodes.iter().any(|n| belongs_to(key, n)))
+        {
+            let nodes = nodes.iter().map(|node| node.to_string()).collect();
+            return Err(Error::PortOfUnknownService {
+                port: name.clone(),
+                service: unknown.clone(),
+                nodes,
+            });
         }
     }
     Ok(())
 }
 
 /// Replaces each port name with the numbers that it has at the two ends of a link.
-pub(super) fn number(links: &mut Links, own: &NodeId, ports: &BTreeMap<NodeId, Ports>) {
+pub(super) fn replace_names(links: &mut Links, node: &NodeId, ports: &BTreeMap<NodeId, Ports>) {
     for by_peer in [&mut links.ports_from, &mut links.ports_to] {
         for (peer, cut) in by_peer.iter_mut() {
             let ends: Vec<&Ports> = match peer {
-                Peer::Node(peer) => [own, peer].into_iter().filter_map(|n| ports.get(n)).collect(),
-                Peer::Clients => ports.get(own).into_iter().collect(),
+                Peer::Node(peer) => [node, peer].into_iter().filter_map(|n| ports.get(n)).collect(),
+                Peer::Clients => ports.get(node).into_iter().collect(),
                 Peer::Outside(_) => ports.values().collect(),
             };
             let numbers = |port: &Port| -> BTreeSet<Port> {
@@ -108,19 +107,20 @@ pub(super) fn number(links: &mut Links, own: &NodeId, ports: &BTreeMap<NodeId, P
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::discover::State;
+    use crate::discover::ContainerState;
 
-    fn node(name: &str, declared: &[u16]) -> Found {
+    fn node(name: &str, declared: &[u16]) -> DiscoveredNode {
         let service = name.split('-').next().map(String::from);
         let declared = declared.iter().copied().collect();
-        let state = State { service, declared, ..State::default() };
-        Found { node: name.into(), zone: "z".into(), state }
+        let state = ContainerState { service, declared, ..ContainerState::default() };
+        DiscoveredNode { node: name.into(), zone: "z".into(), state }
     }
 
-    fn with_client(port: PortNumber, found: &[Found]) -> String {
-        let all = of_nodes(&[("client".to_string(), port)].into(), found);
-        let all =
-            all.iter().filter_map(|(node, own)| Some(format!("{node}:{}", own.get("client")?)));
+    fn with_client(port: PortNumber, found: &[DiscoveredNode]) -> String {
+        let all = resolve(&[("client".to_string(), port)].into(), found);
+        let all = all
+            .iter()
+            .filter_map(|(node, node_ports)| Some(format!("{node}:{}", node_ports.get("client")?)));
         all.collect::<Vec<_>>().join(" ")
     }
 
@@ -129,20 +129,23 @@ mod tests {
         let found = [node("web", &[8000]), node("balancer", &[80]), node("worker", &[])];
         assert_eq!(with_client(8000.into(), &found), "web:8000 worker:8000");
         assert_eq!(with_client(9000.into(), &found), "balancer:9000 web:9000 worker:9000");
-        let twins = [node("a", &[8000, 9000]), node("b", &[9000])];
-        assert_eq!(with_client(8000.into(), &twins), "a:8000 b:8000");
+        let replicas = [node("a", &[8000, 9000]), node("b", &[9000])];
+        assert_eq!(with_client(8000.into(), &replicas), "a:8000 b:8000");
     }
 
     #[test]
     fn port_by_service_applies_only_to_its_nodes() {
         let found = ["web-1", "web-2", "db"].map(|name| node(name, &[]));
-        let of = |all: &[(&str, u16)]| {
+        let ports_of = |all: &[(&str, u16)]| {
             PortNumber::Of(all.iter().map(|(key, port)| (key.to_string(), *port)).collect())
         };
-        assert_eq!(with_client(of(&[("web", 80)]), &found), "web-1:80 web-2:80");
-        assert_eq!(with_client(of(&[("web", 80), ("web-2", 81)]), &found), "web-1:80 web-2:81");
+        assert_eq!(with_client(ports_of(&[("web", 80)]), &found), "web-1:80 web-2:80");
+        assert_eq!(
+            with_client(ports_of(&[("web", 80), ("web-2", 81)]), &found),
+            "web-1:80 web-2:81"
+        );
         let ids = found.each_ref().map(|found| &found.node);
-        let checked = |key| check(&[("client".to_string(), of(&[(key, 1)]))].into(), &ids);
+        let checked = |key| check(&[("client".to_string(), ports_of(&[(key, 1)]))].into(), &ids);
         assert!(checked("web").is_ok() && checked("web-2").is_ok() && checked("db").is_ok());
         assert!(checked("we").unwrap_err().to_string().contains("`we`"));
     }
@@ -150,17 +153,21 @@ mod tests {
     #[test]
     fn named_port_is_cut_by_its_numbers_at_both_ends() {
         let port = |n| Port::Number(NonZeroU16::new(n).unwrap());
-        let own = |n| Ports::from([("client".to_string(), n)]);
-        let ports =
-            [("a".into(), own(80)), ("b".into(), own(81)), ("c".into(), Ports::new())].into();
+        let node_ports = |n| Ports::from([("client".to_string(), n)]);
+        let ports = [
+            ("a".into(), node_ports(80)),
+            ("b".into(), node_ports(81)),
+            ("c".into(), Ports::new()),
+        ]
+        .into();
         let cut = || BTreeSet::from([Port::Name("client".into())]);
         let ports_to = [(Peer::Node("b".into()), cut()), (Peer::Clients, cut())].into();
         let mut links = Links { ports_to, ..Links::default() };
-        number(&mut links, &"a".into(), &ports);
+        replace_names(&mut links, &"a".into(), &ports);
         assert_eq!(links.ports_to[&Peer::Node("b".into())], [port(80), port(81)].into());
         assert_eq!(links.ports_to[&Peer::Clients], [port(80)].into());
         links.ports_to = [(Peer::Clients, cut())].into();
-        number(&mut links, &"c".into(), &ports);
+        replace_names(&mut links, &"c".into(), &ports);
         assert!(links.ports_to.is_empty(), "it has no such port");
     }
 }

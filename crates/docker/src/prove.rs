@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use futures::future::{BoxFuture, FutureExt};
 use tokio::time::sleep;
 
-use super::member::{Context, LOOK, Member, NodeState};
-use super::ready::accepted;
-use super::up::{NAMES, RunningTarget};
+use super::member::{Context, Member, NodeState, POLL_INTERVAL};
+use super::ready::{PortState, accepted};
+use super::running::{PORT_NAMES, RunningTarget};
 use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
 use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
@@ -19,7 +19,7 @@ use firedrill_core::condition::{Life, Peer};
 use firedrill_target::Proof;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.
-const ACCEPTING: Duration = Duration::from_secs(10);
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Topology for RunningTarget {
     fn nodes(&self) -> Vec<NodeId> {
@@ -29,22 +29,22 @@ impl Topology for RunningTarget {
     fn network_node<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<NetworkNode>> {
         async move {
             // Lock one member at a time. Holding one lock while waiting for another could cause a deadlock.
-            let known = self.members.get(id)?.state.lock().await;
-            Some(NetworkNode { place: known.place(), agent: known.node_network.agent.clone() })
+            let state = self.members.get(id)?.state.lock().await;
+            Some(NetworkNode { place: state.place(), agent: state.node_network.agent.clone() })
         }
         .boxed()
     }
 
     fn ports(&self) -> &BTreeMap<String, u16> {
-        &NAMES
+        &PORT_NAMES
     }
 
     fn prober(&self) -> Option<&Prober> {
-        self.with.route.is_direct().then_some(&self.prober)
+        self.context.route.is_direct().then_some(&self.prober)
     }
 
     fn client_agent(&self) -> Option<Arc<Agent>> {
-        self.with.route.client()
+        self.context.route.client()
     }
 }
 
@@ -52,83 +52,90 @@ impl RunningTarget {
     /// Measures whether the requested condition of a node is in effect.
     pub(super) async fn prove(&self, member: &Member) -> Proof {
         // Use a copy, so that a measurement does not delay the next change.
-        let mut known = member.state.lock().await.clone();
-        let life = self.prove_life(member, &mut known).await;
+        let mut state = member.state.lock().await.clone();
+        let life = self.prove_life(member, &mut state).await;
         // The engine may have restarted since.
         self.ensure_client().await;
-        let (network, proven) = known.node_network.prove(self, &member.id, &known.place()).await;
+        let (network, proven) = state.node_network.prove(self, &member.id, &state.place()).await;
         let mut findings: Vec<Finding> = life.into_iter().chain(network).collect();
-        if known.node_network.links.involves(&Peer::Clients)
-            && let Some(why) = self.with.route.unmeasurable()
+        if state.node_network.links.involves(&Peer::Clients)
+            && let Some(reason) = self.context.route.unmeasurable()
         {
-            findings.push(refuted(format!("clients -> {}: cannot be measured: {why}", member.id)));
+            findings
+                .push(refuted(format!("clients -> {}: cannot be measured: {reason}", member.id)));
         }
-        findings.extend(member.prove_within(&known).await);
-        let mut now = member.state.lock().await;
-        self.find_bypasses(member, &mut now).await;
+        findings.extend(member.prove_resource_faults(&state).await);
+        let mut current = member.state.lock().await;
+        self.find_bypasses(member, &mut current).await;
         // A failed proof may be repeated, and the repetition must contain all evidence.
         if findings.iter().all(|finding| finding.is_confirmed) {
-            now.node_network.settle(proven);
-            if known.now.running {
-                now.within.load.settle(&known.within.load);
-                now.within.inner.settle(&known.within.inner);
+            current.node_network.settle(proven);
+            if state.observed.running {
+                current.resource_agents.load.settle(&state.resource_agents.load);
+                current
+                    .resource_agents
+                    .disk_and_clock
+                    .settle(&state.resource_agents.disk_and_clock);
             }
         }
-        Proof::of(findings, std::mem::take(&mut now.lapses))
+        Proof::of(findings, std::mem::take(&mut current.lapses))
     }
 
-    async fn prove_life(&self, member: &Member, known: &mut NodeState) -> Vec<Finding> {
-        let with = &self.with;
-        if let Err(e) = member.look(with, known).await {
+    async fn prove_life(&self, member: &Member, state: &mut NodeState) -> Vec<Finding> {
+        let context = &self.context;
+        if let Err(e) = member.refresh(context, state).await {
             return vec![refuted(e.to_string())];
         }
-        let now = &known.now;
-        let says =
-            |so: bool, yes: String, no: String| if so { confirmed(yes) } else { refuted(no) };
-        let name = &now.name;
-        match known.life {
-            Life::Running if known.is_done => {
+        let observed = &state.observed;
+        let finding = |holds: bool, confirmation: String, refutation: String| {
+            if holds { confirmed(confirmation) } else { refuted(refutation) }
+        };
+        let name = &observed.name;
+        match state.life {
+            Life::Running if state.has_completed => {
                 vec![confirmed(format!("container {name} ended before the drill began"))]
             }
-            Life::Running if !now.running => {
-                let down = format!("container {name} is down (exit code {})", now.exit_code);
-                let asked = &known.asked;
-                let seen = known.within.inner.faults.last_disk_findings(&asked.disk);
+            Life::Running if !observed.running => {
+                let down = format!("container {name} is down (exit code {})", observed.exit_code);
+                let requested = &state.requested;
+                let disk_findings =
+                    state.resource_agents.disk_and_clock.faults.last_disk_findings(&requested.disk);
                 // The death itself is reported as an event of the node. A fault that may have caused it is proven if
                 // it was measured before the death.
-                let else_healthy = known.node_network.is_healthy()
-                    && asked.load.is_healthy()
-                    && asked.clock.is_none();
-                let all_seen = !seen.is_empty() && seen.iter().all(|finding| finding.is_confirmed);
-                let proven = else_healthy && all_seen;
-                vec![says(proven, down.clone(), down)].into_iter().chain(seen).collect()
+                let is_otherwise_healthy = state.node_network.is_healthy()
+                    && requested.load.is_healthy()
+                    && requested.clock.is_none();
+                let is_disk_confirmed = !disk_findings.is_empty()
+                    && disk_findings.iter().all(|finding| finding.is_confirmed);
+                let proven = is_otherwise_healthy && is_disk_confirmed;
+                vec![finding(proven, down.clone(), down)].into_iter().chain(disk_findings).collect()
             }
             Life::Running => {
-                let runs = format!("container {name} is running (process {})", now.pid);
-                let runs = says(!now.paused, runs, format!("container {name} is paused"));
-                let linked = known.node_network.links.is_healthy();
+                let runs = format!("container {name} is running (process {})", observed.pid);
+                let runs = finding(!observed.paused, runs, format!("container {name} is paused"));
+                let has_healthy_links = state.node_network.links.is_healthy();
                 vec![runs]
                     .into_iter()
-                    .chain(self.ready(with, member, known, linked).await)
+                    .chain(self.ready(context, member, state, has_healthy_links).await)
                     .collect()
             }
             Life::Crashed => {
-                let old = known.crashed.unwrap_or_default();
-                let gone = !now.running || now.pid != old;
-                let since = match now.running {
-                    true => format!("process {old} is gone; process {} replaced it", now.pid),
-                    false => format!("process {old} is gone (exit code {})", now.exit_code),
+                let old = state.crashed.unwrap_or_default();
+                let gone = !observed.running || observed.pid != old;
+                let successor = match observed.running {
+                    true => format!("process {old} is gone; process {} replaced it", observed.pid),
+                    false => format!("process {old} is gone (exit code {})", observed.exit_code),
                 };
-                vec![says(gone, since, format!("process {old} is still running"))]
+                vec![finding(gone, successor, format!("process {old} is still running"))]
             }
-            Life::Paused => vec![says(
-                now.paused,
+            Life::Paused => vec![finding(
+                observed.paused,
                 format!("container {name} is frozen"),
                 format!("container {name} is not frozen"),
             )],
             Life::Evicted | Life::Stopped | Life::Killed => {
-                let down = format!("container {name} is down (exit code {})", now.exit_code);
-                vec![says(!now.running, down, format!("container {name} is still running"))]
+                let down = format!("container {name} is down (exit code {})", observed.exit_code);
+                vec![finding(!observed.running, down, format!("container {name} is still running"))]
             }
         }
     }
@@ -137,31 +144,37 @@ impl RunningTarget {
     /// paused may first have to work off its accept queue.
     async fn ready(
         &self,
-        with: &Context,
+        context: &Context,
         member: &Member,
-        known: &NodeState,
-        linked: bool,
+        state: &NodeState,
+        has_healthy_links: bool,
     ) -> Option<Finding> {
-        let port = member.ready_port(with)?;
-        let began = Instant::now();
+        let port = member.ready_port(context)?;
+        let started_at = Instant::now();
         loop {
             // The node may have a new agent since the last attempt.
             let agent = member.state.lock().await.node_network.alive().cloned();
             let accepted = match &agent {
-                Some(agent) => accepted(agent, &known.now, port).await,
-                None => Err(known.now.endpoint(port)?),
+                Some(agent) => accepted(agent, &state.observed, port).await,
+                None => PortState::Closed(state.observed.endpoint(port)?),
             };
-            let took = ms(began.elapsed());
+            let elapsed = ms(started_at.elapsed());
             return Some(match accepted {
-                Ok(at) => confirmed(format!("connection to {at} accepted after {took}")),
-                Err(at) if !linked => {
-                    confirmed(format!("{at}: not ready, because its links have faults"))
+                PortState::Open(address) => {
+                    confirmed(format!("connection to {address} accepted after {elapsed}"))
                 }
-                Err(_) if !known.commanded && began.elapsed() < ACCEPTING => {
-                    sleep(LOOK * 10).await;
+                PortState::Closed(address) if !has_healthy_links => {
+                    confirmed(format!("{address}: not ready, because its links have faults"))
+                }
+                PortState::Closed(_)
+                    if !state.has_user_command && started_at.elapsed() < ACCEPT_TIMEOUT =>
+                {
+                    sleep(POLL_INTERVAL * 10).await;
                     continue;
                 }
-                Err(at) => refuted(format!("connection to {at} not accepted within {took}")),
+                PortState::Closed(address) => {
+                    refuted(format!("connection to {address} not accepted within {elapsed}"))
+                }
             });
         }
     }

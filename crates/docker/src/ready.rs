@@ -12,9 +12,10 @@ use futures::future::join_all;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::discover::State;
-use super::member::{Context, LOOK, Member, NodeState};
-use super::up::RunningTarget;
+use super::discover::ContainerState;
+use super::member::{Context, Member, NodeState, POLL_INTERVAL};
+use super::running::RunningTarget;
+use crate::error::{NodeError, NotReady};
 use firedrill_agent::control::Agent;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_check::history::NodeEventKind;
@@ -24,164 +25,174 @@ use firedrill_target::TargetError;
 use firedrill_target::managed::ready_within;
 
 /// The timeout of one connection attempt. A full accept queue drops an attempt, and the next one may succeed.
-const CONNECT: Duration = Duration::from_millis(500);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Member {
     /// The number of the node's ready port. `None`: the node is ready when it runs.
-    pub fn ready_port(&self, with: &Context) -> Option<u16> {
-        let named = self.ports.get(&with.options.ready_port);
-        named.or_else(|| self.served.get()).copied()
+    pub fn ready_port(&self, context: &Context) -> Option<u16> {
+        let named = self.ports.get(&context.options.ready_port);
+        named.or_else(|| self.fallback_port.get()).copied()
     }
 
     /// Waits until one of the node's ports accepts a connection. After that, the node is ready only if this port does.
-    async fn find_served(&self, up: &RunningTarget) {
-        while !up.ending.is_cancelled() {
-            let known = self.state.lock().await.clone();
-            if let Some(agent) = known.node_network.alive() {
+    async fn find_fallback_port(&self, target: &RunningTarget) {
+        while !target.shutdown.is_cancelled() {
+            let state = self.state.lock().await.clone();
+            if let Some(agent) = state.node_network.alive() {
                 for port in self.ports.values() {
-                    if accepted(agent, &known.now, *port).await.is_ok() {
-                        let _ = self.served.set(*port); // only this task sets it
+                    if let PortState::Open(_) = accepted(agent, &state.observed, *port).await {
+                        let _ = self.fallback_port.set(*port); // only this task sets it
                         return;
                     }
                 }
             }
-            sleep(CONNECT).await;
+            sleep(CONNECT_TIMEOUT).await;
         }
     }
 
     /// The addresses at which clients currently reach the node's ports.
-    pub fn endpoints(&self, known: &NodeState) -> Endpoints {
-        if known.is_done {
+    pub fn endpoints(&self, state: &NodeState) -> Endpoints {
+        if state.has_completed {
             return Endpoints::new();
         }
-        let end = |(name, port): (&String, &u16)| Some((name.clone(), known.now.endpoint(*port)?));
-        self.ports.iter().filter_map(end).collect()
+        let endpoint =
+            |(name, port): (&String, &u16)| Some((name.clone(), state.observed.endpoint(*port)?));
+        self.ports.iter().filter_map(endpoint).collect()
     }
 
-    /// Waits until the node is ready. `first`: the node has just been started, so its health check must pass too.
+    /// Waits until the node is ready. `is_first_start`: the node has just been started, so its health check must pass
+    /// too.
     pub async fn await_ready(
         &self,
-        with: &Context,
-        known: &mut NodeState,
-        linked: bool,
-        first: bool,
+        context: &Context,
+        state: &mut NodeState,
+        has_healthy_links: bool,
+        is_first_start: bool,
     ) -> Result<(), TargetError> {
-        if known.ready && !first {
+        if state.ready && !is_first_start {
             return Ok(());
         }
-        let patience = ready_within(with.options.ready_timeout, linked);
-        let deadline = Instant::now() + patience;
+        let ready_timeout = ready_within(context.options.ready_timeout, has_healthy_links);
+        let deadline = Instant::now() + ready_timeout;
         loop {
-            self.look(with, known).await?;
-            if !known.now.running && !known.now.restarting {
-                known.is_done = first && known.now.is_done && with.options.may_end();
-                known.ready = known.is_done;
-                return if known.is_done { Ok(()) } else { Err(self.failed(ended(&known.now))) };
-            }
-            let healthy = known.now.running && (!first || known.now.healthy != Some(false));
-            let accepts = match healthy {
-                true => self.accepts(with, known).await?,
-                false if known.now.restarting => {
-                    Err(format!("its container {} exits repeatedly", known.now.name))
+            self.refresh(context, state).await?;
+            if !state.observed.running && !state.observed.restarting {
+                state.has_completed = is_first_start
+                    && state.observed.has_completed
+                    && context.options.allows_completion();
+                state.ready = state.has_completed;
+                if state.has_completed {
+                    return Ok(());
                 }
-                false => Err(format!("its container {} is not healthy", known.now.name)),
+                let (container, code) = (state.observed.name.clone(), state.observed.exit_code);
+                return Err(self.error(NodeError::Exited { container, code }));
+            }
+            let healthy = state.observed.running
+                && (!is_first_start || state.observed.healthy != Some(false));
+            let check_ready_port = match healthy {
+                true => self.check_ready_port(context, state).await?,
+                false if state.observed.restarting => {
+                    Err(NotReady::CrashLoop { container: state.observed.name.clone() })
+                }
+                false => Err(NotReady::Unhealthy { container: state.observed.name.clone() }),
             };
-            let Err(why) = accepts else {
-                known.ready = true;
-                self.notice(with, NodeEventKind::Ready);
+            let Err(error) = check_ready_port else {
+                state.ready = true;
+                self.notice(context, NodeEventKind::Ready);
                 return Ok(());
             };
             if Instant::now() >= deadline {
-                return match linked {
-                    true => Err(self.failed(format!("not ready after {patience:?}: {why}"))),
+                return match has_healthy_links {
+                    true => {
+                        Err(self
+                            .error(NodeError::NotReady { timeout: ready_timeout, source: error }))
+                    }
                     false => Ok(()), // the proof measures whether it is ready
                 };
             }
-            sleep(LOOK * 2).await;
+            sleep(POLL_INTERVAL * 2).await;
         }
     }
 
     /// Tries to connect to the ready port. The inner error: not ready yet. The outer error: the node will never be
     /// ready, because it cannot have an agent, or because clients cannot reach it.
-    async fn accepts(
+    async fn check_ready_port(
         &self,
-        with: &Context,
-        known: &mut NodeState,
-    ) -> Result<Result<(), String>, TargetError> {
-        let Some(port) = self.ready_port(with) else {
-            let sick = || format!("its container {} is not healthy", known.now.name);
-            return Ok(if known.now.healthy == Some(false) { Err(sick()) } else { Ok(()) });
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<Result<(), NotReady>, TargetError> {
+        let Some(port) = self.ready_port(context) else {
+            let unhealthy = || NotReady::Unhealthy { container: state.observed.name.clone() };
+            return Ok(if state.observed.healthy == Some(false) {
+                Err(unhealthy())
+            } else {
+                Ok(())
+            });
         };
-        let process = known.now.pid;
-        let agent = match self.agent(with, known).await {
+        let pid = state.observed.pid;
+        let agent = match self.agent(context, state).await {
             Ok(agent) => agent,
-            Err(e) if self.has_ended(with, known, process).await => return Ok(Err(e.to_string())),
+            Err(e) if self.has_ended(context, state, pid).await => {
+                return Ok(Err(NotReady::NoAgent(e.into())));
+            }
             Err(e) => return Err(e),
         };
-        with.route.test(&agent, &mut known.now).await;
-        if let Some(why) = with.route.unpublished(&known.now, port) {
-            return Err(self.failed(why));
+        context.route.detect_path(&agent, &mut state.observed).await;
+        if let Some(error) = context.route.unpublished(&state.observed, port) {
+            return Err(self.error(error));
         }
-        Ok(accepted(&agent, &known.now, port).await.map(drop).map_err(|at| {
-            let closed = format!("its ready port does not accept connections ({at})");
-            let name = &with.options.ready_port;
-            match self.ports.contains_key(name) {
-                true => format!(
-                    "{closed}; if only some services have a port `{name}`, list them: `ports: \
-                     {{{name}: {{SERVICE: {port}}}}}`"
-                ),
-                false => closed,
-            }
+        let PortState::Closed(address) = accepted(&agent, &state.observed, port).await else {
+            return Ok(Ok(()));
+        };
+        let name = &context.options.ready_port;
+        Ok(Err(match self.ports.contains_key(name) {
+            true => NotReady::NamedPortClosed { address, name: name.clone(), port },
+            false => NotReady::PortClosed { address },
         }))
     }
 }
 
 /// Finds the ready ports of nodes that have ports, but none with the name of the ready port. A scenario may call the
 /// clients' port `http`.
-pub(super) fn find_served(up: &Arc<RunningTarget>) {
-    for (id, member) in &up.members {
-        if member.ready_port(&up.with).is_none() && !member.ports.is_empty() {
-            let (up, id) = (up.clone(), id.clone());
+pub(super) fn find_fallback_port(target: &Arc<RunningTarget>) {
+    for (id, member) in &target.members {
+        if member.ready_port(&target.context).is_none() && !member.ports.is_empty() {
+            let (target, id) = (target.clone(), id.clone());
             runtime::spawn(async move {
-                if let Some(member) = up.members.get(&id) {
-                    member.find_served(&up).await;
+                if let Some(member) = target.members.get(&id) {
+                    member.find_fallback_port(&target).await;
                 }
             });
         }
     }
 }
 
-/// Explains why a node that has ended does not become ready.
-fn ended(now: &State) -> String {
-    let (name, code) = (&now.name, now.exit_code);
-    let hint = match code {
-        0 => "if it is supposed to exit, name the other services in `services`",
-        _ => "for the reason, see its log",
-    };
-    format!("its container {name} exited with code {code}; {hint} (`docker logs {name}`)")
+/// The result of a connection to a port, with the address that was tried last.
+pub(super) enum PortState {
+    Open(String),
+    Closed(String),
 }
 
-/// Connects to a port inside the node's network, then from this machine. Returns the address that accepted, or as an
-/// error the address that did not.
-pub(super) async fn accepted(agent: &Agent, now: &State, port: u16) -> Result<String, String> {
-    let own: Vec<IpAddr> = match now.addresses.is_empty() {
+/// Connects to a port inside the node's network, then from this machine.
+pub(super) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
+    let internal: Vec<IpAddr> = match observed.addresses.is_empty() {
         true => vec![Ipv4Addr::LOCALHOST.into()], // it shares the network of another container
-        false => now.addresses.iter().copied().collect(),
+        false => observed.addresses.iter().copied().collect(),
     };
-    let tried = own.iter().map(|address| async move {
+    let attempts = internal.iter().map(|address| async move {
         let to = SocketAddr::new(*address, port);
-        let answer = agent.request(Order::Connect { to, wait: CONNECT }).await;
+        let answer = agent.request(Order::Connect { to, wait: CONNECT_TIMEOUT }).await;
         matches!(answer, Ok(Done::Connected { how: Connect::Accepted, .. }))
     });
-    let accepts = join_all(tried).await.contains(&true);
-    let own = own.first().map(|address| SocketAddr::new(*address, port).to_string());
-    let own = own.unwrap_or_default();
-    if !accepts {
-        return Err(own);
+    let check_ready_port = join_all(attempts).await.contains(&true);
+    let internal = internal.first().map(|address| SocketAddr::new(*address, port).to_string());
+    let internal = internal.unwrap_or_default();
+    if !check_ready_port {
+        return PortState::Closed(internal);
     }
-    let Some(outside) = now.endpoint(port) else { return Ok(own) };
-    match timeout(CONNECT, TcpStream::connect(&outside)).await {
-        Ok(Ok(_)) => Ok(outside),
-        _ => Err(outside),
+    let Some(outside) = observed.endpoint(port) else { return PortState::Open(internal) };
+    match timeout(CONNECT_TIMEOUT, TcpStream::connect(&outside)).await {
+        Ok(Ok(_)) => PortState::Open(outside),
+        _ => PortState::Closed(outside),
     }
 }

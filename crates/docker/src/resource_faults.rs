@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::attached::{self, Place};
+use super::agent_container::{self, AgentSpec};
 use super::member::{Context, Member, NodeState};
-use super::survey::not_filled;
-use super::within::{Access, Within};
+use crate::error::NodeError;
+
+use super::resource_agents::{Access, ResourceAgents};
 use firedrill_agent::control::judge::Finding;
 use firedrill_agent::control::{ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::Limits;
@@ -15,65 +16,71 @@ use firedrill_core::condition::{Condition, Disk, Resources};
 use firedrill_target::{TargetError, managed};
 
 impl Member {
-    /// Sends an order to a resource agent. `answer` returns `None` for an unexpected answer.
-    async fn ask<T>(
+    /// Sends an order to a resource agent. `extract` returns `None` for an unexpected answer.
+    async fn request<T>(
         &self,
         agent: &Agent,
         order: Order,
-        answer: impl FnOnce(&Done) -> Option<T>,
+        extract: impl FnOnce(&Done) -> Option<T>,
     ) -> Result<T, TargetError> {
-        let done = agent.request(order).await.map_err(|why| self.failed(why.to_string()))?;
-        let unexpected = || self.failed(format!("unexpected answer from the agent: {done:?}"));
-        answer(&done).ok_or_else(unexpected)
+        let response = agent.request(order).await.map_err(|e| self.error(e))?;
+        let unexpected =
+            || self.error(NodeError::UnexpectedAnswer { answer: format!("{response:?}") });
+        extract(&response).ok_or_else(unexpected)
     }
 
     /// Returns the node's original limits.
-    pub(super) async fn own_limits(
+    pub(super) async fn original_limits(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
     ) -> Result<Limits, TargetError> {
-        if let Some(own) = &known.within.own {
-            return Ok(own.clone());
+        if let Some(original) = &state.resource_agents.original_limits {
+            return Ok(original.clone());
         }
-        let agent = self.resource_agent(with, known, Access::Groups).await?;
-        let limits =
-            |done: &Done| if let Done::Limits(own) = done { Some(own.clone()) } else { None };
-        let own = self.ask(&agent, Order::Limits, limits).await?;
-        known.within.own = Some(own.clone());
-        Ok(own)
+        let agent = self.resource_agent(context, state, Access::Cgroups).await?;
+        let limits = |response: &Done| {
+            if let Done::Limits(original) = response { Some(original.clone()) } else { None }
+        };
+        let original = self.request(&agent, Order::Limits, limits).await?;
+        state.resource_agents.original_limits = Some(original.clone());
+        Ok(original)
     }
 
     /// Returns the node's original limits, and the limits that this load sets.
     pub(super) async fn limits_with(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         load: &Resources,
     ) -> Result<(Limits, Limits), TargetError> {
-        let own = self.own_limits(with, known).await?;
-        let agent = self.resource_agent(with, known, Access::Groups).await?;
-        let order = Order::Foresee { load: load.clone(), own };
-        let foreseen = |done: &Done| match done {
-            Done::Foreseen { own, set } => Some((own.clone(), set.clone())),
+        let original = self.original_limits(context, state).await?;
+        let agent = self.resource_agent(context, state, Access::Cgroups).await?;
+        let order = Order::Foresee { load: load.clone(), own: original };
+        let foreseen = |response: &Done| match response {
+            Done::Foreseen { own: original, set } => Some((original.clone(), set.clone())),
             _ => None,
         };
-        let (own, set) = self.ask(&agent, order, foreseen).await?;
-        known.within.own = Some(own.clone());
-        Ok((own, set))
+        let (original, set) = self.request(&agent, order, foreseen).await?;
+        state.resource_agents.original_limits = Some(original.clone());
+        Ok((original, set))
     }
 
     /// Fails if a disk fault would fill a file system that is not only the node's.
-    async fn check_grounds(&self, agent: &Agent, disk: &Disk) -> Result<(), TargetError> {
+    async fn check_file_systems(&self, agent: &Agent, disk: &Disk) -> Result<(), TargetError> {
         let folders: BTreeSet<String> = disk.full.keys().cloned().collect();
         if folders.is_empty() {
             return Ok(());
         }
-        let grounds =
-            |done: &Done| if let Done::Grounds(of) = done { Some(of.clone()) } else { None };
-        let shared = self.ask(agent, Order::Grounds(folders), grounds).await?;
+        let grounds = |response: &Done| {
+            if let Done::Grounds(shared) = response { Some(shared.clone()) } else { None }
+        };
+        let shared = self.request(agent, Order::Grounds(folders), grounds).await?;
         match shared.first_key_value() {
-            Some((folder, why)) => Err(self.failed(not_filled(folder, why))),
+            Some((folder, reason)) => Err(self.error(NodeError::SharedFileSystem {
+                folder: folder.clone(),
+                reason: reason.clone(),
+            })),
             None => Ok(()),
         }
     }
@@ -81,120 +88,124 @@ impl Member {
     /// Returns the resource agent with this access. Starts one if there is none.
     async fn resource_agent(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         access: Access,
     ) -> Result<Arc<Agent>, TargetError> {
-        if let Some(agent) = known.within.part(access).alive() {
+        if let Some(agent) = state.resource_agents.slot(access).alive() {
             return Ok(agent.clone());
         }
-        let host = access.to(&known.now.container);
-        let place = Place { command: vec!["agent-within".into()], host, ..self.agent_place(with) };
+        let host = access.host_config(&state.observed.container);
+        let spec =
+            AgentSpec { command: vec!["agent-within".into()], host, ..self.agent_spec(context) };
         let agent: Agent =
-            attached::start(&with.api, &place).await.map_err(|why| self.failed(why))?;
+            agent_container::start(&context.api, &spec).await.map_err(|e| self.error(e))?;
         let agent = Arc::new(agent);
-        let _ = with.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
-        let part = known.within.part(access);
+        let _ = context.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
+        let slot = state.resource_agents.slot(access);
         // The first caller that notices the loss reports it.
-        if part.is_lost() {
-            let why = "lost contact with the agent in the container: its faults had no effect \
+        if slot.is_lost() {
+            let message = "lost contact with the agent in the container: its faults had no effect \
                        until a new agent applied them";
-            managed::note(&mut known.lapses, why.into());
-            part.faults.resend_all();
+            managed::note(&mut state.lapses, message.into());
+            slot.faults.resend_all();
         }
-        part.agent = Some(agent.clone());
+        slot.agent = Some(agent.clone());
         Ok(agent)
     }
 
     /// Starts the resource agents that a planned condition needs.
     pub(super) async fn prepare(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         condition: &Condition,
     ) {
-        known.within.load.planned = !condition.load.is_healthy();
-        known.within.inner.planned = !condition.disk.is_healthy() || !condition.clock.is_none();
-        self.be_there(with, known).await;
+        state.resource_agents.load.planned = !condition.load.is_healthy();
+        state.resource_agents.disk_and_clock.planned =
+            !condition.disk.is_healthy() || !condition.clock.is_none();
+        self.start_planned_agents(context, state).await;
     }
 
     /// Starts the planned resource agents that are not running.
-    pub(super) async fn be_there(&self, with: &Context, known: &mut NodeState) {
-        for access in [Access::Groups, Access::Memory] {
-            if known.within.part(access).planned
-                && let Err(why) = self.resource_agent(with, known, access).await
+    pub(super) async fn start_planned_agents(&self, context: &Context, state: &mut NodeState) {
+        for access in [Access::Cgroups, Access::Memory] {
+            if state.resource_agents.slot(access).planned
+                && let Err(message) = self.resource_agent(context, state, access).await
             {
-                tracing::warn!("{why}");
+                tracing::warn!("{message}");
             }
         }
-        if known.within.load.planned
-            && let Err(why) = self.own_limits(with, known).await
+        if state.resource_agents.load.planned
+            && let Err(message) = self.original_limits(context, state).await
         {
-            tracing::warn!("{why}");
+            tracing::warn!("{message}");
         }
     }
 
     /// Applies the requested resource faults. Idempotent. Does nothing for a stopped node.
-    pub(super) async fn suffer(
+    pub(super) async fn apply_resource_faults(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
     ) -> Result<(), TargetError> {
-        if !known.now.running {
-            known.within.forget();
+        if !state.observed.running {
+            state.resource_agents.forget();
             return Ok(());
         }
-        let ProcessFaults { load, disk, clock } = known.asked.clone();
+        let ProcessFaults { load, disk, clock } = state.requested.clone();
         let load = ProcessFaults { load, ..ProcessFaults::default() };
-        if known.within.load.is_due(&load) {
-            if load.load.has_limits() && known.within.own.is_none() {
-                return Err(self.failed("its original limits could not be recorded"));
+        if state.resource_agents.load.is_due(&load) {
+            if load.load.has_limits() && state.resource_agents.original_limits.is_none() {
+                return Err(self.error(NodeError::LimitsNotRecorded));
             }
-            let own = self.own_limits(with, known).await?;
-            self.inject(with, known, Access::Groups, &load, own).await?;
+            let original = self.original_limits(context, state).await?;
+            self.inject(context, state, Access::Cgroups, &load, original).await?;
         }
-        let mut inner = ProcessFaults { disk, clock, ..ProcessFaults::default() };
-        if !known.within.inner.is_due(&inner) {
+        let mut disk_and_clock = ProcessFaults { disk, clock, ..ProcessFaults::default() };
+        if !state.resource_agents.disk_and_clock.is_due(&disk_and_clock) {
             return Ok(());
         }
-        let agent = self.resource_agent(with, known, Access::Memory).await?;
-        let told = &known.within.inner.faults.sent.disk;
-        let ground = match *told == inner.disk {
+        let agent = self.resource_agent(context, state, Access::Memory).await?;
+        let sent = &state.resource_agents.disk_and_clock.faults.sent.disk;
+        let checked = match *sent == disk_and_clock.disk {
             true => Ok(()),
-            false => self.check_grounds(&agent, &inner.disk).await,
+            false => self.check_file_systems(&agent, &disk_and_clock.disk).await,
         };
-        if ground.is_err() {
-            inner.disk = told.clone(); // nothing was written
+        if checked.is_err() {
+            disk_and_clock.disk = sent.clone(); // nothing was written
         }
-        let injected = self.inject(with, known, Access::Memory, &inner, Limits::new()).await;
-        ground.and(injected)
+        let injected =
+            self.inject(context, state, Access::Memory, &disk_and_clock, Limits::new()).await;
+        checked.and(injected)
     }
 
     async fn inject(
         &self,
-        with: &Context,
-        known: &mut NodeState,
+        context: &Context,
+        state: &mut NodeState,
         access: Access,
-        asked: &ProcessFaults,
-        own: Limits,
+        requested: &ProcessFaults,
+        original: Limits,
     ) -> Result<(), TargetError> {
-        let agent = self.resource_agent(with, known, access).await?;
-        let faults = &mut known.within.part(access).faults;
-        let injected = faults.inject(&agent, asked, own, &mut known.lapses).await;
-        injected.map_err(|why| self.failed(why.to_string()))
+        let agent = self.resource_agent(context, state, access).await?;
+        let faults = &mut state.resource_agents.slot(access).faults;
+        let injected = faults.inject(&agent, requested, original, &mut state.lapses).await;
+        injected.map_err(|e| self.error(e))
     }
 
     /// Measures the requested resource faults, and earlier ones that should be gone.
-    pub(super) async fn prove_within(&self, known: &NodeState) -> Vec<Finding> {
-        if !known.now.running {
+    pub(super) async fn prove_resource_faults(&self, state: &NodeState) -> Vec<Finding> {
+        if !state.observed.running {
             return vec![];
         }
-        let Within { load, inner, own } = &known.within;
-        let own = own.clone().unwrap_or_default();
+        let ResourceAgents { load, disk_and_clock, original_limits: original } =
+            &state.resource_agents;
+        let original = original.clone().unwrap_or_default();
         let mut found = vec![];
-        for (part, own) in [(load, Some(&own)), (inner, None)] {
-            if let Some(agent) = part.agent.as_ref().filter(|_| !part.faults.is_idle()) {
-                found.extend(part.faults.prove(agent, own).await);
+        for (slot, original) in [(load, Some(&original)), (disk_and_clock, None)] {
+            if let Some(agent) = slot.agent.as_ref().filter(|_| !slot.faults.is_idle()) {
+                found.extend(slot.faults.prove(agent, original).await);
             }
         }
         found

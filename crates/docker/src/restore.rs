@@ -1,5 +1,12 @@
 //! Reverts changes to containers after the runner has died, with the journal as the only input. The watchdog and
 //! `firedrill heal` use it. Each step succeeds if the change was never made or is already reverted.
+//!
+//! A change that does not revert by itself, such as a killed or paused container or a Compose project, is a
+//! [`Restore`]. The target returns it before it acts, and the reconciler writes it to the journal. It contains the
+//! engine's address and ID, and the state in which the run left the container. If a user has changed the container
+//! since, that change stays.
+//!
+//! A project is removed by its label, because `docker compose down --volumes` would delete existing volumes too.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
@@ -13,12 +20,13 @@ use bollard::query_parameters::{
     StopContainerOptionsBuilder,
 };
 
-use super::attached::Place;
-use super::engine::{self, is_absent, is_so_already, removal, words};
-use super::errand::Errand;
-use super::left::Left;
-use super::within::Access;
-use super::{agent_image, left};
+use super::agent_container::AgentSpec;
+use super::engine::{self, force_remove_options, is_already_done, is_not_found};
+use super::external_changes::Left;
+use super::helper::Helper;
+use super::resource_agents::Access;
+use super::{agent_image, external_changes};
+use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
 use firedrill_target::api;
@@ -27,201 +35,208 @@ pub use firedrill_target::restore_docker::{Restore, What};
 
 /// How long the engine may take to carry out the last request of a runner that has died. Until then, a change that
 /// must be reverted may not be visible yet.
-pub(super) const UNDERWAY: Duration = Duration::from_secs(2);
-/// A slow engine also carries out requests slowly. Restoring therefore waits for `ANSWERS` times the engine's slowest
-/// response time, but at most `UNDERWAY_MAX`: a single slow answer means little, and other steps are waiting.
-const ANSWERS: u32 = 50;
-const UNDERWAY_MAX: Duration = Duration::from_secs(8);
+pub(super) const PENDING_TIMEOUT: Duration = Duration::from_secs(2);
+/// A slow engine also carries out requests slowly. Restoring therefore waits for `RESPONSE_TIME_FACTOR` times the
+/// engine's slowest response time, but at most `PENDING_TIMEOUT_MAX`: a single slow answer means little, and other
+/// steps are waiting.
+const RESPONSE_TIME_FACTOR: u32 = 50;
+const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(8);
 /// How many seconds a helper has to end by itself. An agent needs little time.
-const ENDING: i32 = 1;
+const HELPER_STOP_SECS: i32 = 1;
 /// The same limit for containers of the drill's own project. Data that they wrote to a host folder remains, so they
 /// should end cleanly.
-const ENDING_PROJECT: i32 = 2;
+const PROJECT_STOP_SECS: i32 = 2;
 /// The delay between two polls of the engine.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Carries out this step. Returns `Ok(None)` if there was nothing to do. Blocks, for callers outside async code.
-pub fn revert(restore: &Restore) -> Result<Option<String>, String> {
-    api::block_on(|| at_engine(restore))?
+pub fn revert(restore: &Restore) -> Result<Option<String>, Error> {
+    api::block_on(|| revert_async(restore)).map_err(Error::runtime)?
 }
 
-async fn at_engine(restore: &Restore) -> Result<Option<String>, String> {
+async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
     let api = match &restore.pin {
         Some(pin) => engine::connect_pinned(pin).await?,
-        None => engine::connect(restore.engine.as_deref()).await.map_err(|e| e.to_string())?,
+        None => engine::connect(restore.engine.as_deref()).await?,
     };
     match &restore.what {
         What::Start { container, name, grace_ms, left } => {
-            let patience = UNDERWAY + Duration::from_millis(*grace_ms);
+            let timeout = PENDING_TIMEOUT + Duration::from_millis(*grace_ms);
             let is_down = |(runs, _): (bool, bool)| !runs;
-            if !comes_about(&api, container, patience, is_down).await? {
+            if !wait_for_state(&api, container, timeout, is_down).await? {
                 return Ok(None);
             }
-            if let Some(why) = changed(&api, container, name, left.as_ref()).await? {
-                return Ok(Some(format!("left {name} unchanged: {why}")));
+            if let Some(reason) = external_change(&api, container, name, left.as_ref()).await? {
+                return Ok(Some(format!("left {name} unchanged: {reason}")));
             }
             let started = api.start_container(container, None::<StartContainerOptions>).await;
-            done(started, format!("started {name}"))
+            report_change(started, format!("started {name}"))
         }
         What::Unpause { container, name } => {
             let is_paused = |(_, paused): (bool, bool)| paused;
-            if !comes_about(&api, container, UNDERWAY, is_paused).await? {
+            if !wait_for_state(&api, container, PENDING_TIMEOUT, is_paused).await? {
                 return Ok(None);
             }
-            done(api.unpause_container(container).await, format!("unpaused {name}"))
+            report_change(api.unpause_container(container).await, format!("unpaused {name}"))
         }
-        What::Limits { container, name, own, set } => {
-            give_back(&api, container, name, own, set.as_ref()).await
+        What::Limits { container, name, own: original, set } => {
+            restore_limits(&api, container, name, original, set.as_ref()).await
         }
         What::Devices { container, name, run, image } => {
             // A container without a process has no network namespace, and therefore no devices.
-            match state(&api, container).await? {
-                Some((true, _)) => sweep(&api, container, run, image)
+            match running_and_paused(&api, container).await? {
+                Some((true, _)) => remove_devices(&api, container, run, image)
                     .await
-                    .map(|said| said.map(|said| format!("{name}: {said}"))),
+                    .map(|output| output.map(|output| format!("{name}: {output}"))),
                 Some((false, _)) | None => Ok(None),
             }
         }
         What::Helpers { run, runner } => {
-            let patience = underway(*runner);
-            remove_helpers(&api, run, patience).await
+            let timeout = pending_timeout(*runner);
+            remove_helpers(&api, run, timeout).await
         }
-        What::Project { project, runner } => remove_project(&api, project, underway(*runner)).await,
+        What::Project { project, runner } => {
+            remove_project(&api, project, pending_timeout(*runner)).await
+        }
     }
 }
 
 /// Returns why a container that the run ended must not be started again: it has been started since, or another
 /// container has replaced it.
-pub(super) async fn changed(
+pub(super) async fn external_change(
     api: &Api,
     container: &str,
     name: &str,
     left: Option<&Left>,
-) -> Result<Option<String>, String> {
+) -> Result<Option<ExternalChange>, Error> {
     if let Some(left) = left
-        && let Some(why) = left::restarted(left, api, container).await?
+        && let Some(reason) = external_changes::restarted(left, api, container).await?
     {
-        return Ok(Some(why));
+        return Ok(Some(reason));
     }
-    left::successor(api, container, name, left).await
+    external_changes::successor(api, container, name, left).await
 }
 
 /// Restores a container's limits, with a helper that changes nothing else.
-async fn give_back(
+async fn restore_limits(
     api: &Api,
     container: &str,
     name: &str,
-    own: &Limits,
+    original: &Limits,
     set: Option<&Limits>,
-) -> Result<Option<String>, String> {
-    if !matches!(state(api, container).await?, Some((true, _))) {
+) -> Result<Option<String>, Error> {
+    if !matches!(running_and_paused(api, container).await?, Some((true, _))) {
         return Ok(None); // a restarted container has its original limits
     }
     let run = format!("restore-{:08x}", rand::random::<u32>());
-    let image = agent_image::ensure(api, Path::new(agent_image::SELF), &run).await;
-    let image = image.map_err(|e| e.to_string())?;
-    let json = |limits: &Limits| serde_json::to_string(limits).map_err(|e| e.to_string());
-    let mut command = vec!["agent-limits".into(), json(own)?, UNDERWAY.as_millis().to_string()];
+    let image = agent_image::ensure(api, Path::new(agent_image::SELF), &run).await?;
+    let json = |limits: &Limits| serde_json::to_string(limits).map_err(Error::EncodeLimits);
+    let mut command =
+        vec!["agent-limits".into(), json(original)?, PENDING_TIMEOUT.as_millis().to_string()];
     command.extend(set.map(json).transpose()?);
-    let host = Access::Groups.to(container);
-    let errand = Errand { run: &run, image: &image, name, command, host };
-    let went = errand.go(api).await;
+    let host = Access::Cgroups.host_config(container);
+    let helper = Helper { run: &run, image: &image, name, command, host };
+    let result = helper.run(api).await;
     agent_image::release(api, &run).await?;
-    match went {
+    match result {
         Ok(kept) if !kept.is_empty() => Ok(Some(format!(
             "restored the limits of {name}, except those that were changed after the run had set \
              them: {kept}"
         ))),
         Ok(_) => Ok(Some(format!("restored the limits of {name}"))),
         // The container has ended in the meantime, and its limits with it.
-        Err(_) if !matches!(state(api, container).await, Ok(Some((true, _)))) => Ok(None),
-        Err(why) => Err(format!("the helper that restores the limits of {name}: {why}")),
+        Err(_) if !matches!(running_and_paused(api, container).await, Ok(Some((true, _)))) => {
+            Ok(None)
+        }
+        Err(e) => Err(Error::LimitsHelper { container: name.into(), source: e.into() }),
     }
 }
 
 /// Removes the devices of an agent from a container's network namespace. Returns the removed devices as text, if any.
-async fn sweep(
+async fn remove_devices(
     api: &Api,
     container: &str,
     run: &str,
     image: &str,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, Error> {
     // Usually the image still exists, because it is removed together with the run's helpers, in the last step.
     let image = match api.inspect_image(image).await {
         Ok(_) => image.to_string(),
-        Err(_) => agent_image::ensure(api, Path::new(agent_image::SELF), run)
-            .await
-            .map_err(|e| e.to_string())?,
+        Err(_) => agent_image::ensure(api, Path::new(agent_image::SELF), run).await?,
     };
     let host = HostConfig {
         network_mode: Some(format!("container:{container}")),
         cap_add: Some(vec!["NET_ADMIN".into()]),
-        ..Place::bare()
+        ..AgentSpec::bare()
     };
-    let errand = Errand { run, image: &image, name: "sweep", command: vec![SWEEP.into()], host };
-    let said = errand
-        .go(api)
-        .await
-        .map_err(|why| format!("the helper that removes network rules: {why}"))?;
-    Ok(Some(said).filter(|said| !said.is_empty()))
+    let helper = Helper { run, image: &image, name: "sweep", command: vec![SWEEP.into()], host };
+    let output = helper.run(api).await.map_err(|e| Error::SweepHelper(e.into()))?;
+    Ok(Some(output).filter(|output| !output.is_empty()))
 }
 
 /// How long to wait for pending requests of this runner. The runner itself has the answers to all its requests.
-fn underway(runner: u32) -> Duration {
-    if runner == std::process::id() { Duration::ZERO } else { UNDERWAY }
+fn pending_timeout(runner: u32) -> Duration {
+    if runner == std::process::id() { Duration::ZERO } else { PENDING_TIMEOUT }
 }
 
-/// Whether a container enters a state that must be reverted, within `patience`. `false` if the container is gone.
-async fn comes_about(
+/// Whether a container enters a state that must be reverted, within `timeout`. `false` if the container is gone.
+async fn wait_for_state(
     api: &Api,
     container: &str,
-    patience: Duration,
-    so: impl Fn((bool, bool)) -> bool,
-) -> Result<bool, String> {
-    let (began, mut patience) = (Instant::now(), patience);
+    timeout: Duration,
+    is_reached: impl Fn((bool, bool)) -> bool,
+) -> Result<bool, Error> {
+    let (started_at, mut timeout) = (Instant::now(), timeout);
     loop {
-        let asked = Instant::now();
-        let now = state(api, container).await?;
-        patience = patience.max((asked.elapsed() * ANSWERS).min(UNDERWAY_MAX));
-        match now {
+        let requested_at = Instant::now();
+        let current = running_and_paused(api, container).await?;
+        timeout =
+            timeout.max((requested_at.elapsed() * RESPONSE_TIME_FACTOR).min(PENDING_TIMEOUT_MAX));
+        match current {
             None => return Ok(false),
-            Some(now) if so(now) => return Ok(true),
-            Some(_) if began.elapsed() >= patience => return Ok(false),
-            Some(_) => tokio::time::sleep(LOOK).await,
+            Some(current) if is_reached(current) => return Ok(true),
+            Some(_) if started_at.elapsed() >= timeout => return Ok(false),
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
 }
 
 /// Whether a container runs, and whether it is paused. `None`: the container does not exist.
-pub(super) async fn state(api: &Api, container: &str) -> Result<Option<(bool, bool)>, String> {
+pub(super) async fn running_and_paused(
+    api: &Api,
+    container: &str,
+) -> Result<Option<(bool, bool)>, Error> {
     let found = engine::inspect(api, container).await?;
     Ok(found.map(|found| {
-        let state = found.state.unwrap_or_default();
-        (state.running.unwrap_or_default(), state.paused.unwrap_or_default())
+        let running_and_paused = found.state.unwrap_or_default();
+        (
+            running_and_paused.running.unwrap_or_default(),
+            running_and_paused.paused.unwrap_or_default(),
+        )
     }))
 }
 
-fn done(
+fn report_change(
     result: Result<(), bollard::errors::Error>,
     what: String,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, Error> {
     match result {
         Ok(()) => Ok(Some(what)),
-        Err(e) if is_so_already(&e) || is_absent(&e) => Ok(None),
-        Err(e) => Err(words(&e)),
+        Err(e) if is_already_done(&e) || is_not_found(&e) => Ok(None),
+        Err(e) => Err(e.into()),
     }
 }
 
-/// Removes a run's helper containers, then their image. Repeats this until `patience` is over, because the engine may
+/// Removes a run's helper containers, then their image. Repeats this until `timeout` is over, because the engine may
 /// still be creating a container. Each container first receives a stop request, so that an agent can remove its
 /// devices. A container that is already being removed counts as removed.
 pub(super) async fn remove_helpers(
     api: &Api,
     run: &str,
-    patience: Duration,
-) -> Result<Option<String>, String> {
+    timeout: Duration,
+) -> Result<Option<String>, Error> {
     let label = format!("{RUN_LABEL}={run}");
-    let removed = remove_labelled(api, &label, Some(ENDING), patience).await?;
+    let removed = remove_labelled(api, &label, Some(HELPER_STOP_SECS), timeout).await?;
     agent_image::release(api, run).await?;
     Ok((removed > 0).then(|| format!("removed {removed} helper containers of {run}")))
 }
@@ -231,58 +246,59 @@ pub(super) async fn remove_helpers(
 async fn remove_project(
     api: &Api,
     project: &str,
-    patience: Duration,
-) -> Result<Option<String>, String> {
+    timeout: Duration,
+) -> Result<Option<String>, Error> {
     let label = format!("{PROJECT}={project}");
-    let mut removed = remove_labelled(api, &label, Some(ENDING_PROJECT), patience).await?;
+    let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
     let filters = HashMap::from([("label", vec![label.as_str()])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
-    let networks = api.list_networks(Some(options)).await.map_err(|e| words(&e))?;
+    let networks = api.list_networks(Some(options)).await?;
     for network in networks.iter().filter_map(|network| network.id.as_deref()) {
-        removed += gone(api.remove_network(network).await)?;
+        removed += count_removed(api.remove_network(network).await)?;
     }
     let options = ListVolumesOptionsBuilder::default().filters(&filters).build();
-    let volumes = api.list_volumes(Some(options)).await.map_err(|e| words(&e))?;
+    let volumes = api.list_volumes(Some(options)).await?;
     for volume in volumes.volumes.unwrap_or_default() {
-        removed += gone(api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await)?;
+        removed +=
+            count_removed(api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await)?;
     }
     // Compose names a built image after the project and the service, unless the file sets a name.
-    let all = api.list_images(None::<ListImagesOptions>).await.map_err(|e| words(&e))?;
+    let all = api.list_images(None::<ListImagesOptions>).await?;
     let built = |tag: &&String| {
         let rest = tag.strip_prefix(project);
         rest.is_some_and(|rest| rest.starts_with(['-', '_']))
     };
     for tag in all.iter().flat_map(|image| &image.repo_tags).filter(built) {
         let image = api.remove_image(tag, None::<RemoveImageOptions>, None).await;
-        removed += gone(image.map(drop))?;
+        removed += count_removed(image.map(drop))?;
     }
     let what = "containers, networks, volumes and images";
     Ok((removed > 0).then(|| format!("removed {removed} {what} of project {project}")))
 }
 
 /// The number of objects that a removal removed: 0 if the object was already gone.
-fn gone(removal: Result<(), bollard::errors::Error>) -> Result<usize, String> {
+fn count_removed(removal: Result<(), bollard::errors::Error>) -> Result<usize, Error> {
     match removal {
         Ok(()) => Ok(1),
-        Err(e) if is_absent(&e) => Ok(0),
-        Err(e) => Err(words(&e)),
+        Err(e) if is_not_found(&e) => Ok(0),
+        Err(e) => Err(e.into()),
     }
 }
 
-/// Removes all containers with a label. `ending`: how many seconds each may take to end by itself.
+/// Removes all containers with a label. `stop_timeout`: how many seconds each may take to end by itself.
 async fn remove_labelled(
     api: &Api,
     label: &str,
-    ending: Option<i32>,
-    patience: Duration,
-) -> Result<usize, String> {
+    stop_timeout: Option<i32>,
+    timeout: Duration,
+) -> Result<usize, Error> {
     let filters = HashMap::from([("label", vec![label])]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-    let (began, mut removed) = (Instant::now(), BTreeSet::new());
+    let (started_at, mut removed) = (Instant::now(), BTreeSet::new());
     loop {
-        let found = engine::containers(api, Some(options.clone())).await.map_err(|e| words(&e))?;
-        let found: Vec<String> = found.into_iter().filter_map(|one| one.id).collect();
-        if let Some(seconds) = ending {
+        let found = engine::containers(api, Some(options.clone())).await?;
+        let found: Vec<String> = found.into_iter().filter_map(|summary| summary.id).collect();
+        if let Some(seconds) = stop_timeout {
             let stop = StopContainerOptionsBuilder::default().t(seconds).build();
             let stopped = found.iter().map(|id| api.stop_container(id, Some(stop.clone())));
             let stopped = futures::future::join_all(stopped).await;
@@ -291,15 +307,15 @@ async fn remove_labelled(
             removed.extend(ended.map(|(id, _)| id.clone()));
         }
         for id in found {
-            match api.remove_container(&id, Some(removal())).await {
+            match api.remove_container(&id, Some(force_remove_options())).await {
                 Ok(()) => drop(removed.insert(id)),
-                Err(e) if is_absent(&e) || is_so_already(&e) => {}
-                Err(e) => return Err(words(&e)),
+                Err(e) if is_not_found(&e) || is_already_done(&e) => {}
+                Err(e) => return Err(e.into()),
             }
         }
-        if began.elapsed() >= patience {
+        if started_at.elapsed() >= timeout {
             return Ok(removed.len());
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

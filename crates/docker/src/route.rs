@@ -3,34 +3,40 @@
 //!
 //! In the second case, an agent in the network namespace of the engine's host measures the clients' links. The
 //! published ports lead through the same namespace.
+//!
+//! A node's agent reports from which address the runner's connections arrive, because faults of clients must affect
+//! that address too.
+//!
+//! Rejected: connections to published ports as a proof, because the engine's proxy accepts them for a node that is cut
+//! off.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
-use super::discover::State;
+use super::discover::ContainerState;
 use super::engine;
 use super::ports::Ports;
+use crate::error::{Error, NodeError};
 use firedrill_agent::control::Agent;
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 
 /// Timeout of a connection to a container's own address.
-const REACHED: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same timeout if a network of the engine is on this machine, which may be busy.
-const REACHED_HERE: Duration = Duration::from_secs(10);
+const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a node is asked for the source of a connection, and the delay in between. An engine's proxy accepts a
 /// connection before it connects to the node.
-const LOOKS: usize = 20;
-const LOOK: Duration = Duration::from_millis(25);
-/// Why faults do not affect clients of rootless Podman.
-const BYPASSED: &str = "the engine forwards published ports to within the containers, past their \
-                        links; run firedrill in a container on the nodes' network";
+const POLLS_MAX: usize = 20;
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
 /// How many connections must have the same source. Other clients may connect at the same time.
 const CONNECTIONS: usize = 3;
 
@@ -45,7 +51,7 @@ pub(super) struct Route {
     /// The source addresses of the runner's connections, as the nodes see them.
     sources: Mutex<BTreeSet<IpAddr>>,
     /// The agent that measures the clients' links, or why there is none.
-    pub client: Mutex<Option<Result<Arc<Agent>, String>>>,
+    pub client: Mutex<Option<Result<Arc<Agent>, Error>>>,
     /// Locked while that agent is being started.
     pub starting: tokio::sync::Mutex<()>,
 }
@@ -63,7 +69,7 @@ enum Path {
 
 impl Route {
     /// Returns the route to the engine at the address `engine`, or else at the one that Docker's client uses.
-    pub fn to(engine: Option<&str>) -> Route {
+    pub fn new(engine: Option<&str>) -> Route {
         let (host, is_local) = engine::machine(engine);
         Route {
             host,
@@ -82,18 +88,19 @@ impl Route {
 
     /// Changes a container's state to the runner's view: at which addresses its ports can be reached, and from which
     /// addresses clients connect. Idempotent.
-    pub fn adapt(&self, now: &mut State) {
-        let published = std::mem::take(&mut now.published).into_iter();
-        let reachable = published.filter_map(|(port, at)| Some((port, self.reachable(at)?)));
-        now.published = reachable.collect();
-        now.fixed &= self.is_direct();
-        now.gateways.extend(self.sources.lock().unwrap_or_else(PoisonError::into_inner).iter());
+    pub fn adapt(&self, observed: &mut ContainerState) {
+        let published = std::mem::take(&mut observed.published).into_iter();
+        let reachable =
+            published.filter_map(|(port, endpoint)| Some((port, self.reachable(endpoint)?)));
+        observed.published = reachable.collect();
+        observed.fixed &= self.is_direct();
+        observed.gateways.extend(self.sources.lock().iter());
     }
 
     /// Returns where the runner reaches a port that the engine's host publishes at this address. `None`: only that host
     /// itself reaches it.
-    fn reachable(&self, at: String) -> Option<String> {
-        let Ok(address) = at.parse::<SocketAddr>() else { return Some(at) };
+    fn reachable(&self, endpoint: String) -> Option<String> {
+        let Ok(address) = endpoint.parse::<SocketAddr>() else { return Some(endpoint) };
         match address.ip() {
             ip if ip.is_unspecified() => {
                 let v6 = self.host.contains(':') && !self.host.starts_with('[');
@@ -101,39 +108,34 @@ impl Route {
                 Some(format!("{host}:{}", address.port()))
             }
             ip if ip.is_loopback() && !self.is_local && self.host != ip.to_string() => None,
-            _ => Some(at),
+            _ => Some(endpoint),
         }
     }
 
     /// Tests, once for all nodes, whether the runner reaches a container's own address. The node's links must not have
     /// faults yet. Then adapts the node's state.
-    pub async fn test(&self, agent: &Agent, now: &mut State) {
-        if let Some(address) = now.addresses.first() {
+    pub async fn detect_path(&self, agent: &Agent, observed: &mut ContainerState) {
+        if let Some(address) = observed.addresses.first() {
             let to = SocketAddr::new(*address, agent.hello.connect_port);
-            let here = source_to(to).is_some_and(|source| now.gateways.contains(&source));
+            let is_bridged =
+                source_to(to).is_some_and(|source| observed.gateways.contains(&source));
             let test = || async move {
-                let wait = if here { REACHED_HERE } else { REACHED };
+                let wait = if is_bridged { LOCAL_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT };
                 match connect(to, wait).await.0 {
-                    Connect::Accepted if here => Path::Bridge,
+                    Connect::Accepted if is_bridged => Path::Bridge,
                     Connect::Accepted => Path::Routed,
                     Connect::Refused | Connect::Silent => Path::Published,
                 }
             };
             self.path.get_or_init(test).await;
         }
-        self.adapt(now);
+        self.adapt(observed);
     }
 
     /// Explains why clients cannot reach a port of a ready node, if the reason is the engine's network.
-    pub fn unpublished(&self, now: &State, port: u16) -> Option<String> {
-        let lacks = !self.is_direct() && !now.published.contains_key(&port);
-        lacks.then(|| {
-            format!(
-                "this machine reaches neither its address nor a published port: publish port \
-                 {port} on all addresses of the engine's host (`ports` in the Compose file), or \
-                 run firedrill in a container on that host"
-            )
-        })
+    pub fn unpublished(&self, observed: &ContainerState, port: u16) -> Option<NodeError> {
+        let is_unpublished = !self.is_direct() && !observed.published.contains_key(&port);
+        is_unpublished.then_some(NodeError::UnpublishedPort { port })
     }
 
     /// Finds the address from which the runner's connections to a node come. Does nothing if they come from a gateway
@@ -141,7 +143,7 @@ impl Route {
     pub async fn find_source(
         &self,
         agent: &Agent,
-        now: &mut State,
+        observed: &mut ContainerState,
         ports: &Ports,
         nodes: &BTreeSet<IpAddr>,
     ) {
@@ -149,38 +151,38 @@ impl Route {
             return;
         }
         for port in ports.values() {
-            let Some(at) = now.endpoint(*port) else { continue };
+            let Some(endpoint) = observed.endpoint(*port) else { continue };
             let mut common: Option<BTreeSet<IpAddr>> = None;
             for _ in 0..CONNECTIONS {
-                let Some(found) = sources(agent, &at, *port).await else { break };
+                let Some(found) = sources(agent, &endpoint, *port).await else { break };
                 common = Some(match common {
                     Some(before) => before.intersection(&found).copied().collect(),
                     None => found,
                 });
             }
             let Some(common) = common.filter(|common| !common.is_empty()) else { continue };
-            if common.iter().all(|ip| ip.is_loopback() || now.addresses.contains(ip)) {
-                let bypassed = Some(Err(BYPASSED.to_string()));
-                *self.client.lock().unwrap_or_else(PoisonError::into_inner) = bypassed;
+            if common.iter().all(|ip| ip.is_loopback() || observed.addresses.contains(ip)) {
+                let bypassed = Some(Err(Error::PortsBypassLinks));
+                *self.client.lock() = bypassed;
                 break;
             }
-            let mut sources = self.sources.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sources = self.sources.lock();
             sources.extend(common.difference(nodes));
             break;
         }
-        self.adapt(now);
+        self.adapt(observed);
     }
 
     /// Returns the agent that measures the clients' links. `None`: the runner measures them, or nothing can.
     pub fn client(&self) -> Option<Arc<Agent>> {
-        let client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        client.as_ref().and_then(|client| client.clone().ok())
+        let client = self.client.lock();
+        client.as_ref().and_then(|client| client.as_ref().ok().cloned())
     }
 
     /// Returns why nothing can measure the clients' links.
     pub fn unmeasurable(&self) -> Option<String> {
-        let client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        client.as_ref().and_then(|client| client.as_ref().err().cloned())
+        let client = self.client.lock();
+        client.as_ref().and_then(|client| client.as_ref().err().map(Error::to_string))
     }
 }
 
@@ -193,7 +195,7 @@ fn source_to(to: SocketAddr) -> Option<IpAddr> {
 }
 
 /// Connects to a node, and returns the sources of the connections that have appeared there. `None`: none appeared.
-async fn sources(agent: &Agent, at: &str, port: u16) -> Option<BTreeSet<IpAddr>> {
+async fn sources(agent: &Agent, endpoint: &str, port: u16) -> Option<BTreeSet<IpAddr>> {
     let callers = || async {
         match agent.request(Order::Callers { port }).await {
             Ok(Done::Callers(callers)) => Some(callers),
@@ -201,14 +203,14 @@ async fn sources(agent: &Agent, at: &str, port: u16) -> Option<BTreeSet<IpAddr>>
         }
     };
     let before = callers().await?;
-    let _open = timeout(REACHED, TcpStream::connect(at)).await.ok()?.ok()?;
-    for _ in 0..LOOKS {
-        let now = callers().await?;
-        let new: BTreeSet<IpAddr> = now.difference(&before).map(SocketAddr::ip).collect();
+    let _open = timeout(CONNECT_TIMEOUT, TcpStream::connect(endpoint)).await.ok()?.ok()?;
+    for _ in 0..POLLS_MAX {
+        let after = callers().await?;
+        let new: BTreeSet<IpAddr> = after.difference(&before).map(SocketAddr::ip).collect();
         if !new.is_empty() {
             return Some(new);
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     None
 }
@@ -219,17 +221,17 @@ mod tests {
 
     #[test]
     fn published_port_is_reached_at_the_engines_host() {
-        let at = |engine: &str, published: &str| {
-            Route::to(Some(engine)).reachable(published.into()).unwrap_or_default()
+        let endpoint = |engine: &str, published: &str| {
+            Route::new(Some(engine)).reachable(published.into()).unwrap_or_default()
         };
         let (local, remote) = ("unix:///run/docker.sock", "tcp://docker:2375");
-        assert_eq!(at(local, "0.0.0.0:7000"), "127.0.0.1:7000");
-        assert_eq!(at(local, "127.0.0.2:7000"), "127.0.0.2:7000");
-        assert_eq!(at(remote, "0.0.0.0:7000"), "docker:7000");
-        assert_eq!(at(remote, "[::]:7000"), "docker:7000");
-        assert_eq!(at(remote, "192.0.2.1:7000"), "192.0.2.1:7000");
-        assert_eq!(at(remote, "127.0.0.1:7000"), "", "only the engine's host reaches it");
-        assert_eq!(at(remote, "docker:7000"), "docker:7000", "it is adapted once");
-        assert_eq!(at("tcp://[fd00::1]:2375", "0.0.0.0:7000"), "[fd00::1]:7000");
+        assert_eq!(endpoint(local, "0.0.0.0:7000"), "127.0.0.1:7000");
+        assert_eq!(endpoint(local, "127.0.0.2:7000"), "127.0.0.2:7000");
+        assert_eq!(endpoint(remote, "0.0.0.0:7000"), "docker:7000");
+        assert_eq!(endpoint(remote, "[::]:7000"), "docker:7000");
+        assert_eq!(endpoint(remote, "192.0.2.1:7000"), "192.0.2.1:7000");
+        assert_eq!(endpoint(remote, "127.0.0.1:7000"), "", "only the engine's host reaches it");
+        assert_eq!(endpoint(remote, "docker:7000"), "docker:7000", "it is adapted once");
+        assert_eq!(endpoint("tcp://[fd00::1]:2375", "0.0.0.0:7000"), "[fd00::1]:7000");
     }
 }

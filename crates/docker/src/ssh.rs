@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bollard::{API_DEFAULT_VERSION, BollardRequest, Docker as Api};
@@ -18,9 +18,11 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{HOST, HeaderValue};
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::process::{ChildStdin, ChildStdout};
 
+use crate::error::SshError;
 use firedrill_core::runtime;
 
 /// The maximum number of idle connections.
@@ -37,11 +39,11 @@ struct Login {
     socket: PathBuf,
 }
 
-/// Returns a client for the engine at an `ssh://` address. `patience`: the timeout of an API call, in seconds. Does not
+/// Returns a client for the engine at an `ssh://` address. `timeout`: the timeout of an API call, in seconds. Does not
 /// connect yet.
 pub(super) fn client(
     address: &str,
-    patience: u64,
+    timeout_secs: u64,
 ) -> std::result::Result<Api, bollard::errors::Error> {
     let remote = Remote::parse(address)?;
     let idle = Arc::new(Idle::new());
@@ -52,7 +54,7 @@ pub(super) fn client(
     Api::connect_with_custom_transport(
         transport,
         Some("http://docker"),
-        patience,
+        timeout_secs,
         API_DEFAULT_VERSION,
     )
 }
@@ -78,12 +80,14 @@ struct Remote {
 
 impl Remote {
     fn parse(address: &str) -> Result<Remote> {
-        let wrong = |why: String| Error::new(ErrorKind::InvalidInput, why);
-        let uri: Uri = address.parse().map_err(|e| wrong(format!("{address}: {e}")))?;
-        let authority = uri.authority().ok_or_else(|| wrong(format!("{address} has no host")))?;
+        let uri: Uri = address
+            .parse()
+            .map_err(|source| SshError::InvalidAddress { address: address.into(), source })?;
+        let authority =
+            uri.authority().ok_or_else(|| SshError::NoHost { address: address.into() })?;
         let user = authority.as_str().rsplit_once('@').map(|(user, _)| user.to_string());
         if user.as_ref().is_some_and(|user| user.contains(':')) {
-            return Err(wrong("an ssh:// address must not contain a password; use a key".into()));
+            return Err(SshError::Password.into());
         }
         let socket = Some(uri.path().to_string()).filter(|path| !matches!(path.as_str(), "" | "/"));
         let host = authority.host().trim_matches(['[', ']']).to_string();
@@ -113,7 +117,7 @@ impl Remote {
 
     /// Returns the socket of a login to share. Logs in if there is none. Blocks.
     fn login(&self) -> Result<PathBuf> {
-        let mut logins = LOGINS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logins = LOGINS.lock();
         if let Some(login) = logins.get_mut(&self.address) {
             if login.ssh.try_wait()?.is_none() {
                 return Ok(login.socket.clone());
@@ -124,19 +128,20 @@ impl Remote {
         let socket = std::env::temp_dir().join(name);
         let path = format!("ControlPath={}", socket.display());
         let keep = ["-M", "-o", "ControlPersist=no", "-o", "ServerAliveInterval=15", "-o", &path];
-        let mut ssh = self.dial(&keep).stderr(Stdio::piped()).spawn().map_err(missing)?;
-        let answer = greet(&mut ssh)?;
-        if !answer.starts_with("HTTP/") {
+        let mut ssh = self.dial(&keep).stderr(Stdio::piped()).spawn().map_err(SshError::Spawn)?;
+        let status_line = ping(&mut ssh)?;
+        if !status_line.starts_with("HTTP/") {
             drop(ssh.stdin.take());
-            let mut said = String::new();
+            let mut output = String::new();
             if let Some(mut stderr) = ssh.stderr.take() {
-                stderr.read_to_string(&mut said)?;
+                stderr.read_to_string(&mut output)?;
             }
             ssh.wait()?;
-            let said: Vec<&str> = said.lines().map(str::trim).filter(|l| !l.is_empty()).collect();
-            return Err(Error::other(match said.is_empty() {
-                true => format!("`ssh {}` ended without an answer", self.host),
-                false => said.join("; "),
+            let lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
+            let stderr: Vec<String> = lines.map(String::from).collect();
+            return Err(Error::from(match stderr.is_empty() {
+                true => SshError::NoAnswer { host: self.host.clone() },
+                false => SshError::Failed { stderr },
             }));
         }
         logins.insert(self.address.clone(), Login { ssh, socket: socket.clone() });
@@ -149,7 +154,8 @@ impl Remote {
         let login = tokio::task::spawn_blocking(move || remote.login()).await;
         let socket = login.map_err(Error::other)??;
         let mut ssh = tokio::process::Command::from(self.dial(&["-S", &text(&socket)]));
-        let mut ssh = ssh.stderr(Stdio::null()).kill_on_drop(true).spawn().map_err(missing)?;
+        let mut ssh =
+            ssh.stderr(Stdio::null()).kill_on_drop(true).spawn().map_err(SshError::Spawn)?;
         let (input, output) = (ssh.stdin.take(), ssh.stdout.take());
         let (Some(input), Some(output)) = (input, output) else {
             return Err(ErrorKind::BrokenPipe.into());
@@ -175,12 +181,12 @@ impl Remote {
         while let Some(mut sender) = idle.take() {
             match sender.try_send_request(request).await {
                 Ok(response) => {
-                    idle.give_back(sender);
+                    idle.release(sender);
                     return Ok(response);
                 }
                 // The connection was closed before the request was sent.
                 Err(mut unsent) => match unsent.take_message() {
-                    Some(same) => request = same,
+                    Some(unsent_request) => request = unsent_request,
                     None => return Err(unsent.into_error().into()),
                 },
             }
@@ -189,7 +195,7 @@ impl Remote {
         // `attach` turns the connection into a plain stream.
         runtime::spawn(connection.with_upgrades());
         let response = sender.send_request(request).await?;
-        idle.give_back(sender);
+        idle.release(sender);
         Ok(response)
     }
 }
@@ -203,19 +209,19 @@ impl<B: Send + 'static> Idle<B> {
     }
 
     fn take(&self) -> Option<SendRequest<B>> {
-        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.0.lock();
         idle.retain(SendRequest::is_ready);
         idle.pop()
     }
 
     /// Keeps a connection for the next request once the caller has read the whole response.
-    fn give_back(self: &Arc<Self>, mut sender: SendRequest<B>) {
+    fn release(self: &Arc<Self>, mut sender: SendRequest<B>) {
         let idle = Arc::downgrade(self);
         runtime::spawn(async move {
             if sender.ready().await.is_ok()
                 && let Some(idle) = idle.upgrade()
             {
-                let mut idle = idle.0.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut idle = idle.0.lock();
                 if idle.len() < IDLE_MAX {
                     idle.push(sender);
                 }
@@ -225,7 +231,7 @@ impl<B: Send + 'static> Idle<B> {
 }
 
 /// Sends a ping, and returns the first line of the answer. It is empty if `ssh` has failed.
-fn greet(ssh: &mut Child) -> Result<String> {
+fn ping(ssh: &mut Child) -> Result<String> {
     let mut line = String::new();
     if let (Some(input), Some(output)) = (&mut ssh.stdin, &mut ssh.stdout) {
         // If `ssh` has already ended, its error message explains why.
@@ -237,10 +243,6 @@ fn greet(ssh: &mut Child) -> Result<String> {
 
 fn text(path: &Path) -> String {
     path.display().to_string()
-}
-
-fn missing(why: Error) -> Error {
-    Error::new(why.kind(), format!("cannot run `ssh`: {why}"))
 }
 
 /// A connection to the engine. Its process ends when this value is dropped.
@@ -284,20 +286,20 @@ mod tests {
 
     fn command(address: &str) -> String {
         let ssh = Remote::parse(address).unwrap().dial(&[]);
-        let words: Vec<_> = ssh.get_args().map(|word| word.to_string_lossy()).collect();
-        words.join(" ").replace("-T -o BatchMode=yes -o ConnectTimeout=30 ", "")
+        let arguments: Vec<_> = ssh.get_args().map(|word| word.to_string_lossy()).collect();
+        arguments.join(" ").replace("-T -o BatchMode=yes -o ConnectTimeout=30 ", "")
     }
 
     #[test]
     fn address_becomes_the_command_of_dockers_client() {
         let dial = "docker system dial-stdio";
-        assert_eq!(command("ssh://there"), format!("-- there {dial}"));
-        assert_eq!(command("ssh://me@there:2222"), format!("-l me -p 2222 -- there {dial}"));
+        assert_eq!(command("ssh://remote"), format!("-- remote {dial}"));
+        assert_eq!(command("ssh://me@remote:2222"), format!("-l me -p 2222 -- remote {dial}"));
         let socket = "docker --host=unix:///run/user/7/docker.sock system dial-stdio";
-        assert_eq!(command("ssh://there/run/user/7/docker.sock"), format!("-- there {socket}"));
+        assert_eq!(command("ssh://remote/run/user/7/docker.sock"), format!("-- remote {socket}"));
         assert_eq!(command("ssh://me@[fd00::1]"), format!("-l me -- fd00::1 {dial}"));
-        for wrong in ["ssh://me:secret@there", "ssh://"] {
-            assert!(Remote::parse(wrong).is_err(), "{wrong}");
+        for invalid in ["ssh://me:secret@remote", "ssh://"] {
+            assert!(Remote::parse(invalid).is_err(), "{invalid}");
         }
     }
 }

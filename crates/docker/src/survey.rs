@@ -10,32 +10,16 @@ use bollard::models::{ContainerInspectResponse, MountPoint, MountType, SystemInf
 use bollard::query_parameters::InspectContainerOptions;
 
 use super::discover::{self, Which, Zones};
-use super::engine::{self, words};
-use super::left::{others, same};
+use super::engine;
+use super::external_changes::{other_containers, shared_storage};
+use crate::error::{Error, NodeError};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Condition, Life};
-use firedrill_target::TargetError;
 
 /// Symbolic links in most images, and their targets.
-const LINKS: [(&str, &str); 2] = [("/var/run", "/run"), ("/var/lock", "/run/lock")];
+const SYMLINKS: [(&str, &str); 2] = [("/var/run", "/run"), ("/var/lock", "/run/lock")];
 /// Folders that the engine mounts into each container.
-const SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
-
-/// Explains why a container must not end if the engine would then remove it.
-pub(super) fn removed_at_end(container: &str) -> String {
-    format!(
-        "container {container} was started with `--rm`: when its process ends, the engine removes \
-         it and its anonymous volumes; start it without `--rm`"
-    )
-}
-
-/// Explains why a folder's file system must not be filled.
-pub(super) fn not_filled(folder: &str, why: &str) -> String {
-    format!(
-        "{folder} cannot be filled: {why}, so other containers would also run out of space; mount \
-         a separate file system of limited size there, such as a tmpfs"
-    )
-}
+const SYSTEM_FOLDERS: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// The containers of a drill's nodes, as the engine reports them.
 #[derive(Debug)]
@@ -55,28 +39,24 @@ struct Container {
 /// A mount of a container.
 #[derive(Debug, Default)]
 struct Storage {
-    at: PathBuf,
+    destination: PathBuf,
     /// Why it must not be filled, if the engine's answers show a reason.
-    others: Option<String>,
+    why_shared: Option<String>,
     /// A description of the storage, and the other containers that write to it.
     shared: Option<(String, BTreeSet<String>)>,
 }
 
 /// Reads the nodes' containers from the engine. Changes nothing.
-pub async fn survey(
-    engine: Option<&str>,
-    which: &Which,
-    zones: &Zones,
-) -> Result<Survey, TargetError> {
+pub async fn survey(engine: Option<&str>, which: &Which, zones: &Zones) -> Result<Survey, Error> {
     let api = engine::connect(engine).await?;
-    let failed = |e: bollard::errors::Error| TargetError::Other(words(&e));
-    let host = Host::of(api.info().await.map_err(failed)?);
+
+    let host = Host::new(api.info().await?);
     let mut nodes = BTreeMap::new();
     for found in discover::find(&api, which, zones).await? {
         let id = &found.state.container;
         let inspected = api.inspect_container(id, None::<InspectContainerOptions>).await;
-        let container = Container::of(&api, &host, id, inspected.map_err(failed)?).await;
-        nodes.insert(found.node, container.map_err(TargetError::Other)?);
+        let container = Container::new(&api, &host, id, inspected?).await;
+        nodes.insert(found.node, container?);
     }
     Ok(Survey { nodes })
 }
@@ -88,15 +68,19 @@ impl Survey {
         let ends = !matches!(condition.life, Life::Running | Life::Paused)
             || condition.load.memory_limit.is_some(); // the kernel may kill what exceeds it
         if ends && container.auto_remove {
-            return Some(removed_at_end(&container.name));
+            return Some(NodeError::AutoRemove { container: container.name.clone() }.to_string());
         }
         condition.disk.full.keys().find_map(|folder| {
-            let why = match container.storage(folder) {
-                Some(storage) => storage.others.as_ref(),
-                None if SYSTEM.iter().any(|own| Path::new(folder).starts_with(own)) => None,
+            let reason = match container.storage(folder) {
+                Some(storage) => storage.why_shared.as_ref(),
+                None if SYSTEM_FOLDERS.iter().any(|root| Path::new(folder).starts_with(root)) => {
+                    None
+                }
                 None => container.layer.as_ref(),
             };
-            Some(not_filled(folder, why?))
+            let error =
+                NodeError::SharedFileSystem { folder: folder.clone(), reason: reason?.clone() };
+            Some(error.to_string())
         })
     }
 
@@ -117,10 +101,10 @@ impl Survey {
             }
             for folder in condition.disk.full.keys() {
                 let shared = container.storage(folder).and_then(|storage| storage.shared.as_ref());
-                let Some((what, names)) = shared else { continue };
+                let Some((volume, names)) = shared else { continue };
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
                 notes.push(format!(
-                    "{folder} of {node} is {what}: while it is full, writes also fail in {}",
+                    "{folder} of {node} is {volume}: while it is full, writes also fail in {}",
                     names.join(", ")
                 ));
             }
@@ -130,31 +114,36 @@ impl Survey {
 }
 
 impl Container {
-    async fn of(
+    async fn new(
         api: &Api,
         host: &Host,
         id: &str,
         inspected: ContainerInspectResponse,
-    ) -> Result<Container, String> {
+    ) -> Result<Container, Error> {
         let settings = inspected.host_config.unwrap_or_default();
         let is_limited = settings.storage_opt.is_some_and(|options| options.contains_key("size"));
         let tmpfs = settings.tmpfs.unwrap_or_default().into_keys();
-        let mut mounts: Vec<Storage> =
-            tmpfs.map(|at| Storage { at: at.into(), ..Storage::default() }).collect();
-        let running = others(api, id, false).await?;
+        let mut mounts: Vec<Storage> = tmpfs
+            .map(|destination| Storage { destination: destination.into(), ..Storage::default() })
+            .collect();
+        let running = other_containers(api, id, false).await?;
         for mount in inspected.mounts.unwrap_or_default() {
             let users = running.iter().filter_map(|other| {
-                let what = other.mounts.iter().find_map(|other| same(&mount, other))?;
-                Some((what, other.name.clone()))
+                let volume = other.mounts.iter().find_map(|other| shared_storage(&mount, other))?;
+                Some((volume, other.name.clone()))
             });
-            let (mut what, mut names) = (None, BTreeSet::new());
+            let (mut volume, mut names) = (None, BTreeSet::new());
             for (shared, name) in users {
-                what = Some(shared);
+                volume = Some(shared);
                 names.insert(name);
             }
-            let others = host.others(api, &mount).await?;
-            let at = mount.destination.unwrap_or_default().into();
-            mounts.push(Storage { at, others, shared: what.map(|what| (what, names)) });
+            let why_shared = host.why_shared(api, &mount).await?;
+            let destination = mount.destination.unwrap_or_default().into();
+            mounts.push(Storage {
+                destination,
+                why_shared,
+                shared: volume.map(|volume| (volume, names)),
+            });
         }
         Ok(Container {
             name: inspected.name.unwrap_or_default().trim_start_matches('/').to_string(),
@@ -167,13 +156,13 @@ impl Container {
     /// Returns the mount that contains a folder. `None`: the folder is in the container's writable layer.
     fn storage(&self, folder: &str) -> Option<&Storage> {
         let mut folder = PathBuf::from(folder);
-        for (link, to) in LINKS {
+        for (link, to) in SYMLINKS {
             if let Ok(rest) = folder.strip_prefix(link) {
                 folder = Path::new(to).join(rest);
             }
         }
-        let above = self.mounts.iter().filter(|storage| folder.starts_with(&storage.at));
-        above.max_by_key(|storage| storage.at.components().count())
+        let parents = self.mounts.iter().filter(|storage| folder.starts_with(&storage.destination));
+        parents.max_by_key(|storage| storage.destination.components().count())
     }
 }
 
@@ -185,12 +174,12 @@ struct Host {
 }
 
 impl Host {
-    fn of(info: SystemInfo) -> Host {
-        let here = rustix::system::uname();
-        let is_here = info.name.as_deref() == here.nodename().to_str().ok();
+    fn new(info: SystemInfo) -> Host {
+        let uname = rustix::system::uname();
+        let is_local = info.name.as_deref() == uname.nodename().to_str().ok();
         let data = info.docker_root_dir.unwrap_or_default();
         let device = |path: &str| std::fs::metadata(path).map(|found| found.dev()).ok();
-        match device(&data).filter(|_| is_here) {
+        match device(&data).filter(|_| is_local) {
             Some(data) => Host { devices: device("/").into_iter().chain([data]).collect() },
             None => Host { devices: vec![] },
         }
@@ -198,12 +187,12 @@ impl Host {
 
     /// Returns why other containers or the host need the file system behind a mount. `None`: they do not, or only an
     /// agent can determine it.
-    async fn others(&self, api: &Api, mount: &MountPoint) -> Result<Option<String>, String> {
+    async fn why_shared(&self, api: &Api, mount: &MountPoint) -> Result<Option<String>, Error> {
         let source = mount.source.as_deref().unwrap_or_default();
         let kind = mount.typ.as_ref().map(ToString::to_string).unwrap_or_default();
         if kind == MountType::VOLUME.to_string() {
             let name = mount.name.as_deref().unwrap_or_default();
-            let volume = api.inspect_volume(name).await.map_err(|e| words(&e))?;
+            let volume = api.inspect_volume(name).await?;
             let is_plain = volume.driver == "local" && volume.options.is_empty();
             return Ok(is_plain.then(|| format!("volume {name} is a folder on the engine's disk")));
         }

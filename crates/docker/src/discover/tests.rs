@@ -4,17 +4,17 @@ use super::*;
 
 fn service(name: &str, containers: u32, dc: &str) -> Service {
     let labels = BTreeMap::from([("dc".to_string(), dc.to_string())]);
-    Service { name: name.into(), containers, labels, ends: false, joins: None }
+    Service { name: name.into(), containers, labels, is_one_shot: false, joins: None }
 }
 
 #[test]
 fn scaled_service_has_one_node_per_container() {
     let services = [service("db", 2, "dc1"), service("queue", 1, "dc2"), service("web", 1, "x")];
     let zones = Zones { label: Some("dc".into()), of: [("db-2".into(), "dc3".into())].into() };
-    let wanted = ["db", "queue"].map(String::from);
-    let nodes = planned(&services, &wanted, &zones).unwrap();
-    let shown: Vec<String> = nodes.iter().map(|(n, z)| format!("{n} {z}")).collect();
-    assert_eq!(shown, ["db-1 dc1", "db-2 dc3", "queue dc2"]);
+    let selected = ["db", "queue"].map(String::from);
+    let nodes = planned(&services, &selected, &zones).unwrap();
+    let names: Vec<String> = nodes.iter().map(|(n, z)| format!("{n} {z}")).collect();
+    assert_eq!(names, ["db-1 dc1", "db-2 dc3", "queue dc2"]);
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn recreated_container_replaces_the_old_one() {
     let row = |id: &str, number: &str, running, created| {
         let labels = [(SERVICE, "db"), (NUMBER, number)];
         let labels = labels.map(|(key, value)| (key.to_string(), value.to_string())).into();
-        Row { id: id.into(), labels, running, created, ..Row::default() }
+        ListedContainer { id: id.into(), labels, running, created, ..ListedContainer::default() }
     };
     let (old, new) = (row("old", "1", false, 5), row("new", "1", true, 9));
     let other = row("other", "2", true, 5);
@@ -46,12 +46,12 @@ fn errors_name_the_missing_service_or_zone_label() {
 fn services_that_share_a_network_namespace_cannot_both_be_nodes() {
     let joining = |name| Service { joins: Some("vpn".into()), ..service(name, 1, "x") };
     let services = [joining("app"), joining("log"), service("vpn", 1, "x")];
-    let planned = |wanted: &[&str]| {
-        let wanted: Vec<String> = wanted.iter().map(|name| name.to_string()).collect();
-        planned(&services, &wanted, &Zones::default())
+    let planned = |selected: &[&str]| {
+        let selected: Vec<String> = selected.iter().map(|name| name.to_string()).collect();
+        planned(&services, &selected, &Zones::default())
     };
-    for wanted in [["app", "vpn"], ["app", "log"]] {
-        assert!(planned(&wanted).unwrap_err().to_string().contains("`network_mode`"));
+    for selected in [["app", "vpn"], ["app", "log"]] {
+        assert!(planned(&selected).unwrap_err().to_string().contains("`network_mode`"));
     }
     assert_eq!(planned(&["app"]).unwrap().len(), 1);
 }

@@ -47,9 +47,9 @@ pub fn archive(image: &Image, name: &Reference, architecture: &str) -> io::Resul
         .collect();
     append(&mut archive, "manifest.json", json!(docker).to_string().as_bytes(), 0o644)?;
 
-    let mut there = BTreeSet::new();
+    let mut written = BTreeSet::new();
     for blob in blobs {
-        if there.insert(&blob.digest) {
+        if written.insert(&blob.digest) {
             append(&mut archive, path(blob), &blob.bytes, 0o644)?;
         }
     }

@@ -19,16 +19,18 @@ pub(super) fn architecture(elf: &[u8]) -> Result<&'static str, ImageError> {
     match header(elf)?.e_machine(LittleEndian) {
         EM_X86_64 => Ok("amd64"),
         EM_AARCH64 => Ok("arm64"),
-        other => Err(ImageError::Machine(other.0)),
+        other => Err(ImageError::UnsupportedMachine(other.0)),
     }
 }
 
 /// Returns the dynamic loader of a binary (`PT_INTERP`, elf(5)); `None` if the binary is static.
 pub(super) fn loader(elf: &[u8]) -> Result<Option<String>, ImageError> {
-    let broken = |e: object::read::Error| ImageError::Headers(e.to_string());
-    let segments = header(elf)?.program_headers(LittleEndian, elf).map_err(broken)?;
+    let segments =
+        header(elf)?.program_headers(LittleEndian, elf).map_err(ImageError::InvalidHeaders)?;
     for segment in segments {
-        if let Some(loader) = segment.interpreter(LittleEndian, elf).map_err(broken)? {
+        if let Some(loader) =
+            segment.interpreter(LittleEndian, elf).map_err(ImageError::InvalidHeaders)?
+        {
             return Ok(Some(String::from_utf8_lossy(loader).into_owned()));
         }
     }
@@ -41,15 +43,22 @@ mod tests {
 
     #[test]
     fn loader_is_read_from_dynamic_binaries_alone() {
-        let own = std::fs::read(std::env::current_exe().unwrap()).unwrap();
-        assert_eq!(loader(&own).unwrap(), None, "the test binary is linked as the binary is");
+        let test_binary = std::fs::read(std::env::current_exe().unwrap()).unwrap();
+        assert_eq!(
+            loader(&test_binary).unwrap(),
+            None,
+            "the test binary is linked as the binary is"
+        );
         let shell = std::fs::read("/bin/sh").unwrap();
         let named = loader(&shell).unwrap().expect("/bin/sh is linked dynamically");
         assert!(std::path::Path::new(&named).is_file(), "{named}");
         assert!(matches!(loader(b"#!/bin/sh\n"), Err(ImageError::NotElf)));
-        let mut broken = own[..64].to_vec();
+        let mut broken = test_binary[..64].to_vec();
         broken[32..40].copy_from_slice(&u64::MAX.to_le_bytes());
-        let beyond = loader(&broken);
-        assert!(matches!(beyond, Err(ImageError::Headers(_))), "its headers lie beyond the file");
+        let result = loader(&broken);
+        assert!(
+            matches!(result, Err(ImageError::InvalidHeaders(_))),
+            "its headers lie beyond the file"
+        );
     }
 }

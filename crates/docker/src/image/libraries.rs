@@ -6,10 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use super::ImageError;
+use crate::error::{ImageError, LoaderError};
 
 /// Libraries that glibc before 2.34 loads at run time for name lookups, and that its loader therefore does not list.
-const LOOK_UPS: &[&str] = &["libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2"];
+const RESOLVER_LIBRARIES: &[&str] = &["libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2"];
 /// Makes older C libraries read /etc/hosts before they query DNS. By default they read it only if no server answers.
 const NSSWITCH: &[u8] = b"hosts: files dns\n";
 
@@ -23,26 +23,29 @@ pub(super) struct Libraries {
 }
 
 /// A library in the loader's list: its path in the image, and its path on this machine.
-type Listed = (PathBuf, PathBuf);
+type Library = (PathBuf, PathBuf);
 
 impl Libraries {
     /// Collects the files that `loader` loads for the binary at `path`.
-    pub(super) fn of(loader: &str, path: &Path) -> Result<Libraries, ImageError> {
+    pub(super) fn collect(loader: &str, path: &Path) -> Result<Libraries, ImageError> {
         let list = list(loader, path)?;
-        let mut files = parse(&list).map_err(|missing| ImageError::Missing(missing.into()))?;
+        let mut files =
+            parse(&list).map_err(|name| ImageError::MissingLibrary { name: name.into() })?;
         files.push((loader.into(), loader.into()));
-        let c_library = files.iter().find(|(at, _)| at.ends_with("libc.so.6")).cloned();
-        if let Some((at, here)) = c_library {
-            let others =
-                LOOK_UPS.iter().map(|name| (at.with_file_name(name), here.with_file_name(name)));
-            files.extend(others.filter(|(_, here)| here.is_file()));
+        let c_library =
+            files.iter().find(|(image_path, _)| image_path.ends_with("libc.so.6")).cloned();
+        if let Some((image_path, host_path)) = c_library {
+            let others = RESOLVER_LIBRARIES
+                .iter()
+                .map(|name| (image_path.with_file_name(name), host_path.with_file_name(name)));
+            files.extend(others.filter(|(_, host_path)| host_path.is_file()));
         }
         let folders: BTreeSet<_> =
-            files.iter().filter_map(|(at, _)| at.parent()?.to_str()).collect();
+            files.iter().filter_map(|(image_path, _)| image_path.parent()?.to_str()).collect();
         let search = folders.into_iter().collect::<Vec<_>>().join(":");
-        let read = |(at, here): Listed| match fs::read(&here) {
-            Ok(bytes) => Ok((at, bytes)),
-            Err(e) => Err(ImageError::Missing(format!("{} ({e})", here.display()))),
+        let read = |(image_path, host_path): Library| match fs::read(&host_path) {
+            Ok(bytes) => Ok((image_path, bytes)),
+            Err(source) => Err(ImageError::UnreadableLibrary { path: host_path, source }),
         };
         let mut files = files.into_iter().map(read).collect::<Result<BTreeMap<_, _>, _>>()?;
         files.insert("/etc/nsswitch.conf".into(), NSSWITCH.into());
@@ -53,34 +56,36 @@ impl Libraries {
 /// Returns the loader's list of libraries for a binary, without running the binary. The loaders of glibc and musl
 /// both support `--list`.
 fn list(loader: &str, binary: &Path) -> Result<String, ImageError> {
-    let failed = |why: String| ImageError::Loader(loader.into(), why);
+    let failed = |source| ImageError::Loader { loader: loader.into(), source };
     // The binary specifies this path. Check it, so that no arbitrary program runs with an argument it may
     // misinterpret.
     let name = Path::new(loader).file_name().unwrap_or_default();
     if !loader.starts_with('/') || !name.as_encoded_bytes().starts_with(b"ld") {
-        return Err(failed("it is not the absolute path of a dynamic loader".into()));
+        return Err(failed(LoaderError::NotALoader));
     }
     let mut command = Command::new(loader);
-    command.arg("--list").arg(outside(binary)).env_remove("LD_PRELOAD").stdin(Stdio::null());
-    let output = command.output().map_err(|e| failed(e.to_string()))?;
+    command.arg("--list").arg(path_for_child(binary)).env_remove("LD_PRELOAD").stdin(Stdio::null());
+    let output = command.output().map_err(|e| failed(LoaderError::Spawn(e)))?;
     let listed = String::from_utf8_lossy(&output.stdout).into_owned();
     // If a library is missing, the list contains its name.
     match output.status.success() || parse(&listed).is_err() {
         true => Ok(listed),
-        false => Err(failed(String::from_utf8_lossy(&output.stderr).trim().into())),
+        false => Err(failed(LoaderError::Failed {
+            stderr: String::from_utf8_lossy(&output.stderr).trim().into(),
+        })),
     }
 }
 
 /// Returns a path at which another process finds the file: /proc/self differs between processes.
-fn outside(path: &Path) -> PathBuf {
-    let own = |rest| Path::new("/proc").join(std::process::id().to_string()).join(rest);
+fn path_for_child(path: &Path) -> PathBuf {
+    let by_pid = |rest| Path::new("/proc").join(std::process::id().to_string()).join(rest);
     // An executable that was replaced after its start has no other path.
     fs::canonicalize(path)
-        .unwrap_or_else(|_| path.strip_prefix("/proc/self").map_or_else(|_| path.into(), own))
+        .unwrap_or_else(|_| path.strip_prefix("/proc/self").map_or_else(|_| path.into(), by_pid))
 }
 
 /// Parses the loader's list. The error is the name of the first missing library.
-fn parse(list: &str) -> Result<Vec<Listed>, &str> {
+fn parse(list: &str) -> Result<Vec<Library>, &str> {
     let mut libraries = vec![];
     for line in list.lines() {
         let line = line.trim().rsplit_once(" (0x").map_or(line.trim(), |(line, _)| line);
@@ -92,8 +97,8 @@ fn parse(list: &str) -> Result<Vec<Listed>, &str> {
         let Some(path) = path.starts_with('/').then(|| Path::new(path)) else { continue };
         // The loader opens a name with a folder directly, and searches for other names.
         let folder = path.parent().map(|folder| fs::canonicalize(folder).unwrap_or(folder.into()));
-        let at = folder.unwrap_or_default().join(name);
-        libraries.push((at, path.into()));
+        let image_path = folder.unwrap_or_default().join(name);
+        libraries.push((image_path, path.into()));
     }
     Ok(libraries)
 }
@@ -106,8 +111,11 @@ mod tests {
     fn lists_of_glibc_and_musl_are_read() {
         let pairs = |list| {
             let text = |path: PathBuf| path.to_str().unwrap().to_string();
-            parse(list)
-                .map(|all| all.into_iter().map(|(at, here)| (text(at), text(here))).collect())
+            parse(list).map(|all| {
+                all.into_iter()
+                    .map(|(image_path, host_path)| (text(image_path), text(host_path)))
+                    .collect()
+            })
         };
         let same = |path: &str| (path.to_string(), path.to_string());
         let glibc = "\tlinux-vdso.so.1 (0x00007fad26d44000)\n\tlibc.so.6 => /nowhere/x/libc.so.6 \
@@ -129,18 +137,18 @@ mod tests {
     fn shell_runs_with_nothing_but_its_libraries() {
         let shell = fs::read("/bin/sh").unwrap();
         let loader = super::super::elf::loader(&shell).unwrap().unwrap();
-        let libraries = Libraries::of(&loader, Path::new("/bin/sh")).unwrap();
+        let libraries = Libraries::collect(&loader, Path::new("/bin/sh")).unwrap();
         assert!(libraries.files.contains_key(Path::new(&loader)), "{:?}", libraries.files.keys());
         // Copy the loader and the libraries to another folder, and run the shell with these copies.
         let folder = tempfile::tempdir().unwrap();
-        let within = |path: &Path| folder.path().join(path.strip_prefix("/").unwrap());
+        let in_copy = |path: &Path| folder.path().join(path.strip_prefix("/").unwrap());
         for (path, bytes) in &libraries.files {
-            fs::create_dir_all(within(path).parent().unwrap()).unwrap();
-            fs::write(within(path), bytes).unwrap();
+            fs::create_dir_all(in_copy(path).parent().unwrap()).unwrap();
+            fs::write(in_copy(path), bytes).unwrap();
         }
-        let search = libraries.search.split(':').map(|path| within(Path::new(path)));
+        let search = libraries.search.split(':').map(|path| in_copy(Path::new(path)));
         let search: Vec<_> = search.map(|path| path.to_str().unwrap().to_string()).collect();
-        let copy = within(Path::new(&loader));
+        let copy = in_copy(Path::new(&loader));
         fs::set_permissions(&copy, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
         let mut command = Command::new(copy);
         command.args(["--inhibit-cache", "--library-path", &search.join(":"), "/bin/sh", "-c"]);
@@ -149,8 +157,8 @@ mod tests {
             .output()
             .unwrap();
         let maps = String::from_utf8(maps.stdout).unwrap();
-        let own = folder.path().to_str().unwrap();
-        let foreign = |line: &&str| line.contains(".so") && !line.contains(own);
+        let copy_root = folder.path().to_str().unwrap();
+        let foreign = |line: &&str| line.contains(".so") && !line.contains(copy_root);
         assert!(maps.contains("libc.so.6"), "{maps}");
         assert_eq!(maps.lines().find(foreign), None, "all libraries are copies");
     }
@@ -158,7 +166,7 @@ mod tests {
     #[test]
     fn program_that_is_no_loader_is_not_run() {
         for named in ["/bin/true", "ld-linux.so.2"] {
-            let refused = Libraries::of(named, Path::new("/bin/sh")).unwrap_err().to_string();
+            let refused = Libraries::collect(named, Path::new("/bin/sh")).unwrap_err().to_string();
             assert!(refused.contains("not the absolute path"), "{refused}");
         }
     }

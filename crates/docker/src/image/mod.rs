@@ -4,6 +4,9 @@
 //!
 //! Layers are not compressed, because the digest would then depend on the version of the compressor. The targets and
 //! [`crate::registry`] transfer the image.
+//!
+//! A static binary needs nothing else. For a dynamic one, as `cargo install` builds it, the image also contains its
+//! loader and shared libraries.
 
 mod archive;
 mod elf;
@@ -17,6 +20,7 @@ use std::path::Path;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
+pub use crate::error::ImageError;
 pub use archive::archive;
 pub use fingerprint::fingerprint;
 pub use firedrill_core::image_reference::{DOCKER_HUB, Reference, ReferenceError};
@@ -31,47 +35,6 @@ const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
 const LAYER: &str = "application/vnd.oci.image.layer.v1.tar";
-
-/// Why a binary cannot be packed into an image.
-#[derive(Debug, thiserror::Error)]
-pub enum ImageError {
-    /// It is not a supported ELF file.
-    #[error("it is not a 64-bit little-endian ELF file: an image needs a Linux binary")]
-    NotElf,
-    /// Its program headers are invalid.
-    #[error("cannot read its program headers: {0}")]
-    Headers(String),
-    /// It is dynamic, and its libraries are not on this machine.
-    #[error(
-        "it is not a static binary, and its shared libraries are available only on a machine for \
-         {0}: run `firedrill image` there, or use a static binary, such as a release"
-    )]
-    NotStatic(&'static str),
-    /// Its dynamic loader could not list its libraries.
-    #[error(
-        "it is not a static binary, and its dynamic loader {0} does not list its shared \
-         libraries: {1}; use a static binary, such as a release"
-    )]
-    Loader(String, String),
-    /// A shared library was not found.
-    #[error(
-        "it is not a static binary, and a shared library is missing: {0}; install the library, or \
-         add its folder to LD_LIBRARY_PATH"
-    )]
-    Missing(String),
-    /// Its architecture is not supported.
-    #[error(
-        "it is for an unsupported machine type, {0} (e_machine in elf(5)); use a binary for amd64 \
-         (62) or arm64 (183)"
-    )]
-    Machine(u16),
-    /// There are two binaries for the same architecture.
-    #[error("two binaries are for {0}: give at most one for each machine type")]
-    Twice(&'static str),
-    /// The archive could not be written.
-    #[error("{0}")]
-    Archive(#[from] io::Error),
-}
 
 /// Content that is addressed by its digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,7 +52,7 @@ impl Blob {
         Blob { digest: format!("sha256:{}", sha256(&bytes)), media_type, bytes }
     }
 
-    fn of(media_type: &'static str, json: &Value) -> Blob {
+    fn from_json(media_type: &'static str, json: &Value) -> Blob {
         Blob::new(media_type, json.to_string().into_bytes())
     }
 
@@ -119,7 +82,7 @@ impl Part {
             Some(_) if architecture != this_machine() => {
                 return Err(ImageError::NotStatic(architecture));
             }
-            Some(loader) => Libraries::of(&loader, path)?,
+            Some(loader) => Libraries::collect(&loader, path)?,
         };
         let mut files = tar::Builder::new(Vec::with_capacity(binary.len() + 4096));
         append(&mut files, BINARY, binary, 0o755)?;
@@ -140,14 +103,14 @@ impl Part {
             "rootfs": {"type": "layers", "diff_ids": [layer.digest]},
             "history": [{"created_by": "firedrill image"}],
         });
-        let config = Blob::of(CONFIG, &config);
+        let config = Blob::from_json(CONFIG, &config);
         let manifest = json!({
             "schemaVersion": 2,
             "mediaType": MANIFEST,
             "config": config.descriptor(),
             "layers": [layer.descriptor()],
         });
-        Ok(Part { architecture, manifest: Blob::of(MANIFEST, &manifest), layer, config })
+        Ok(Part { architecture, manifest: Blob::from_json(MANIFEST, &manifest), layer, config })
     }
 
     /// Returns the descriptor for an index.
@@ -169,18 +132,18 @@ pub struct Image {
 
 impl Image {
     /// Combines one or more parts into an image.
-    pub fn new(first: Part, more: Vec<Part>) -> Result<Image, ImageError> {
+    pub fn new(first: Part, others: Vec<Part>) -> Result<Image, ImageError> {
         let mut parts = BTreeMap::from([(first.architecture, first)]);
-        for part in more {
-            if let Some(twice) = parts.insert(part.architecture, part) {
-                return Err(ImageError::Twice(twice.architecture));
+        for part in others {
+            if let Some(duplicate) = parts.insert(part.architecture, part) {
+                return Err(ImageError::DuplicateArchitecture(duplicate.architecture));
             }
         }
         let several = parts.len() > 1;
         let index = several.then(|| {
             let manifests: Vec<Value> = parts.values().map(Part::descriptor).collect();
             let index = json!({"schemaVersion": 2, "mediaType": INDEX, "manifests": manifests});
-            Blob::of(INDEX, &index)
+            Blob::from_json(INDEX, &index)
         });
         Ok(Image { parts, index })
     }

@@ -68,10 +68,10 @@ fn layout_leads_from_index_to_binary() {
 }
 
 #[test]
-fn two_binaries_are_two_platforms_and_docker_gets_its_own() {
+fn two_binaries_are_two_platforms_and_docker_gets_the_matching_one() {
     let (name, image) = ("agent:1".parse().unwrap(), image(&[62, 183]));
     assert_eq!(image.architectures(), ["amd64", "arm64"]);
-    for (machine, given) in [("arm64", "arm64"), ("amd64", "amd64"), ("riscv64", "amd64")] {
+    for (machine, expected) in [("arm64", "arm64"), ("amd64", "amd64"), ("riscv64", "amd64")] {
         let files = files(&archive(&image, &name, machine).unwrap());
         let index = parsed(&follow(&files, &parsed(&files["index.json"])["manifests"][0]));
         let platforms = index["manifests"].as_array().unwrap().iter().map(|m| {
@@ -83,7 +83,7 @@ fn two_binaries_are_two_platforms_and_docker_gets_its_own() {
         assert_eq!(platforms.collect::<Vec<_>>(), ["amd64", "arm64"]);
         let docker = &parsed(&files["manifest.json"])[0];
         let config = parsed(&files[docker["Config"].as_str().unwrap()]);
-        assert_eq!(config["architecture"], given, "docker load on {machine}");
+        assert_eq!(config["architecture"], expected, "docker load on {machine}");
         assert_eq!(docker["RepoTags"], json!(["agent:1"]));
         assert!(files.contains_key(docker["Layers"][0].as_str().unwrap()));
     }
@@ -133,9 +133,9 @@ fn dynamic_binary_comes_with_its_loader_and_the_folders_of_its_libraries() {
         (path, entry.header().mode().unwrap())
     });
     let entries: BTreeMap<_, _> = entries.collect();
-    let mut wanted = vec![elf::loader(&shell).unwrap().unwrap()];
-    wanted.extend(search.split(':').map(String::from));
-    for path in wanted {
+    let mut expected = vec![elf::loader(&shell).unwrap().unwrap()];
+    expected.extend(search.split(':').map(String::from));
+    for path in expected {
         assert_eq!(entries.get(Path::new(&path)), Some(&0o755), "{path} of {entries:?}");
     }
 }

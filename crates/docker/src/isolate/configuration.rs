@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::mount::Mount;
+use crate::address_changes::Moves;
 use crate::compose_output::as_text;
+use crate::error::ServiceConflict;
 use crate::host::{self, Host};
 use crate::mentions::mentions;
-use crate::moves::Moves;
 
 /// Larger files are data.
 const BYTES_MAX: u64 = 256 << 10;
@@ -32,7 +33,11 @@ const EXTENSIONS: [&str; 12] = [
 ];
 
 /// Fails if a service would connect to a moved port. Sets `announced` if only its clients would.
-pub(super) fn check_ports(name: &str, model: &Value, moves: &mut Moves) -> Result<(), String> {
+pub(super) fn check_ports(
+    name: &str,
+    model: &Value,
+    moves: &mut Moves,
+) -> Result<(), ServiceConflict> {
     if moves.published.iter().all(|published| published.taken_by.is_none()) {
         return Ok(());
     }
@@ -42,15 +47,16 @@ pub(super) fn check_ports(name: &str, model: &Value, moves: &mut Moves) -> Resul
     for (source, text) in texts(service, model) {
         for mention in mentions(&text) {
             let Some(conflict) = moves.conflict(mention.port) else { continue };
-            let why = format!("{source} of service `{name}` names {conflict}");
-            if host.is_in(&mention, on_host) {
-                return Err(why);
+            let service_conflict =
+                ServiceConflict { origin: source.clone(), service: name.into(), conflict };
+            if host.matches_mention(&mention, on_host) {
+                return Err(service_conflict);
             }
             let line = text[..mention.start].rsplit('\n').next().unwrap_or_default().to_lowercase();
             let is_announced = line.contains("advertis") || line.contains("announce");
             let is_loopback = host::address(mention.host).is_some_and(host::is_loopback);
             if is_announced && (is_loopback || mention.host == "localhost") {
-                moves.announced = Some(why);
+                moves.announced = Some(service_conflict);
             }
         }
     }
@@ -58,11 +64,19 @@ pub(super) fn check_ports(name: &str, model: &Value, moves: &mut Moves) -> Resul
 }
 
 /// Fails if a service names an address that the copy does not get.
-pub(super) fn check_addresses(name: &str, model: &Value, moves: &Moves) -> Result<(), String> {
+pub(super) fn check_addresses(
+    name: &str,
+    model: &Value,
+    moves: &Moves,
+) -> Result<(), ServiceConflict> {
     let service = &model["services"][name];
     let extra_hosts = ("`extra_hosts`".to_string(), lines(&service["extra_hosts"]).join("\n"));
     let lost = texts(service, model).into_iter().chain([extra_hosts]).find_map(|(source, text)| {
-        Some(format!("{source} of service `{name}` names {}", moves.lost_address(&text)?))
+        Some(ServiceConflict {
+            origin: source,
+            service: name.into(),
+            conflict: moves.lost_address(&text)?,
+        })
     });
     lost.map_or(Ok(()), Err)
 }
@@ -72,7 +86,7 @@ fn with_extra_hosts(host: &Host, service: &Value) -> Host {
     let mut host = host.clone();
     for entry in lines(&service["extra_hosts"]) {
         let Some((name, address)) = entry.split_once([':', '=']) else { continue };
-        if address == "host-gateway" || host.is_at(address, false) {
+        if address == "host-gateway" || host.matches_name(address, false) {
             host.names.insert(name.into());
         }
     }
@@ -95,7 +109,7 @@ fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
     let field = |(key, separator)| (format!("`{key}`"), lines(&service[key]).join(separator));
     let mut texts = fields.map(field).to_vec();
     let entries = |key: &str| service[key].as_array().into_iter().flatten();
-    let mounts = entries("volumes").filter_map(Mount::of).filter(|mount| mount.is_folder);
+    let mounts = entries("volumes").filter_map(Mount::parse).filter(|mount| mount.is_folder);
     let mut paths: Vec<PathBuf> = mounts.map(|mount| mount.source.into()).collect();
     for key in ["configs", "secrets"] {
         for entry in entries(key) {
@@ -120,8 +134,8 @@ fn files(path: &Path) -> Vec<PathBuf> {
     let (mut found, mut next) = (vec![path.to_path_buf()], 0);
     while next < found.len() && found.len() < ENTRIES_MAX {
         let entries = fs::read_dir(&found[next]).into_iter().flatten().flatten();
-        let room = ENTRIES_MAX - found.len();
-        found.extend(entries.take(room).map(|entry| entry.path()));
+        let capacity = ENTRIES_MAX - found.len();
+        found.extend(entries.take(capacity).map(|entry| entry.path()));
         next += 1;
     }
     found.retain(|file| {

@@ -13,7 +13,7 @@ pub(super) struct Mount {
 }
 
 impl Mount {
-    pub fn of(value: &Value) -> Option<Mount> {
+    pub fn parse(value: &Value) -> Option<Mount> {
         match value {
             Value::String(short) => {
                 let mut parts = short.splitn(3, ':');

@@ -3,17 +3,17 @@
 use std::time::{Duration, SystemTime};
 
 use super::*;
-use crate::occupied::Writer;
+use crate::used_resources::Writer;
 
-fn isolated(model: Value, occupied: &Occupied) -> Result<Isolated, String> {
-    isolate(model, occupied, &PinnedPorts::new(), true)
+fn isolated(model: Value, used_resources: &UsedResources) -> Result<Isolated, ProjectError> {
+    isolate(model, used_resources, &PinnedPorts::new(), true)
 }
 
-fn writer(path: &Path) -> Occupied {
-    let since = Some(SystemTime::now() - Duration::from_secs(86_400));
+fn writer(path: &Path) -> UsedResources {
+    let started_at = Some(SystemTime::now() - Duration::from_secs(86_400));
     let (container, project) = ("im-db-1".into(), Some("im".into()));
-    let writers = vec![Writer { path: path.into(), container, project, since }];
-    Occupied { writers, ..Occupied::default() }
+    let writers = vec![Writer { path: path.into(), container, project, started_at }];
+    UsedResources { writers, ..UsedResources::default() }
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn volumes_and_networks_become_project_owned() {
         "volumes": {"data": {"name": "precious"}, "old": {"external": true, "name": "legacy"}},
         "networks": {"corp": {"external": true, "name": "corp"}, "edge": {"external": true, "name": "host"}},
     });
-    let Isolated { model, notes, .. } = isolated(model, &Occupied::default()).unwrap();
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
     assert_eq!(model.get("name"), None);
     assert_eq!(model["volumes"], json!({"data": {}, "old": {}}));
     let edge = json!({"external": true, "name": "host"});
@@ -39,7 +39,7 @@ fn container_name_becomes_a_network_alias() {
         "web": {"container_name": "im-web", "networks": ["front"]},
         "log": {"network_mode": "container:im-db", "volumes_from": ["container:im-db:ro"]},
     }});
-    let services = isolated(model, &Occupied::default()).unwrap().model["services"].clone();
+    let services = isolated(model, &UsedResources::default()).unwrap().model["services"].clone();
     assert_eq!(services["db"], json!({"networks": {"default": {"aliases": ["im-db"]}}}));
     assert_eq!(services["web"], json!({"networks": {"front": {"aliases": ["im-web"]}}}));
     let log = json!({"network_mode": "service:db", "volumes_from": ["db:ro"]});
@@ -53,12 +53,12 @@ fn joining_a_foreign_container_is_refused() {
         json!({"pid": "container:vpn"}),
         json!({"volumes_from": ["container:vpn"]}),
     ] {
-        let refused = isolated(json!({"services": {"a": service}}), &Occupied::default());
-        let why = refused.unwrap_err();
-        assert!(why.contains("`vpn`") && why.contains("project:"), "{why}");
+        let result = isolated(json!({"services": {"a": service}}), &UsedResources::default());
+        let message = result.unwrap_err().to_string();
+        assert!(message.contains("`vpn`") && message.contains("project:"), "{message}");
     }
     let reads = json!({"services": {"a": {"volumes_from": ["container:vpn:ro"]}}});
-    assert!(isolated(reads, &Occupied::default()).is_ok());
+    assert!(isolated(reads, &UsedResources::default()).is_ok());
 }
 
 #[test]
@@ -68,8 +68,9 @@ fn occupied_host_port_is_left_to_the_engine() {
         {"published": "8080-8081", "target": 81}, {"published": 8443, "target": 443},
     ]);
     let model = json!({"services": {"web": {"ports": ports}}});
-    let occupied = Occupied { ports: [(8080, "im-web-1".into())].into(), ..Occupied::default() };
-    let Isolated { model, notes, .. } = isolated(model, &occupied).unwrap();
+    let used_resources =
+        UsedResources { ports: [(8080, "im-web-1".into())].into(), ..UsedResources::default() };
+    let Isolated { model, notes, .. } = isolated(model, &used_resources).unwrap();
     let ports = json!([
         "127.0.0.1::80/tcp", "9000:9000", "53", {"target": 81}, {"published": 8443, "target": 443},
     ]);
@@ -94,10 +95,10 @@ fn missing_folder_becomes_a_volume() {
          "bind": {"create_host_path": false}},
     ]);
     let model = json!({"services": {"db": {"volumes": volumes}}});
-    let Isolated { model, notes, .. } = isolated(model, &Occupied::default()).unwrap();
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
     let mounts = &model["services"]["db"]["volumes"];
-    for (at, target) in [(0, "a"), (5, "f"), (6, "g"), (7, "h")] {
-        assert_eq!(mounts[at], json!(format!("folder-1:/{target}:nocopy")));
+    for (index, target) in [(0, "a"), (5, "f"), (6, "g"), (7, "h")] {
+        assert_eq!(mounts[index], json!(format!("folder-1:/{target}:nocopy")));
     }
     assert!(mounts[8].is_object(), "Compose reports the missing folder");
     assert_eq!(model["volumes"], json!({"folder-1": {}}));
@@ -113,8 +114,8 @@ fn folder_that_a_running_container_writes_is_refused() {
         let volumes = json!([format!("{}:/data{mode}", path.display())]);
         json!({"services": {"db": {"volumes": volumes}}})
     };
-    let why = isolated(mount(""), &writer(&path)).unwrap_err();
-    assert!(why.contains("im-db-1") && why.contains("`project: im`"), "{why}");
+    let message = isolated(mount(""), &writer(&path)).unwrap_err().to_string();
+    assert!(message.contains("im-db-1") && message.contains("`project: im`"), "{message}");
     assert!(isolated(mount(":ro"), &writer(&path)).is_ok(), "it only reads");
     assert!(
         isolated(mount(""), &writer(&path.join("other"))).is_err(),
@@ -128,8 +129,9 @@ fn file_that_a_running_container_writes_is_refused() {
     let file = folder.path().canonicalize().unwrap().join("app.db");
     std::fs::write(&file, "rows").unwrap();
     let model = |path: &Path| json!({"services": {"db": {"volumes": [format!("{}:/data", path.display())]}}});
-    assert!(isolated(model(&file), &writer(&file)).unwrap_err().contains("im-db-1"));
-    let writes_to_host = |path| isolated(model(path), &Occupied::default()).unwrap().writes_to_host;
+    assert!(isolated(model(&file), &writer(&file)).unwrap_err().to_string().contains("im-db-1"));
+    let writes_to_host =
+        |path| isolated(model(path), &UsedResources::default()).unwrap().writes_to_host;
     assert!(writes_to_host(folder.path()) && !writes_to_host(&file));
 }
 
@@ -145,16 +147,16 @@ fn volume_keeps_no_driver_that_could_write_to_existing_storage() {
             "bind": {"driver": "local", "driver_opts": {"type": "none", "o": "bind", "device": "/srv"}},
         },
     });
-    let Isolated { model, notes, .. } = isolated(model, &Occupied::default()).unwrap();
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
     let expected = json!({"nfs": {}, "bind": {}, "plugin": {}, "memory": memory, "read": nfs});
     assert_eq!(model["volumes"], expected);
     assert_eq!(model["services"]["db"], json!({"volumes": mounts}));
     assert_eq!(notes.len(), 3, "{notes:?}");
 }
 
-fn with_taken_port() -> Occupied {
+fn with_taken_port() -> UsedResources {
     let host = host::Host { addresses: [[10, 9, 0, 1].into()].into(), ..Default::default() };
-    Occupied { ports: [(6379, "im-db-1".into())].into(), host, ..Occupied::default() }
+    UsedResources { ports: [(6379, "im-db-1".into())].into(), host, ..UsedResources::default() }
 }
 
 #[test]
@@ -174,10 +176,10 @@ fn configuration_that_names_a_moved_port_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("app.yml");
     std::fs::write(&file, "redis:\n  host: 10.9.0.1\n  port: 6379\n").unwrap();
-    let copy = |app: &Value, occupied: &Occupied| {
+    let copy = |app: &Value, used_resources: &UsedResources| {
         let services = json!({"app": app, "db": {"ports": ["6379:6379"]}});
         let configs = json!({"inline": {"content": "server 10.9.0.1:6379"}, "own": {"file": file}});
-        isolated(json!({"services": services, "configs": configs}), occupied)
+        isolated(json!({"services": services, "configs": configs}), used_resources)
     };
     for app in [
         json!({"environment": {"URL": "redis://host.docker.internal:6379"}}),
@@ -188,12 +190,12 @@ fn configuration_that_names_a_moved_port_is_refused() {
         json!({"configs": ["own"]}),
         json!({"volumes": [format!("{}:/etc/app:ro", folder.path().display())]}),
     ] {
-        let why = copy(&app, &with_taken_port()).unwrap_err();
-        assert!(why.contains("service `app`") && why.contains("im-db-1"), "{why}");
-        assert!(copy(&app, &Occupied::default()).is_ok(), "the port is free");
+        let message = copy(&app, &with_taken_port()).unwrap_err().to_string();
+        assert!(message.contains("service `app`") && message.contains("im-db-1"), "{message}");
+        assert!(copy(&app, &UsedResources::default()).is_ok(), "the port is free");
     }
-    let own = json!({"command": "--listen 0.0.0.0:6379 db:6379 localhost:6379 10.9.0.1:80"});
-    assert_eq!(copy(&own, &with_taken_port()).unwrap().moves.announced, None);
+    let settings = json!({"command": "--listen 0.0.0.0:6379 db:6379 localhost:6379 10.9.0.1:80"});
+    assert_eq!(copy(&settings, &with_taken_port()).unwrap().moves.announced, None);
     let announces = json!({"environment": {"ADVERTISED_LISTENERS": "PLAIN://localhost:6379"}});
     assert!(copy(&announces, &with_taken_port()).unwrap().moves.announced.is_some());
 }
@@ -205,35 +207,39 @@ fn fixed_address_in_an_external_network_is_dropped_unless_a_service_names_it() {
         let services = json!({"db": db, "app": {"command": command}});
         json!({"services": services, "networks": {"corp": {"external": true}}})
     };
-    let copy = isolated(model("app db"), &Occupied::default()).unwrap().model;
+    let copy = isolated(model("app db"), &UsedResources::default()).unwrap().model;
     assert_eq!(copy["services"]["db"]["networks"]["corp"], json!({"aliases": ["a"]}));
-    let why = isolated(model("app 10.9.0.5:80"), &Occupied::default()).unwrap_err();
-    assert!(why.contains("10.9.0.5") && why.contains("network corp"), "{why}");
+    let message =
+        isolated(model("app 10.9.0.5:80"), &UsedResources::default()).unwrap_err().to_string();
+    assert!(message.contains("10.9.0.5") && message.contains("network corp"), "{message}");
 }
 
 #[test]
 fn occupied_subnet_is_dropped_unless_addresses_are_fixed() {
-    let occupied = Occupied {
+    let used_resources = UsedResources {
         subnets: vec![("10.9.0.0/16".into(), "im_default".into())],
-        ..Occupied::default()
+        ..UsedResources::default()
     };
-    let model = |own: Value| {
+    let model = |settings: Value| {
         let ipam = json!({"config": [{"subnet": "10.9.1.0/24"}]});
-        json!({"services": {"db": {"networks": {"n": own}}}, "networks": {"n": {"ipam": ipam}}})
+        json!({"services": {"db": {"networks": {"n": settings}}}, "networks": {"n": {"ipam": ipam}}})
     };
-    let free = isolated(model(Value::Null), &occupied).unwrap().model;
+    let free = isolated(model(Value::Null), &used_resources).unwrap().model;
     assert_eq!(free["networks"]["n"], json!({}));
-    let why = isolated(model(json!({"ipv4_address": "10.9.1.2"})), &occupied).unwrap_err();
-    assert!(why.contains("im_default") && why.contains("10.9.1.0/24"), "{why}");
+    let message = isolated(model(json!({"ipv4_address": "10.9.1.2"})), &used_resources)
+        .unwrap_err()
+        .to_string();
+    assert!(message.contains("im_default") && message.contains("10.9.1.0/24"), "{message}");
 }
 
 #[test]
 fn built_image_is_named_after_the_project() {
     let service = json!({"build": {"context": "."}, "image": "im/app"});
     let model = json!({"services": {"app": service, "worker": {"image": "im/app:latest"}}});
-    let built = isolated(model.clone(), &Occupied::default()).unwrap().model;
+    let built = isolated(model.clone(), &UsedResources::default()).unwrap().model;
     assert_eq!(built["services"]["app"], json!({"build": {"context": "."}}));
     assert_eq!(built["services"]["worker"], built["services"]["app"]);
-    let occupied = Occupied { images: ["im/app:latest".into()].into(), ..Occupied::default() };
-    assert_eq!(isolated(model, &occupied).unwrap().model["services"]["app"], service);
+    let used_resources =
+        UsedResources { images: ["im/app:latest".into()].into(), ..UsedResources::default() };
+    assert_eq!(isolated(model, &used_resources).unwrap().model["services"]["app"], service);
 }

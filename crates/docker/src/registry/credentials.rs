@@ -3,19 +3,19 @@
 //! `~/.docker`.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 
-use super::RegistryError;
+use crate::error::{CredentialsError, MissingCredentials, RegistryError};
 use crate::image::DOCKER_HUB;
 
 /// The user name with which a helper returns an identity token instead of a password.
 const IDENTITY: &str = "<token>";
-/// What helpers say if they have no credentials for a registry.
+/// The message of helpers that have no credentials for a registry. The protocol has no code for this case.
 const NOT_FOUND: &str = "credentials not found";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,35 +24,33 @@ pub(super) enum Credentials {
     Basic(String),
     /// A token for the registry's token server, as Azure issues them.
     Identity(String),
-    /// None. Contains the places that were searched.
-    None(String),
+    None(MissingCredentials),
 }
 
-pub(super) fn of(registry: &str) -> Result<Credentials, RegistryError> {
+pub(super) fn load(registry: &str) -> Result<Credentials, RegistryError> {
     let folder = std::env::var_os("DOCKER_CONFIG").map(PathBuf::from);
     let folder = folder.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".docker")));
     let Some(file) = folder.map(|folder| folder.join("config.json")) else {
-        return Ok(Credentials::None("(neither DOCKER_CONFIG nor HOME is set)".into()));
+        return Ok(Credentials::None(MissingCredentials::NoFolder));
     };
-    let place = file.display().to_string();
-    match std::fs::read_to_string(&file) {
-        Ok(text) => find(&text, registry, &place, ask).map_err(RegistryError::Credentials),
+    let credentials = match std::fs::read_to_string(&file) {
+        Ok(text) => find(&text, registry, &file, run_helper),
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
-            Ok(Credentials::None(format!("({place} does not exist)")))
+            return Ok(Credentials::None(MissingCredentials::NoFile { file }));
         }
-        Err(e) => Err(RegistryError::Credentials(format!("{place}: {e}"))),
-    }
+        Err(e) => Err(CredentialsError::Read(e)),
+    };
+    credentials.map_err(|source| RegistryError::Credentials { file, source })
 }
 
-/// Finds the credentials in the text of the file at `place`. `ask` returns the credentials that a helper has for a
-/// registry.
+/// Finds the credentials in the text of `file`. `run_helper` returns those that a helper has for a registry.
 fn find(
     text: &str,
     registry: &str,
-    place: &str,
-    ask: impl Fn(&str, &str) -> Result<Option<Credentials>, String>,
-) -> Result<Credentials, String> {
-    let config: Value = serde_json::from_str(text).map_err(|e| format!("{place}: {e}"))?;
+    file: &Path,
+    run_helper: impl Fn(&str, &str) -> Result<Option<Credentials>, CredentialsError>,
+) -> Result<Credentials, CredentialsError> {
+    let config: Value = serde_json::from_str(text)?;
     // The keys that Docker versions have used, the current one first.
     let keys = match registry {
         DOCKER_HUB => vec!["https://index.docker.io/v1/".to_string(), DOCKER_HUB.into()],
@@ -63,38 +61,39 @@ fn find(
             format!("https://{registry}/v2/"),
         ],
     };
-    let own = keys.iter().find_map(|key| config["credHelpers"][key].as_str());
-    let helper = own.or(config["credsStore"].as_str()).filter(|helper| !helper.is_empty());
-    let helped = helper.map_or(Ok(None), |helper| ask(helper, keys.first().map_or("", |key| key)));
-    if let Ok(Some(credentials)) = helped {
+    let registry_helper = keys.iter().find_map(|key| config["credHelpers"][key].as_str());
+    let helper =
+        registry_helper.or(config["credsStore"].as_str()).filter(|helper| !helper.is_empty());
+    let from_helper =
+        helper.map_or(Ok(None), |helper| run_helper(helper, keys.first().map_or("", |key| key)));
+    if let Ok(Some(credentials)) = from_helper {
         return Ok(credentials);
     }
-    let of = |field: &str| {
+    let auth_field = |field: &str| {
         let mut entries = keys.iter().filter_map(|key| config["auths"][key][field].as_str());
         entries.find(|value| !value.is_empty())
     };
-    if let Some(token) = of("identitytoken") {
+    if let Some(token) = auth_field("identitytoken") {
         return Ok(Credentials::Identity(token.to_string()));
     }
-    if let Some(auth) = of("auth") {
+    if let Some(auth) = auth_field("auth") {
         return match auth.bytes().all(|b| b.is_ascii_alphanumeric() || b"+/=".contains(&b)) {
             true => Ok(Credentials::Basic(auth.to_string())),
-            false => Err(format!("{place}: `auth` for {registry} is not valid base64")),
+            false => Err(CredentialsError::InvalidAuth { registry: registry.into() }),
         };
     }
-    helped.map_err(|why| format!("{place}: {why}"))?;
+    from_helper?;
+    let (file, registry) = (file.into(), registry.into());
     Ok(Credentials::None(match helper {
-        Some(helper) => {
-            format!("({place} and docker-credential-{helper} have none for {registry})")
-        }
-        None => format!("({place} has none for {registry})"),
+        Some(helper) => MissingCredentials::NotInHelper { file, helper: helper.into(), registry },
+        None => MissingCredentials::NotInFile { file, registry },
     }))
 }
 
 /// Asks the program `docker-credential-HELPER` for the credentials of a registry.
-fn ask(helper: &str, registry: &str) -> Result<Option<Credentials>, String> {
+fn run_helper(helper: &str, registry: &str) -> Result<Option<Credentials>, CredentialsError> {
     let program = format!("docker-credential-{helper}");
-    let failed = |e: std::io::Error| format!("cannot run the credential helper {program}: {e}");
+    let failed = |source| CredentialsError::RunHelper { program: program.clone(), source };
     let mut command = Command::new(&program);
     command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(failed)?;
@@ -103,29 +102,30 @@ fn ask(helper: &str, registry: &str) -> Result<Option<Credentials>, String> {
         let _ = input.write_all(registry.as_bytes());
     }
     let output = child.wait_with_output().map_err(failed)?;
-    let said = String::from_utf8_lossy(&output.stdout);
+    let stdout = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
         // Helpers report errors on their standard output.
         let error = String::from_utf8_lossy(&output.stderr);
-        let why = [said.trim(), error.trim()].into_iter().find(|text| !text.is_empty());
-        return match why {
-            Some(why) if why.contains(NOT_FOUND) => Ok(None),
-            why => Err(format!(
-                "the credential helper {program} failed for {registry} ({}): {}",
-                output.status,
-                why.unwrap_or("it printed no reason")
-            )),
+        let message = [stdout.trim(), error.trim()].into_iter().find(|text| !text.is_empty());
+        return match message {
+            Some(message) if message.contains(NOT_FOUND) => Ok(None),
+            message => Err(CredentialsError::HelperFailed {
+                program,
+                registry: registry.into(),
+                status: output.status,
+                message: message.map(String::from),
+            }),
         };
     }
-    answer(&said)
+    parse_response(&stdout)
         .map(Some)
-        .ok_or_else(|| format!("{program} answered for {registry} without `Username` and `Secret`"))
+        .ok_or_else(|| CredentialsError::IncompleteAnswer { program, registry: registry.into() })
 }
 
 /// Parses a helper's answer.
-fn answer(said: &str) -> Option<Credentials> {
-    let said: Value = serde_json::from_str(said).ok()?;
-    let (user, secret) = (said["Username"].as_str()?, said["Secret"].as_str()?);
+fn parse_response(stdout: &str) -> Option<Credentials> {
+    let stdout: Value = serde_json::from_str(stdout).ok()?;
+    let (user, secret) = (stdout["Username"].as_str()?, stdout["Secret"].as_str()?);
     Some(match user {
         IDENTITY => Credentials::Identity(secret.to_string()),
         _ => Credentials::Basic(BASE64_STANDARD.encode(format!("{user}:{secret}"))),
@@ -136,12 +136,16 @@ fn answer(said: &str) -> Option<Credentials> {
 mod tests {
     use super::*;
 
+    /// Returns the credentials, or the message of the error.
     fn found(text: &str, registry: &str) -> Result<Credentials, String> {
-        find(text, registry, "config.json", |helper, registry| match (helper, registry) {
+        let file = Path::new("config.json");
+        let credentials = find(text, registry, file, |helper, registry| match (helper, registry) {
             ("ecr-login", "r.example.com") => Ok(Some(Credentials::Basic("YTpi".into()))),
             ("desktop", _) => Ok(None),
-            _ => Err("no such helper".into()),
-        })
+            _ => Err(CredentialsError::Read(std::io::Error::other("no such helper"))),
+        });
+        credentials
+            .map_err(|source| RegistryError::Credentials { file: file.into(), source }.to_string())
     }
 
     #[test]
@@ -154,18 +158,17 @@ mod tests {
             assert_eq!(found(text, registry), Ok(Credentials::Basic(auth.into())));
         }
         let none = found(text, "other.example.com");
-        assert_eq!(
-            none,
-            Ok(Credentials::None("(config.json has none for other.example.com)".into()))
-        );
+        let Ok(Credentials::None(missing)) = none else { panic!("{none:?}") };
+        assert_eq!(missing.to_string(), "config.json has none for other.example.com");
     }
 
     #[test]
     fn unreadable_credentials_are_reported() {
         assert!(found("{", "r.example.com").unwrap_err().starts_with("config.json: "));
-        let odd = r#"{"auths": {"r.example.com": {"auth": "a:b\r\nX-Evil: 1"}}}"#;
-        assert!(found(odd, "r.example.com").unwrap_err().contains("not valid base64"));
+        let malformed = r#"{"auths": {"r.example.com": {"auth": "a:b\r\nX-Evil: 1"}}}"#;
+        assert!(found(malformed, "r.example.com").unwrap_err().contains("not valid base64"));
     }
+
     #[test]
     fn helper_of_the_registry_comes_first() {
         let basic = |auth: &str| Ok(Credentials::Basic(auth.into()));
@@ -175,7 +178,7 @@ mod tests {
         assert_eq!(found(text, "s.example.com"), basic("Yzpk"));
         let none = found(text, "t.example.com").unwrap();
         assert!(
-            matches!(none, Credentials::None(why) if why.contains("docker-credential-desktop"))
+            matches!(none, Credentials::None(message) if message.to_string().contains("docker-credential-desktop"))
         );
         let lost = r#"{"credsStore": "lost", "auths": {"s.example.com": {"auth": "Yzpk"}}}"#;
         assert_eq!(found(lost, "s.example.com"), basic("Yzpk"));
@@ -187,9 +190,9 @@ mod tests {
         let identity = || Credentials::Identity("abc".into());
         let text = r#"{"auths": {"r.example.com": {"auth": "MDAwMDo=", "identitytoken": "abc"}}}"#;
         assert_eq!(found(text, "r.example.com"), Ok(identity()));
-        assert_eq!(answer(r#"{"Username": "<token>", "Secret": "abc"}"#), Some(identity()));
+        assert_eq!(parse_response(r#"{"Username": "<token>", "Secret": "abc"}"#), Some(identity()));
         let password = Credentials::Basic("YTpi".into());
-        assert_eq!(answer(r#"{"Username": "a", "Secret": "b"}"#), Some(password));
-        assert_eq!((answer("{}"), answer("")), (None, None));
+        assert_eq!(parse_response(r#"{"Username": "a", "Secret": "b"}"#), Some(password));
+        assert_eq!((parse_response("{}"), parse_response("")), (None, None));
     }
 }

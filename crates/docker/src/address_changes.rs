@@ -2,19 +2,21 @@
 //! addresses of a scenario that name them.
 //!
 //! Invariant: a port that the scenario names is pinned. The copy publishes the pinned port, or does not start.
+//!
+//! If such a port has to move, firedrill chooses the new one while planning, because ports that the engine chooses
+//! change at each restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::{Range, RangeInclusive};
 
 use super::host::{self, Host};
-use super::mentions::{keyed_ports, mentions, words};
+use super::mentions::{keyed_ports, mentions, tokens};
 use super::subnet::contains;
+use crate::error::{AddressError, Conflict, ServiceConflict};
 
 /// The ports to choose from: below those that the kernel and Kubernetes assign.
-const SPARE: Range<u16> = 10_000..30_000;
-/// How to avoid each of these conflicts.
-const REMEDY: &str = "stop that project, or drill it (`project:`)";
+const SPARE_PORTS: Range<u16> = 10_000..30_000;
 
 /// The port of the host that the drill's copy publishes in place of a port of the Compose file.
 pub type PinnedPorts = BTreeMap<u16, u16>;
@@ -39,36 +41,36 @@ pub struct Moves {
     pub(super) subnets: Vec<(String, String)>,
     /// The names that the file gives to containers. Those of the copy have others.
     pub(super) container_names: Vec<String>,
-    /// Explains that a service announces a moved port to its clients at the loopback address, if one does.
-    pub announced: Option<String>,
+    /// A moved port that a service announces to its clients at the loopback address.
+    pub announced: Option<ServiceConflict>,
     /// The ports that the scenario names.
     pub pinned: PinnedPorts,
 }
 
 impl Moves {
-    /// Replaces the moved ports in the addresses of a text. Fails if an address cannot follow; the error is the rest
-    /// of a sentence about the text.
-    pub fn follow(&mut self, text: &str) -> Result<String, String> {
-        let mut followed = text.to_string();
+    /// Replaces the moved ports in the addresses of a text. Fails if an address cannot follow.
+    pub fn follow(&mut self, text: &str) -> Result<String, AddressError> {
+        let mut rewritten = text.to_string();
         for mention in mentions(text).into_iter().rev() {
             let (Some(suffix), Some(published)) = (mention.suffix, self.find(mention.port)) else {
                 continue;
             };
             let is_moved = published.taken_by.is_some() && published.ports.len() == 1;
-            if is_moved && self.host.is_at(mention.host, true) {
-                followed.replace_range(suffix, &format!(":{}", self.replacement(mention.port)?));
+            if is_moved && self.host.matches_name(mention.host, true) {
+                rewritten.replace_range(suffix, &format!(":{}", self.replacement(mention.port)?));
             }
         }
-        self.check(&followed)?;
-        Ok(followed)
+        self.check(&rewritten)?;
+        Ok(rewritten)
     }
 
-    /// Fails if a text names a moved port or address; the error is the rest of a sentence about the text.
-    pub fn check(&mut self, text: &str) -> Result<(), String> {
+    /// Fails if a text names a moved port or address.
+    pub fn check(&mut self, text: &str) -> Result<(), AddressError> {
         let mentions = mentions(text);
-        let of_file = mentions.iter().filter(|mention| self.find(mention.port).is_some());
-        let named =
-            of_file.filter(|mention| self.host.is_in(mention, true)).map(|mention| mention.port);
+        let published = mentions.iter().filter(|mention| self.find(mention.port).is_some());
+        let named = published
+            .filter(|mention| self.host.matches_mention(mention, true))
+            .map(|mention| mention.port);
         // Without a host, a program connects to the loopback address.
         let keyed = keyed_ports(text).into_iter().map(|(_, port)| port);
         let has_host = |port: &u16| {
@@ -78,83 +80,71 @@ impl Moves {
         let ports: Vec<u16> = named.chain(keyed.filter(|port| !has_host(port))).collect();
         for port in ports {
             if let Some(conflict) = self.conflict(port) {
-                return Err(format!("names {conflict}"));
+                return Err(conflict.into());
             }
             if self.find(port).is_some() {
                 self.pinned.insert(port, port);
             }
         }
-        self.lost_address(text).map_or(Ok(()), |conflict| Err(format!("names {conflict}")))
+        self.lost_address(text).map_or(Ok(()), |conflict| Err(conflict.into()))
     }
 
-    /// Fails if a Prometheus server outside the copy would watch a running container in its place. The error is the
-    /// rest of a sentence about the server's URL.
-    pub fn check_monitoring(&self, url: &str) -> Result<(), String> {
+    /// Fails if a Prometheus server outside the copy would watch a running container in its place.
+    pub fn check_monitoring(&self, url: &str) -> Result<(), AddressError> {
         let mentions = mentions(url);
-        let mut local = mentions.iter().filter(|mention| self.host.is_at(mention.host, true));
+        let mut local =
+            mentions.iter().filter(|mention| self.host.matches_name(mention.host, true));
         let is_in_copy = local.any(|mention| self.find(mention.port).is_some());
-        self.first_conflict().filter(|_| !is_in_copy).map_or(Ok(()), |conflict| {
-            Err(format!("asks a Prometheus outside the Compose file, which may scrape {conflict}"))
-        })
+        self.first_conflict()
+            .filter(|_| !is_in_copy)
+            .map_or(Ok(()), |conflict| Err(AddressError::ExternalPrometheus(conflict)))
     }
 
-    /// Fails if a command line of Docker addresses the user's own project. The error is the rest of a sentence about
-    /// it.
-    pub fn check_docker_command(&self, line: &str) -> Result<(), String> {
-        let words: Vec<&str> =
+    /// Fails if a command line of Docker addresses the user's own project.
+    pub fn check_docker_command(&self, line: &str) -> Result<(), AddressError> {
+        let tokens: Vec<&str> =
             line.split(|c: char| c.is_whitespace() || "'\";".contains(c)).collect();
-        let is_program = |word: &str, name| word.rsplit('/').next() == Some(name);
+        let is_program = |token: &str, name| token.rsplit('/').next() == Some(name);
         let Some(first) =
-            words.iter().position(|w| is_program(w, "docker") || is_program(w, "docker-compose"))
+            tokens.iter().position(|w| is_program(w, "docker") || is_program(w, "docker-compose"))
         else {
             return Ok(());
         };
-        let remedy =
-            "select the container by its labels, or drill the running project (`project:`)";
-        let is_compose =
-            is_program(words[first], "docker-compose") || words.get(first + 1) == Some(&"compose");
-        let names_project = |word: &&str| {
-            *word == "-p" || word.to_lowercase().replace('_', "-").contains("project-name")
+
+        let is_compose = is_program(tokens[first], "docker-compose")
+            || tokens.get(first + 1) == Some(&"compose");
+        let names_project = |token: &&str| {
+            *token == "-p" || token.to_lowercase().replace('_', "-").contains("project-name")
         };
-        if is_compose && !words.iter().any(names_project) {
-            return Err(format!(
-                "runs Compose on your own project, not on the drill's copy; {remedy}"
-            ));
+        if is_compose && !tokens.iter().any(names_project) {
+            return Err(AddressError::ComposeWithoutProject);
         }
         let running = self.published.iter().filter_map(|published| published.taken_by.as_ref());
         let mut names = self.container_names.iter().chain(running);
-        match names.find(|name| !is_compose && words[first..].contains(&name.as_str())) {
-            Some(name) => Err(format!(
-                "names the container {name}, which is not in the drill's copy; {remedy}"
-            )),
+        match names.find(|name| !is_compose && tokens[first..].contains(&name.as_str())) {
+            Some(name) => Err(AddressError::ExternalContainer { name: name.clone() }),
             None => Ok(()),
         }
     }
 
-    /// Describes the first port that was moved.
-    pub fn first_conflict(&self) -> Option<String> {
-        self.published.iter().find_map(|one| self.conflict(*one.ports.start()))
+    /// Returns the first port that was moved.
+    pub fn first_conflict(&self) -> Option<Conflict> {
+        self.published.iter().find_map(|published| self.conflict(*published.ports.start()))
     }
 
-    /// Describes a port of the host, if it was moved.
-    pub(super) fn conflict(&self, port: u16) -> Option<String> {
+    /// Returns the conflict at a port of the host, if it was moved.
+    pub(super) fn conflict(&self, port: u16) -> Option<Conflict> {
         let Published { service, taken_by, .. } = self.find(port)?;
         let container = taken_by.as_ref()?;
-        Some(format!(
-            "port {port} of the host, which leads to the running container {container} and not to \
-             the drill's service `{service}`; {REMEDY}"
-        ))
+        Some(Conflict::MovedPort { port, container: container.clone(), service: service.clone() })
     }
 
-    /// Describes the first address in a text that the copy does not get.
-    pub(super) fn lost_address(&self, text: &str) -> Option<String> {
-        let addresses = words(text).into_iter().filter_map(|(_, word)| host::address(word));
+    /// Returns the first address in a text that the copy does not get.
+    pub(super) fn lost_address(&self, text: &str) -> Option<Conflict> {
+        let addresses = tokens(text).into_iter().filter_map(|(_, token)| host::address(token));
         addresses.filter(|address| !self.host.addresses.contains(address)).find_map(|address| {
             let (_, network) = self.subnets.iter().find(|(subnet, _)| contains(subnet, address))?;
-            Some(format!(
-                "{address}, but the drill's copy of network {network} has other addresses; use the \
-                 service's name or a published port, or drill the running project (`project:`)"
-            ))
+            Some(Conflict::LostAddress { address, network: network.clone() })
         })
     }
 
@@ -166,16 +156,16 @@ impl Moves {
 
     /// Chooses the port that replaces a moved one. The engine cannot choose it: clients and probes need it before the
     /// project starts, and it must survive a restart of the container.
-    fn replacement(&mut self, port: u16) -> Result<u16, String> {
+    fn replacement(&mut self, port: u16) -> Result<u16, AddressError> {
         let is_free = |spare: &u16| {
             !self.used.contains(spare)
                 && self.find(*spare).is_none()
                 && !self.pinned.values().any(|pinned| pinned == spare)
                 && TcpListener::bind((Ipv4Addr::UNSPECIFIED, *spare)).is_ok()
         };
-        let mut spare = SPARE.map(|_| rand::random_range(SPARE));
+        let mut spare = SPARE_PORTS.map(|_| rand::random_range(SPARE_PORTS));
         let chosen = self.pinned.get(&port).copied().or_else(|| spare.find(is_free));
-        let chosen = chosen.ok_or_else(|| format!("needs a free port in {SPARE:?}, found none"))?;
+        let chosen = chosen.ok_or(AddressError::NoFreePort { range: SPARE_PORTS })?;
         self.pinned.insert(port, chosen);
         Ok(chosen)
     }
@@ -203,19 +193,25 @@ mod tests {
     fn addresses_of_the_host_follow_a_moved_port() {
         let mut moves = moves();
         let text = "http://localhost/a 10.9.0.1:80 [::1]:80 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82";
-        let followed = moves.follow(text).unwrap();
+        let rewritten = moves.follow(text).unwrap();
         let new = moves.pinned[&80];
         let expected = format!(
             "http://localhost:{new}/a 10.9.0.1:{new} [::1]:{new} 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82"
         );
-        assert_eq!((followed, SPARE.contains(&new)), (expected, true));
+        assert_eq!((rewritten, SPARE_PORTS.contains(&new)), (expected, true));
         assert_eq!(moves.pinned, [(80, new), (81, 81)].into());
     }
 
     #[test]
-    fn observers_of_the_running_project_are_refused() {
+    fn monitoring_and_commands_of_the_running_project_are_refused() {
         let moves = Moves { container_names: vec!["im-db".into()], ..moves() };
-        assert!(moves.check_monitoring("http://localhost:9090").unwrap_err().contains("im-web-1"));
+        assert!(
+            moves
+                .check_monitoring("http://localhost:9090")
+                .unwrap_err()
+                .to_string()
+                .contains("im-web-1")
+        );
         assert_eq!(moves.check_monitoring("http://localhost:81"), Ok(()));
         assert_eq!(Moves::default().check_monitoring("http://localhost:9090"), Ok(()));
         for line in [
@@ -236,10 +232,16 @@ mod tests {
     #[test]
     fn address_that_cannot_follow_is_refused() {
         for text in ["redis-cli -p 80", "nc 127.0.0.1 80", "localhost:91", "PORT=80"] {
-            let why = moves().follow(text).unwrap_err();
-            assert!(why.contains("im-web-1"), "{text}: {why}");
+            let message = moves().follow(text).unwrap_err().to_string();
+            assert!(message.contains("im-web-1"), "{text}: {message}");
         }
-        assert!(moves().follow("http://10.9.0.100:8000/").unwrap_err().contains("network back"));
+        assert!(
+            moves()
+                .follow("http://10.9.0.100:8000/")
+                .unwrap_err()
+                .to_string()
+                .contains("network back")
+        );
         for text in ["sleep 80", "redis-cli -h 192.0.2.7 -p 80"] {
             assert_eq!(moves().follow(text).as_deref(), Ok(text));
         }

@@ -1,11 +1,11 @@
-//! Describes the engine's address and host name, for the confirmation prompt before a drill.
+//! Reads facts about an engine: its address and host name for the confirmation prompt, and its kernel.
 
 use std::time::Duration;
 
 use super::engine;
 
 /// Timeout for the engine to return its host name.
-const ANSWER: Duration = Duration::from_secs(5);
+const INFO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the engine's address and the host name of its machine, as text for the user. `host` overrides the address
 /// that Docker's client uses.
@@ -15,11 +15,17 @@ pub async fn described(host: Option<&str>) -> String {
             format!("{} ({})", found.host, found.source)
         }
         Ok(found) => found.host,
-        Err(why) => return why,
+        Err(error) => return error.to_string(),
     };
     let name = async { engine::connect(host).await.ok()?.info().await.ok()?.name };
-    match tokio::time::timeout(ANSWER, name).await {
+    match tokio::time::timeout(INFO_TIMEOUT, name).await {
         Ok(Some(name)) => format!("{address} on {name}"),
         _ => format!("{address}, which does not answer"),
     }
+}
+
+/// The release of the engine's kernel, such as `6.1.0-50-amd64`. `None` if the engine does not answer.
+pub async fn kernel(engine: Option<&str>) -> Option<String> {
+    let api = engine::connect(engine).await.ok()?;
+    api.version().await.ok()?.kernel_version
 }

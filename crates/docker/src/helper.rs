@@ -3,18 +3,19 @@
 use std::collections::HashMap;
 
 use bollard::Docker as Api;
-use bollard::errors::Error;
+use bollard::errors::Error as ApiError;
 use bollard::models::{ContainerCreateBody, HostConfig};
 use bollard::query_parameters::{LogsOptionsBuilder, StartContainerOptions, WaitContainerOptions};
 use futures::{StreamExt, TryStreamExt};
 
 use super::agent_image::create_container;
-use super::engine::{removal, words};
+use super::engine::force_remove_options;
+use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 
 /// The subcommand to run, and the container's privileges.
 #[derive(Debug)]
-pub(super) struct Errand<'a> {
+pub(super) struct Helper<'a> {
     /// The run that the container belongs to.
     pub run: &'a str,
     pub image: &'a str,
@@ -24,10 +25,10 @@ pub(super) struct Errand<'a> {
     pub host: HostConfig,
 }
 
-impl Errand<'_> {
+impl Helper<'_> {
     /// Runs the subcommand and waits for its end. Returns its output, or an error if it failed.
-    pub async fn go(self, api: &Api) -> Result<String, String> {
-        let Errand { run, image, name, command, host } = self;
+    pub async fn run(self, api: &Api) -> Result<String, Error> {
+        let Helper { run, image, name, command, host } = self;
         let body = ContainerCreateBody {
             image: Some(image.to_string()),
             cmd: Some(command),
@@ -36,27 +37,27 @@ impl Errand<'_> {
             ..ContainerCreateBody::default()
         };
         let name = format!("firedrill-{run}-{name}-{:04x}", rand::random::<u16>());
-        let failed = |e: Error| words(&e);
+
         let id = create_container(api, run, &name, body).await?;
-        let ran = async {
-            api.start_container(&id, None::<StartContainerOptions>).await.map_err(failed)?;
-            let mut ended = std::pin::pin!(api.wait_container(&id, None::<WaitContainerOptions>));
-            let code = match ended.next().await {
+        let result = async {
+            api.start_container(&id, None::<StartContainerOptions>).await?;
+            let mut exits = std::pin::pin!(api.wait_container(&id, None::<WaitContainerOptions>));
+            let code = match exits.next().await {
                 Some(Ok(_)) | None => 0,
-                Some(Err(Error::DockerContainerWaitError { code, .. })) => code,
-                Some(Err(e)) => return Err(failed(e)),
+                Some(Err(ApiError::DockerContainerWaitError { code, .. })) => code,
+                Some(Err(e)) => return Err(e.into()),
             };
             let log = LogsOptionsBuilder::default().stdout(true).stderr(true).build();
-            let log: Vec<_> = api.logs(&id, Some(log)).try_collect().await.map_err(failed)?;
-            let said: String = log.iter().map(ToString::to_string).collect();
-            let said = said.trim();
+            let log: Vec<_> = api.logs(&id, Some(log)).try_collect().await?;
+            let logged: String = log.iter().map(ToString::to_string).collect();
+            let output = logged.trim().to_string();
             match code {
-                0 => Ok(said.to_string()),
-                code => Err(format!("it exited with code {code}: {said}")),
+                0 => Ok(output),
+                code => Err(Error::HelperExited { code, output }),
             }
         };
-        let ran = ran.await;
-        let _ = api.remove_container(&id, Some(removal())).await;
-        ran
+        let result = result.await;
+        let _ = api.remove_container(&id, Some(force_remove_options())).await;
+        result
     }
 }

@@ -9,7 +9,8 @@ use bollard::models::{ContainerInspectResponse, MountPoint, RestartPolicyNameEnu
 use bollard::query_parameters::ListContainersOptionsBuilder;
 
 use super::discover::{NUMBER, ONE_OFF, SERVICE};
-use super::engine::{containers, inspect, words};
+use super::engine::{containers, inspect};
+use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 pub(super) use firedrill_target::restore_docker::Left;
 use firedrill_target::restore_docker::PROJECT;
@@ -19,77 +20,88 @@ const NO_DATA: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
 
 /// Returns the current state of a container, or `None` if the container is gone. `crash`: its restart policy will
 /// apply.
-pub(super) async fn now(api: &Api, container: &str, crash: bool) -> Result<Option<Left>, String> {
+pub(super) async fn snapshot(
+    api: &Api,
+    container: &str,
+    crash: bool,
+) -> Result<Option<Left>, Error> {
     let Some(inspected) = inspect(api, container).await? else { return Ok(None) };
     let restarts = crash && has_restart_policy(&inspected);
     let started = (!restarts).then(|| started(&inspected));
     // Include stopped containers, because the drill may have ended one a moment ago.
-    let all = others(api, container, true).await?;
+    let all = other_containers(api, container, true).await?;
     let mounts = inspected.mounts.unwrap_or_default();
-    let beside = all.into_iter().filter(|other| shared(&mounts, &other.mounts).is_some());
+    let beside =
+        all.into_iter().filter(|other| first_shared_storage(&mounts, &other.mounts).is_some());
     Ok(Some(Left { started, beside: beside.map(|other| other.name).collect() }))
 }
 
-/// Returns a message if the container has been started since then.
+/// Checks whether the container has been started since then.
 pub(super) async fn restarted(
     left: &Left,
     api: &Api,
     container: &str,
-) -> Result<Option<String>, String> {
+) -> Result<Option<ExternalChange>, Error> {
     let Some(before) = &left.started else { return Ok(None) };
-    let now = inspect(api, container).await?.as_ref().map(started);
-    let now = now.filter(|now| now != before);
-    Ok(now.map(|now| {
-        format!("it was started again at {now}, and has ended since, not because of the drill")
-    }))
+    let current = inspect(api, container).await?.as_ref().map(started);
+    let current = current.filter(|current| current != before);
+    Ok(current.map(|started_at| ExternalChange::Restarted { started_at }))
 }
 
-/// Returns a message if another container has replaced a stopped one.
+/// Checks whether another container has replaced a stopped one.
 pub(super) async fn successor(
     api: &Api,
     container: &str,
     name: &str,
     left: Option<&Left>,
-) -> Result<Option<String>, String> {
+) -> Result<Option<ExternalChange>, Error> {
     let Some(inspected) = inspect(api, container).await? else { return Ok(None) };
     let labels = inspected.config.and_then(|config| config.labels).unwrap_or_default();
     let mounts = inspected.mounts.unwrap_or_default();
-    let place = place(&labels);
-    for other in others(api, container, false).await? {
-        let why = if place.is_some() && self::place(&other.labels) == place {
-            Some("is now the container of the same service".to_string())
-        } else if other.name == name {
-            Some("now has the same name".to_string())
-        } else if left.is_some_and(|left| !left.beside.contains(&other.name)) {
-            shared(&mounts, &other.mounts).map(|what| format!("now writes to the same {what}"))
-        } else {
-            None
-        };
-        if let Some(why) = why {
-            let id = other.id.get(..12).unwrap_or(&other.id);
-            return Ok(Some(format!("container {} ({id}) {why}", other.name)));
+    let instance = compose_instance(&labels);
+    for other in other_containers(api, container, false).await? {
+        let has_same_name = other.name == name;
+        let is_new = left.is_some_and(|left| !left.beside.contains(&other.name));
+        let (name, id) = (other.name, other.id.get(..12).unwrap_or(&other.id).to_string());
+        if instance.is_some() && compose_instance(&other.labels) == instance {
+            return Ok(Some(ExternalChange::SameService { name, id }));
+        }
+        if has_same_name {
+            return Ok(Some(ExternalChange::SameName { name, id }));
+        }
+        if is_new && let Some(storage) = first_shared_storage(&mounts, &other.mounts) {
+            return Ok(Some(ExternalChange::SameStorage { name, id, storage }));
         }
     }
     Ok(None)
 }
 
 /// Another container on the same engine.
-pub(super) struct Other {
+pub(super) struct OtherContainer {
     id: String,
     pub name: String,
     labels: HashMap<String, String>,
     pub mounts: Vec<MountPoint>,
 }
 
-/// All running containers except `container` and firedrill's own. `ended`: include stopped containers.
-pub(super) async fn others(api: &Api, container: &str, ended: bool) -> Result<Vec<Other>, String> {
-    let options = ListContainersOptionsBuilder::default().all(ended).build();
-    let all = containers(api, Some(options)).await.map_err(|e| words(&e))?;
-    let other = all.into_iter().map(|one| Other {
-        id: one.id.unwrap_or_default(),
-        name: one.names.unwrap_or_default().first().map(|n| bare(n)).unwrap_or_default(),
-        labels: one.labels.unwrap_or_default(),
-        mounts: one.mounts.unwrap_or_default(),
+/// All containers except `container` and firedrill's own.
+pub(super) async fn other_containers(
+    api: &Api,
+    container: &str,
+    include_stopped: bool,
+) -> Result<Vec<OtherContainer>, Error> {
+    let options = ListContainersOptionsBuilder::default().all(include_stopped).build();
+    let all = containers(api, Some(options)).await?;
+    let other = all.into_iter().map(|summary| OtherContainer {
+        id: summary.id.unwrap_or_default(),
+        name: summary
+            .names
+            .unwrap_or_default()
+            .first()
+            .map(|n| without_slash(n))
+            .unwrap_or_default(),
+        labels: summary.labels.unwrap_or_default(),
+        mounts: summary.mounts.unwrap_or_default(),
     });
     Ok(other.filter(|o| o.id != container && !o.labels.contains_key(RUN_LABEL)).collect())
 }
@@ -104,34 +116,34 @@ fn started(inspected: &ContainerInspectResponse) -> String {
     inspected.state.as_ref().and_then(|state| state.started_at.clone()).unwrap_or_default()
 }
 
-fn bare(name: &str) -> String {
+fn without_slash(name: &str) -> String {
     name.trim_start_matches('/').to_string()
 }
 
 /// The project, service and number of a Compose container. `None` for a one-off container.
-fn place(labels: &HashMap<String, String>) -> Option<[&String; 3]> {
+fn compose_instance(labels: &HashMap<String, String>) -> Option<[&String; 3]> {
     let one_off = labels.get(ONE_OFF).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    let place = [labels.get(PROJECT)?, labels.get(SERVICE)?, labels.get(NUMBER)?];
-    (!one_off).then_some(place)
+    let instance = [labels.get(PROJECT)?, labels.get(SERVICE)?, labels.get(NUMBER)?];
+    (!one_off).then_some(instance)
 }
 
 /// Returns the first storage that both lists of mounts can write to, as text.
-pub(super) fn shared(own: &[MountPoint], others: &[MountPoint]) -> Option<String> {
-    own.iter().find_map(|own| others.iter().find_map(|other| same(own, other)))
+pub(super) fn first_shared_storage(first: &[MountPoint], second: &[MountPoint]) -> Option<String> {
+    first.iter().find_map(|mount| second.iter().find_map(|other| shared_storage(mount, other)))
 }
 
 /// Returns the storage behind two mounts as text, if it is the same storage and both mounts are writable.
-pub(super) fn same(own: &MountPoint, other: &MountPoint) -> Option<String> {
-    let writes = |mount: &MountPoint| mount.rw != Some(false);
-    if !writes(own) || !writes(other) {
+pub(super) fn shared_storage(mount: &MountPoint, other: &MountPoint) -> Option<String> {
+    let writes = |point: &MountPoint| point.rw != Some(false);
+    if !writes(mount) || !writes(other) {
         return None;
     }
-    let name = |mount: &MountPoint| mount.name.clone().filter(|name| !name.is_empty());
-    if let Some(volume) = name(own) {
+    let name = |point: &MountPoint| point.name.clone().filter(|name| !name.is_empty());
+    if let Some(volume) = name(mount) {
         return (Some(&volume) == name(other).as_ref()).then(|| format!("volume {volume}"));
     }
-    let source = own.source.as_ref().filter(|source| !source.is_empty())?;
-    let holds_data = !NO_DATA.iter().any(|no| std::path::Path::new(source).starts_with(no));
+    let source = mount.source.as_ref().filter(|source| !source.is_empty())?;
+    let holds_data = !NO_DATA.iter().any(|prefix| std::path::Path::new(source).starts_with(prefix));
     (holds_data && other.source.as_ref() == Some(source)).then(|| format!("folder {source}"))
 }
 
@@ -148,22 +160,22 @@ mod tests {
     fn only_storage_writable_by_both_is_shared() {
         let volume = |name, rw| mount(Some(name), &format!("/volumes/{name}/_data"), rw);
         let folder = |path, rw| mount(None, path, rw);
-        let shared = |a: &MountPoint, b: &MountPoint| same(a, b).unwrap_or_default();
-        assert_eq!(shared(&volume("data", true), &volume("data", true)), "volume data");
-        assert_eq!(shared(&volume("data", true), &volume("data", false)), "");
-        assert_eq!(shared(&volume("data", true), &volume("other", true)), "");
-        assert_eq!(shared(&folder("/srv/db", true), &folder("/srv/db", true)), "folder /srv/db");
+        let storage = |a: &MountPoint, b: &MountPoint| shared_storage(a, b).unwrap_or_default();
+        assert_eq!(storage(&volume("data", true), &volume("data", true)), "volume data");
+        assert_eq!(storage(&volume("data", true), &volume("data", false)), "");
+        assert_eq!(storage(&volume("data", true), &volume("other", true)), "");
+        assert_eq!(storage(&folder("/srv/db", true), &folder("/srv/db", true)), "folder /srv/db");
         let socket = folder("/var/run/docker.sock", true);
-        assert_eq!(shared(&socket, &socket), "");
+        assert_eq!(storage(&socket, &socket), "");
     }
 
     #[test]
-    fn one_off_container_has_no_project_place() {
+    fn one_off_container_is_no_instance_of_its_service() {
         let labels = |one_off: &str| {
             let all = [(PROJECT, "p"), (SERVICE, "db"), (NUMBER, "1"), (ONE_OFF, one_off)];
             all.map(|(key, value)| (key.to_string(), value.to_string())).into()
         };
-        assert!(place(&labels("False")).is_some());
-        assert!(place(&labels("True")).is_none());
+        assert!(compose_instance(&labels("False")).is_some());
+        assert!(compose_instance(&labels("True")).is_none());
     }
 }

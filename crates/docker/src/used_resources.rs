@@ -22,7 +22,7 @@ const FILES_MAX: usize = 20_000;
 
 /// Resources in use at an engine.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Occupied {
+pub(super) struct UsedResources {
     /// Ports of the host, each with the container that publishes it.
     pub ports: BTreeMap<u16, String>,
     /// Running containers that can write to folders of the host.
@@ -43,23 +43,14 @@ pub(super) struct Writer {
     /// Its Compose project, if it has one.
     pub project: Option<String>,
     /// When the container started.
-    pub since: Option<SystemTime>,
+    pub started_at: Option<SystemTime>,
 }
 
-impl Writer {
-    /// The scenario setting that drills this container where it runs.
-    pub fn remedy(&self) -> String {
-        match &self.project {
-            Some(project) => format!("project: {project}"),
-            None => format!("containers: [{}]", self.container),
-        }
-    }
-}
-
-impl Occupied {
+impl UsedResources {
     /// Reads the resources in use from the engine.
-    pub async fn at(api: &Api, engine: Option<&str>) -> Result<Occupied, Error> {
-        let mut found = Occupied { host: Host::of(api, engine).await?, ..Occupied::default() };
+    pub async fn read(api: &Api, engine: Option<&str>) -> Result<UsedResources, Error> {
+        let mut found =
+            UsedResources { host: Host::discover(api, engine).await?, ..UsedResources::default() };
         for container in containers(api, None).await? {
             let names = container.names.unwrap_or_default();
             let name = names.first().map_or("", |name| name.trim_start_matches('/')).to_string();
@@ -74,7 +65,7 @@ impl Occupied {
             let id = container.id.unwrap_or_default();
             let inspected = api.inspect_container(&id, None::<InspectContainerOptions>).await;
             let started = inspected.ok().and_then(|found| found.state?.started_at);
-            let since = started.and_then(|text| humantime::parse_rfc3339(&text).ok());
+            let started_at = started.and_then(|text| humantime::parse_rfc3339(&text).ok());
             for mount in mounts {
                 let path = match (&mount.name, mount.source) {
                     (Some(volume), source) => match api.inspect_volume(volume).await {
@@ -87,14 +78,14 @@ impl Occupied {
                     path: path.into(),
                     container: name.clone(),
                     project: project.clone(),
-                    since,
+                    started_at,
                 }));
             }
         }
         for network in api.list_networks(None::<ListNetworksOptions>).await? {
             let name = network.name.unwrap_or_default();
             let subnets = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
-            let subnets = subnets.into_iter().filter_map(|one| one.subnet);
+            let subnets = subnets.into_iter().filter_map(|config| config.subnet);
             found.subnets.extend(subnets.map(|subnet| (subnet, name.clone())));
         }
         let images = api.list_images(None::<ListImagesOptions>).await?;
@@ -105,7 +96,7 @@ impl Occupied {
     /// Returns the first port of a range that is in use, and the container that publishes it.
     pub fn port_in(&self, range: RangeInclusive<u16>) -> Option<(u16, &str)> {
         let taken = self.ports.range(range).next();
-        taken.map(|(port, by)| (*port, by.as_str()))
+        taken.map(|(port, container)| (*port, container.as_str()))
     }
 
     /// Returns a container that writes to this folder, or to one above or below it. Many containers mount a folder of
@@ -119,7 +110,7 @@ impl Occupied {
                 () if path.starts_with(&writer.path) => &path,
                 () => return false,
             };
-            !local || writer.since.is_none_or(|since| is_modified(shared, since))
+            !local || writer.started_at.is_none_or(|started_at| is_modified(shared, started_at))
         })
     }
 
@@ -151,12 +142,12 @@ pub(super) enum Folder {
     /// A folder that is not empty or cannot be read.
     Data,
     /// A path on another machine.
-    Unseen,
+    Remote,
 }
 
 impl Folder {
     /// Determines the kind of a path on this machine.
-    pub fn of(path: &Path) -> Folder {
+    pub fn inspect(path: &Path) -> Folder {
         match fs::metadata(path) {
             Ok(found) if !found.is_dir() => Folder::None,
             _ => match fs::read_dir(path) {
@@ -167,18 +158,19 @@ impl Folder {
     }
 }
 
-/// Whether anything at or below a path was modified after `since`. An entry that cannot be read counts as modified.
-fn is_modified(path: &Path, since: SystemTime) -> bool {
-    let (mut open, mut looked) = (vec![path.to_path_buf()], 0);
-    while let Some(path) = open.pop() {
-        looked += 1;
+/// Whether anything at or below a path was modified after `started_at`. An entry that cannot be read counts as
+/// modified.
+fn is_modified(path: &Path, started_at: SystemTime) -> bool {
+    let (mut pending, mut visited) = (vec![path.to_path_buf()], 0);
+    while let Some(path) = pending.pop() {
+        visited += 1;
         let Ok(found) = fs::symlink_metadata(&path) else { return true };
-        if looked > FILES_MAX || found.modified().is_ok_and(|modified| modified >= since) {
+        if visited > FILES_MAX || found.modified().is_ok_and(|modified| modified >= started_at) {
             return true;
         }
         if found.is_dir() {
             let Ok(entries) = fs::read_dir(&path) else { return true };
-            open.extend(entries.flatten().map(|entry| entry.path()));
+            pending.extend(entries.flatten().map(|entry| entry.path()));
         }
     }
     false
@@ -191,9 +183,9 @@ mod tests {
     #[test]
     fn image_without_a_tag_is_latest() {
         let images = ["a/b:latest", "host:5000/c:1"].map(String::from).into();
-        let occupied = Occupied { images, ..Occupied::default() };
-        assert!(occupied.has_image("a/b") && occupied.has_image("host:5000/c:1"));
-        assert!(!occupied.has_image("host:5000/c") && !occupied.has_image("a/b:2"));
+        let used_resources = UsedResources { images, ..UsedResources::default() };
+        assert!(used_resources.has_image("a/b") && used_resources.has_image("host:5000/c:1"));
+        assert!(!used_resources.has_image("host:5000/c") && !used_resources.has_image("a/b:2"));
     }
 
     #[test]
@@ -203,11 +195,13 @@ mod tests {
         fs::create_dir(&data).unwrap();
         fs::write(data.join("file"), "x").unwrap();
         let day = std::time::Duration::from_secs(86_400);
-        let writes = |since, at: &Path| {
+        let writes = |started_at, mounted: &Path| {
             let (container, project) = ("db".into(), None);
-            let writer = Writer { path: path.clone(), container, project, since: Some(since) };
-            let occupied = Occupied { writers: vec![writer], ..Occupied::default() };
-            occupied.writer(at, true).is_some()
+            let writer =
+                Writer { path: path.clone(), container, project, started_at: Some(started_at) };
+            let used_resources =
+                UsedResources { writers: vec![writer], ..UsedResources::default() };
+            used_resources.writer(mounted, true).is_some()
         };
         assert!(writes(SystemTime::now() - day, &data));
         assert!(!writes(SystemTime::now() + day, &data));

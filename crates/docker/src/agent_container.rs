@@ -1,5 +1,8 @@
 //! Starts an agent in a container that shares namespaces with a node, and connects to it over the container's attach
 //! stream.
+//!
+//! An order over that stream takes 0.1 ms, while a new container for each fault would take 95 ms. The end of the stream
+//! tells the agent that the runner died.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,14 +14,15 @@ use bollard::query_parameters::{AttachContainerOptionsBuilder, StartContainerOpt
 use futures::StreamExt;
 
 use super::agent_image::create_container;
-use super::engine::{removal, words};
+use super::engine::force_remove_options;
+use crate::error::{Error, describe};
 use firedrill_agent::control::{
     AgentConnection, Input, Lines, NODE_LABEL, Protocol, RUN_LABEL, lines,
 };
 
 /// The agent to start, and the container that it runs in.
 #[derive(Debug, Clone)]
-pub(super) struct Place {
+pub(super) struct AgentSpec {
     pub run: String,
     pub image: String,
     pub lease: Duration,
@@ -30,7 +34,7 @@ pub(super) struct Place {
     pub host: HostConfig,
 }
 
-impl Place {
+impl AgentSpec {
     /// The base configuration of every agent's container: no capabilities, no new privileges, a read-only file
     /// system.
     pub fn bare() -> HostConfig {
@@ -44,34 +48,34 @@ impl Place {
     }
 }
 
-/// Starts an agent. The error is a message for the user.
+/// Starts an agent.
 pub(super) async fn start<S: Protocol>(
     api: &Api,
-    place: &Place,
-) -> Result<AgentConnection<S>, String> {
-    let id = create(api, place).await?;
-    let met = async {
-        let (lines, input) = begin(api, &id).await?;
-        AgentConnection::handshake(lines, input, place.lease).await.map_err(|e| e.to_string())
+    spec: &AgentSpec,
+) -> Result<AgentConnection<S>, Error> {
+    let id = create(api, spec).await?;
+    let connection = async {
+        let (lines, input) = attach_and_start(api, &id).await?;
+        Ok(AgentConnection::handshake(lines, input, spec.lease).await?)
     };
-    let met = met.await;
-    if met.is_err() {
+    let connection: Result<_, Error> = connection.await;
+    if connection.is_err() {
         // A container that has started removes itself when it ends. One that never started must be removed here.
-        let _ = api.remove_container(&id, Some(removal())).await;
+        let _ = api.remove_container(&id, Some(force_remove_options())).await;
     }
-    met
+    connection
 }
 
-async fn create(api: &Api, place: &Place) -> Result<String, String> {
+async fn create(api: &Api, spec: &AgentSpec) -> Result<String, Error> {
     let labels = HashMap::from([
-        (RUN_LABEL.to_string(), place.run.clone()),
-        (NODE_LABEL.to_string(), place.node.clone()),
+        (RUN_LABEL.to_string(), spec.run.clone()),
+        (NODE_LABEL.to_string(), spec.node.clone()),
     ]);
-    let lease = format!("{}ms", place.lease.as_millis());
-    let mut command = place.command.clone();
+    let lease = format!("{}ms", spec.lease.as_millis());
+    let mut command = spec.command.clone();
     command.extend(["--lease".into(), lease]);
     let body = ContainerCreateBody {
-        image: Some(place.image.clone()),
+        image: Some(spec.image.clone()),
         cmd: Some(command),
         labels: Some(labels),
         attach_stdin: Some(true),
@@ -79,28 +83,28 @@ async fn create(api: &Api, place: &Place) -> Result<String, String> {
         attach_stderr: Some(true),
         open_stdin: Some(true),
         stdin_once: Some(true),
-        host_config: Some(place.host.clone()),
+        host_config: Some(spec.host.clone()),
         ..ContainerCreateBody::default()
     };
-    let name = format!("firedrill-{}-{}-{:04x}", place.run, place.node, rand::random::<u16>());
-    let created = create_container(api, &place.run, &name, body).await;
-    created.map_err(|why| format!("cannot create the agent's container: {why}"))
+    let name = format!("firedrill-{}-{}-{:04x}", spec.run, spec.node, rand::random::<u16>());
+    let created = create_container(api, &spec.run, &name, body).await;
+    created.map_err(|e| Error::CreateAgent(e.into()))
 }
 
-async fn begin(api: &Api, id: &str) -> Result<(Lines, Input), String> {
+async fn attach_and_start(api: &Api, id: &str) -> Result<(Lines, Input), Error> {
     let options =
         AttachContainerOptionsBuilder::default().stream(true).stdin(true).stdout(true).stderr(true);
     let attached = api.attach_container(id, Some(options.build())).await;
-    let attached = attached.map_err(|e| format!("cannot attach to the agent: {}", words(&e)))?;
+    let attached = attached.map_err(|e| Error::AttachAgent(e.into()))?;
     let started = api.start_container(id, None::<StartContainerOptions>);
-    started.await.map_err(|e| format!("cannot start the agent: {}", words(&e)))?;
+    started.await.map_err(|e| Error::StartAgent(e.into()))?;
     // The agent writes only errors to stderr.
-    let said = attached.output.map(|part| match part {
+    let output = attached.output.map(|chunk| match chunk {
         Ok(LogOutput::StdErr { message }) => {
             Err(String::from_utf8_lossy(&message).trim().to_string())
         }
         Ok(other) => Ok(other.into_bytes()),
-        Err(e) => Err(words(&e)),
+        Err(e) => Err(describe(&e)),
     });
-    Ok((lines(said), attached.input))
+    Ok((lines(output), attached.input))
 }

@@ -4,15 +4,16 @@
 use bollard::Docker as Api;
 use bollard::models::{DeviceMapping, HostConfig};
 
-use super::attached::{Place, start as attach};
+use super::agent_container::{AgentSpec, start as attach};
+use crate::error::Error;
 use firedrill_agent::control::Agent;
 
 /// The device that an agent needs to shape traffic on a kernel without netem.
 const TUN: &str = "/dev/net/tun";
 
 /// Starts a network agent. `network` is the engine's network mode: `container:ID` to join a container's network, or
-/// `none` for a network namespace of its own. `place` has everything except the command and the network.
-pub(super) async fn start(api: &Api, place: Place, network: &str) -> Result<Agent, String> {
+/// `none` for a network namespace of its own. `spec` has everything except the command and the network.
+pub(super) async fn start(api: &Api, spec: AgentSpec, network: &str) -> Result<Agent, Error> {
     let tun = DeviceMapping {
         path_on_host: Some(TUN.into()),
         path_in_container: Some(TUN.into()),
@@ -24,12 +25,13 @@ pub(super) async fn start(api: &Api, place: Place, network: &str) -> Result<Agen
         // On many hosts, only root may open the device. An engine with `userns-remap` maps root to another user.
         userns_mode: Some("host".into()),
         devices,
-        ..Place::bare()
+        ..AgentSpec::bare()
     };
-    let placed = |host| Place { command: vec!["agent".into()], host, ..place.clone() };
-    match attach(api, &placed(host(Some(vec![tun])))).await {
+    let with_host = |host| AgentSpec { command: vec!["agent".into()], host, ..spec.clone() };
+    match attach(api, &with_host(host(Some(vec![tun])))).await {
         // Without this device, an agent can still cut links. It reports what it does not support.
-        Err(why) if why.contains(TUN) => attach(api, &placed(host(None))).await,
+        // The engine has no code for a missing device, but names it in its message.
+        Err(e) if e.to_string().contains(TUN) => attach(api, &with_host(host(None))).await,
         other => other,
     }
 }

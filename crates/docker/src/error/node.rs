@@ -1,0 +1,98 @@
+//! Why a node cannot be started or changed. Each message follows the node's name.
+
+use std::time::Duration;
+
+use super::Error;
+use firedrill_agent::control::ControlError;
+use firedrill_target::TargetError;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeError {
+    #[error(transparent)]
+    Docker(#[from] Error),
+    #[error(transparent)]
+    Agent(#[from] ControlError),
+    #[error("No such container: {container}")]
+    NoContainer { container: String },
+    #[error(
+        "container {container} was started with `--rm`: when its process ends, the engine removes \
+         it and its anonymous volumes; start it without `--rm`"
+    )]
+    AutoRemove { container: String },
+    #[error(
+        "it uses the host's network, and a fault would affect the host; use a separate network"
+    )]
+    HostNetwork,
+    #[error(
+        "it has exited with code 0, so it cannot have faults; name the services that are nodes in \
+         `services`"
+    )]
+    Completed,
+    #[error("it is not running, so it cannot crash")]
+    NotRunning,
+    #[error("cannot start it again: {0}")]
+    ChangedExternally(ExternalChange),
+    #[error("container {container} did not {transition} within {timeout:?}")]
+    TransitionTimeout { container: String, transition: &'static str, timeout: Duration },
+    #[error(
+        "its container {container} exited with code {code}; {} (`docker logs {container}`)",
+        exit_hint(*code)
+    )]
+    Exited { container: String, code: i64 },
+    #[error("not ready after {timeout:?}: {source}")]
+    NotReady { timeout: Duration, source: NotReady },
+    #[error(
+        "this machine reaches neither its address nor a published port: publish port {port} on all \
+         addresses of the engine's host (`ports` in the Compose file), or run firedrill in a \
+         container on that host"
+    )]
+    UnpublishedPort { port: u16 },
+    #[error("unexpected answer from the agent: {answer}")]
+    UnexpectedAnswer { answer: String },
+    #[error("its original limits could not be recorded")]
+    LimitsNotRecorded,
+    #[error(
+        "{folder} cannot be filled: {reason}, so other containers would also run out of space; \
+         mount a separate file system of limited size there, such as a tmpfs"
+    )]
+    SharedFileSystem { folder: String, reason: String },
+}
+
+fn exit_hint(code: i64) -> &'static str {
+    match code {
+        0 => "if it is supposed to exit, name the other services in `services`",
+        _ => "for the reason, see its log",
+    }
+}
+
+/// Why a node is not ready yet.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotReady {
+    #[error("its container {container} exits repeatedly")]
+    CrashLoop { container: String },
+    #[error("its container {container} is not healthy")]
+    Unhealthy { container: String },
+    /// The node's process ended while its agent started.
+    #[error(transparent)]
+    NoAgent(Box<TargetError>),
+    #[error("its ready port does not accept connections ({address})")]
+    PortClosed { address: String },
+    #[error(
+        "its ready port does not accept connections ({address}); if only some services have a \
+         port `{name}`, list them: `ports: {{{name}: {{SERVICE: {port}}}}}`"
+    )]
+    NamedPortClosed { address: String, name: String, port: u16 },
+}
+
+/// Why a container that the run ended must not be started again.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ExternalChange {
+    #[error("it was started again at {started_at}, and has ended since, not because of the drill")]
+    Restarted { started_at: String },
+    #[error("container {name} ({id}) is now the container of the same service")]
+    SameService { name: String, id: String },
+    #[error("container {name} ({id}) now has the same name")]
+    SameName { name: String, id: String },
+    #[error("container {name} ({id}) now writes to the same {storage}")]
+    SameStorage { name: String, id: String, storage: String },
+}
