@@ -17,7 +17,7 @@ use firedrill::condition::{
 };
 use firedrill::inventory::NodeId;
 use firedrill::quantity::{Bandwidth, Bytes, Ratio, Span, Throughput};
-use firedrill::target::docker::{Docker, Options, Which, Zones, nodes};
+use firedrill::target::docker::{Docker, Options, Selector, Zones, nodes};
 use firedrill::target::{Target, TargetError};
 use futures::future::try_join_all;
 
@@ -70,14 +70,14 @@ fn docker(arguments: &[&str]) -> Outcome<String> {
 
 /// A target with these containers, and the time until every container had an agent.
 async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, Duration)> {
-    let (which, zones) = (Which::Names(names.to_vec()), Zones::default());
+    let (selector, zones) = (Selector::Names(names.to_vec()), Zones::default());
     let docker = Docker::new(Options {
         run: run.into(),
         folder: folder.into(),
         engine: None,
         compose: None,
-        nodes: nodes(None, None, &which, &zones).await?.0,
-        which,
+        nodes: nodes(None, None, &selector, &zones).await?.0,
+        selector,
         zones,
         ports: BTreeMap::new(),
         ready_port: "client".into(),

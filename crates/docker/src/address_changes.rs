@@ -32,7 +32,7 @@ pub(super) struct Published {
 
 /// The differences between the addresses of a Compose file and those of the drill's copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Moves {
+pub struct AddressChanges {
     pub(super) host: Host,
     pub(super) published: Vec<Published>,
     /// The ports that containers of the engine use.
@@ -47,7 +47,7 @@ pub struct Moves {
     pub pinned: PinnedPorts,
 }
 
-impl Moves {
+impl AddressChanges {
     /// Replaces the moved ports in the addresses of a text. Fails if an address cannot follow.
     pub fn follow(&mut self, text: &str) -> Result<String, AddressError> {
         let mut rewritten = text.to_string();
@@ -175,75 +175,75 @@ impl Moves {
 mod tests {
     use super::*;
 
-    fn moves() -> Moves {
+    fn changes() -> AddressChanges {
         let published = |ports, is_taken: bool| {
             let taken_by = is_taken.then(|| "im-web-1".to_string());
             Published { service: "web".into(), ports, taken_by }
         };
         let ports = [(80..=80, true), (81..=81, false), (90..=91, true)];
-        Moves {
+        AddressChanges {
             host: Host { addresses: [[10, 9, 0, 1].into()].into(), ..Host::default() },
             published: ports.map(|(ports, is_taken)| published(ports, is_taken)).into(),
             subnets: vec![("10.9.0.0/24".into(), "back".into())],
-            ..Moves::default()
+            ..AddressChanges::default()
         }
     }
 
     #[test]
     fn addresses_of_the_host_follow_a_moved_port() {
-        let mut moves = moves();
+        let mut changes = changes();
         let text = "http://localhost/a 10.9.0.1:80 [::1]:80 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82";
-        let rewritten = moves.follow(text).unwrap();
-        let new = moves.pinned[&80];
+        let rewritten = changes.follow(text).unwrap();
+        let new = changes.pinned[&80];
         let expected = format!(
             "http://localhost:{new}/a 10.9.0.1:{new} [::1]:{new} 192.0.2.7:80 127.0.0.1:81 127.0.0.1:82"
         );
         assert_eq!((rewritten, SPARE_PORTS.contains(&new)), (expected, true));
-        assert_eq!(moves.pinned, [(80, new), (81, 81)].into());
+        assert_eq!(changes.pinned, [(80, new), (81, 81)].into());
     }
 
     #[test]
     fn monitoring_and_commands_of_the_running_project_are_refused() {
-        let moves = Moves { container_names: vec!["im-db".into()], ..moves() };
+        let changes = AddressChanges { container_names: vec!["im-db".into()], ..changes() };
         assert!(
-            moves
+            changes
                 .check_monitoring("http://localhost:9090")
                 .unwrap_err()
                 .to_string()
                 .contains("im-web-1")
         );
-        assert_eq!(moves.check_monitoring("http://localhost:81"), Ok(()));
-        assert_eq!(Moves::default().check_monitoring("http://localhost:9090"), Ok(()));
+        assert_eq!(changes.check_monitoring("http://localhost:81"), Ok(()));
+        assert_eq!(AddressChanges::default().check_monitoring("http://localhost:9090"), Ok(()));
         for line in [
             "docker exec im-db redis-cli ping",
             "sh -c 'docker pause im-web-1'",
             "docker compose exec db true",
             "docker-compose kill db",
         ] {
-            assert!(moves.check_docker_command(line).is_err(), "{line}");
+            assert!(changes.check_docker_command(line).is_err(), "{line}");
         }
         for line in
             ["ping im-db", "docker exec other true", "docker compose -p other exec im-db true"]
         {
-            assert_eq!(moves.check_docker_command(line), Ok(()), "{line}");
+            assert_eq!(changes.check_docker_command(line), Ok(()), "{line}");
         }
     }
 
     #[test]
     fn address_that_cannot_follow_is_refused() {
         for text in ["redis-cli -p 80", "nc 127.0.0.1 80", "localhost:91", "PORT=80"] {
-            let message = moves().follow(text).unwrap_err().to_string();
+            let message = changes().follow(text).unwrap_err().to_string();
             assert!(message.contains("im-web-1"), "{text}: {message}");
         }
         assert!(
-            moves()
+            changes()
                 .follow("http://10.9.0.100:8000/")
                 .unwrap_err()
                 .to_string()
                 .contains("network back")
         );
         for text in ["sleep 80", "redis-cli -h 192.0.2.7 -p 80"] {
-            assert_eq!(moves().follow(text).as_deref(), Ok(text));
+            assert_eq!(changes().follow(text).as_deref(), Ok(text));
         }
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::address_changes::{Moves, PinnedPorts};
+use super::address_changes::{AddressChanges, PinnedPorts};
 use super::compose_output::{self, as_text};
 use super::engine;
 use super::isolate::{Isolated, isolate};
@@ -37,7 +37,7 @@ pub struct Compose {
     pub pinned: PinnedPorts,
     engine: Option<String>,
     /// Whether the user named no services. Then every service is a node, except those that end by themselves.
-    pub all: bool,
+    pub all_services: bool,
     /// The Compose file with all paths and variables resolved, once it has been read.
     model: Arc<OnceLock<Value>>,
     /// Allows one Compose command at a time, so that a project is not removed while it is still starting.
@@ -109,9 +109,13 @@ struct Deploy {
 struct Labels(BTreeMap<String, serde_json::Value>);
 
 impl Compose {
-    /// Returns the project of these Compose files. `all`: the user named no services. Fails if a file or Compose is
-    /// missing.
-    pub fn of(files: &[PathBuf], engine: Option<String>, all: bool) -> Result<Compose, Error> {
+    /// Returns the project of these Compose files. `all_services`: the user named no services. Fails if a file or
+    /// Compose is missing.
+    pub fn new(
+        files: &[PathBuf],
+        engine: Option<String>,
+        all_services: bool,
+    ) -> Result<Compose, Error> {
         let mut files = files.iter().map(|file| {
             std::fs::canonicalize(file)
                 .map_err(|source| Error::ComposeFile { path: file.clone(), source })
@@ -132,7 +136,7 @@ impl Compose {
             profiles,
             pinned,
             engine,
-            all,
+            all_services,
             model,
             command_lock,
         })
@@ -153,7 +157,7 @@ impl Compose {
 
     /// The services that are nodes if the scenario names none: all except those that end by themselves, and those that
     /// join the network namespace of another.
-    pub fn lasting(&self) -> Result<Vec<String>, Error> {
+    pub fn node_services(&self) -> Result<Vec<String>, Error> {
         let services = self.services()?.into_iter().filter(|s| !s.is_one_shot && s.joins.is_none());
         Ok(services.map(|service| service.name).collect())
     }
@@ -214,8 +218,8 @@ impl Compose {
     }
 
     /// Returns the ports and addresses that would differ from the file if the drill started now.
-    pub async fn moves(&self) -> Result<Moves, Error> {
-        Ok(self.isolated().await?.moves)
+    pub async fn address_changes(&self) -> Result<AddressChanges, Error> {
+        Ok(self.isolated().await?.changes)
     }
 
     /// Whether a service can write to a folder of the host, where its data outlives the drill.

@@ -28,7 +28,7 @@ const DEFAULT_ZONE: &str = "default";
 
 /// Selects the containers that are nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Which {
+pub enum Selector {
     /// The containers of a Compose project, or only those of some services.
     Project {
         /// Its name.
@@ -42,13 +42,13 @@ pub enum Which {
     Names(Vec<String>),
 }
 
-impl Which {
+impl Selector {
     /// Whether the user named each node or its service. If so, a container that has completed is still a node.
     fn is_explicit(&self) -> bool {
         match self {
-            Which::Project { services, .. } => !services.is_empty(),
-            Which::Labels(_) => false,
-            Which::Names(_) => true,
+            Selector::Project { services, .. } => !services.is_empty(),
+            Selector::Labels(_) => false,
+            Selector::Names(_) => true,
         }
     }
 }
@@ -59,12 +59,12 @@ pub struct Zones {
     /// The container label that names the zone.
     pub label: Option<String>,
     /// Zones by node name. They take precedence over the label.
-    pub of: BTreeMap<String, String>,
+    pub by_node: BTreeMap<String, String>,
 }
 
 impl Zones {
     fn zone_of(&self, node: &str, labels: &HashMap<String, String>) -> Result<String, Error> {
-        if let Some(zone) = self.of.get(node) {
+        if let Some(zone) = self.by_node.get(node) {
             return Ok(zone.clone());
         }
         match &self.label {
@@ -183,32 +183,35 @@ fn node_name(service: &str, number: u32, replicas: u32) -> String {
 /// Returns the current nodes, sorted by name.
 pub(super) async fn find(
     api: &Api,
-    which: &Which,
+    selector: &Selector,
     zones: &Zones,
 ) -> Result<Vec<DiscoveredNode>, Error> {
-    Ok(find_all(api, which, zones).await?.0)
+    Ok(find_all(api, selector, zones).await?.0)
 }
 
 /// Like `find`, but also returns notes on the containers that are not nodes.
 pub(super) async fn find_all(
     api: &Api,
-    which: &Which,
+    selector: &Selector,
     zones: &Zones,
 ) -> Result<(Vec<DiscoveredNode>, Vec<String>), Error> {
-    let labels = match which {
-        Which::Project { project, .. } => vec![format!("{PROJECT}={project}")],
-        Which::Labels(labels) => labels.clone(),
-        Which::Names(_) => vec![],
+    let labels = match selector {
+        Selector::Project { project, .. } => vec![format!("{PROJECT}={project}")],
+        Selector::Labels(labels) => labels.clone(),
+        Selector::Names(_) => vec![],
     };
     let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let listed = containers(api, Some(options)).await;
     let listed = listed.map_err(|e| Error::ListContainers(e.into()))?;
-    let rows =
-        listed.into_iter().map(ListedContainer::new).filter(|row| row.is_selected(which)).collect();
-    let rows = match which {
-        Which::Project { .. } => newest(rows),
-        Which::Labels(_) | Which::Names(_) => rows,
+    let rows = listed
+        .into_iter()
+        .map(ListedContainer::new)
+        .filter(|row| row.is_selected(selector))
+        .collect();
+    let rows = match selector {
+        Selector::Project { .. } => newest(rows),
+        Selector::Labels(_) | Selector::Names(_) => rows,
     };
     let mut sizes: HashMap<String, u32> = HashMap::new();
     for row in &rows {
@@ -216,15 +219,15 @@ pub(super) async fn find_all(
     }
     let (mut found, mut notes) = (vec![], vec![]);
     for ListedContainer { id, name: container_name, labels, .. } in rows {
-        let node = match (which, labels.get(SERVICE)) {
-            (Which::Project { .. }, Some(service)) => {
+        let node = match (selector, labels.get(SERVICE)) {
+            (Selector::Project { .. }, Some(service)) => {
                 node_name(service, number(&labels), sizes.get(service).copied().unwrap_or(1))
             }
             _ => container_name.clone(),
         };
         // The container may have been removed since the engine listed it.
         let Some(state) = inspect(api, &id).await? else { continue };
-        if state.has_completed && !which.is_explicit() {
+        if state.has_completed && !selector.is_explicit() {
             notes.push(format!(
                 "container {container_name} has exited with code 0, so it is not a node; to \
                  include it in the drill, start it"
@@ -234,9 +237,9 @@ pub(super) async fn find_all(
         let zone = zones.zone_of(&node, &labels)?;
         found.push(DiscoveredNode { node: NodeId::new(node), zone, state });
     }
-    let mut found = one_per_namespace(found, which, &mut notes)?;
+    let mut found = one_per_namespace(found, selector, &mut notes)?;
     found.sort_by(|a, b| a.node.cmp(&b.node));
-    if let Which::Names(names) = which
+    if let Selector::Names(names) = selector
         && let Some(missing) = names.iter().find(|n| !found.iter().any(|f| f.node.as_str() == **n))
     {
         return Err(Error::UnknownContainer { name: missing.clone() });
@@ -247,7 +250,7 @@ pub(super) async fn find_all(
 /// Keeps one container of each network namespace, if possible its owner.
 fn one_per_namespace(
     mut all: Vec<DiscoveredNode>,
-    which: &Which,
+    selector: &Selector,
     notes: &mut Vec<String>,
 ) -> Result<Vec<DiscoveredNode>, Error> {
     all.sort_by_key(|found| (found.state.joins.is_some(), found.node.clone()));
@@ -257,7 +260,7 @@ fn one_per_namespace(
     for found in all {
         let name = found.node.as_str();
         match kept.iter().find(|other| namespace(&other.state) == namespace(&found.state)) {
-            Some(other) if which.is_explicit() => {
+            Some(other) if selector.is_explicit() => {
                 return Err(shared_network(other.node.as_str(), name));
             }
             Some(other) => notes.push(not_a_node(name, other.node.as_str())),
@@ -290,14 +293,14 @@ impl ListedContainer {
         }
     }
 
-    fn is_selected(&self, which: &Which) -> bool {
+    fn is_selected(&self, selector: &Selector) -> bool {
         let one_off = self.labels.get(ONE_OFF).is_some_and(|v| v.eq_ignore_ascii_case("true"));
         let is_own = self.labels.contains_key(firedrill_agent::control::RUN_LABEL);
         !is_own
-            && match which {
-                Which::Labels(_) => !one_off,
-                Which::Names(names) => names.contains(&self.name),
-                Which::Project { services, .. } => {
+            && match selector {
+                Selector::Labels(_) => !one_off,
+                Selector::Names(names) => names.contains(&self.name),
+                Selector::Project { services, .. } => {
                     let service = self.labels.get(SERVICE);
                     let selected = service.is_some_and(|service| services.contains(service));
                     !one_off && (services.is_empty() || selected)

@@ -9,7 +9,7 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the engine's address and the host name of its machine, as text for the user. `host` overrides the address
 /// that Docker's client uses.
-pub async fn described(host: Option<&str>) -> String {
+pub async fn describe(host: Option<&str>) -> String {
     let address = match engine::find(host) {
         Ok(found) if found.source.contains("context") => {
             format!("{} ({})", found.host, found.source)

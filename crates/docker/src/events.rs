@@ -116,7 +116,7 @@ fn report_exit(target: &RunningTarget, member: &Member, cause: String) {
 async fn rediscover(target: &Arc<RunningTarget>) {
     let Ok(found) = discover::find(
         &target.context.api,
-        &target.context.options.which,
+        &target.context.options.selector,
         &target.context.options.zones,
     )
     .await

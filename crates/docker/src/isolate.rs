@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
-use super::address_changes::{Moves, PinnedPorts, Published};
+use super::address_changes::{AddressChanges, PinnedPorts, Published};
 use super::compose_output::as_text;
 use super::host;
 use super::subnet::subnet_of;
@@ -34,7 +34,7 @@ pub(super) struct Isolated {
     /// Notes for the user before the project starts: the folders that it writes to, and differences from the file.
     pub notes: Vec<String>,
     /// The ports and addresses that differ from those in the file.
-    pub moves: Moves,
+    pub changes: AddressChanges,
     /// Whether a service can write to a folder of the host.
     pub writes_to_host: bool,
 }
@@ -50,10 +50,11 @@ pub(super) fn isolate(
 ) -> Result<Isolated, ProjectError> {
     let (host, used) =
         (used_resources.host.clone(), used_resources.ports.keys().copied().collect());
-    let moves = Moves { host, used, pinned: pinned.clone(), ..Moves::default() };
+    let changes =
+        AddressChanges { host, used, pinned: pinned.clone(), ..AddressChanges::default() };
     let (notes, folders) = Default::default();
     let mut rewriter =
-        Rewriter { used_resources, local, notes, folders, moves, writes_to_host: false };
+        Rewriter { used_resources, local, notes, folders, changes, writes_to_host: false };
     let Some(root) = model.as_object_mut() else { return Err(ProjectError::NotAMapping) };
     root.remove("name");
     let mut services = take_mapping(root, "services");
@@ -76,7 +77,7 @@ pub(super) fn isolate(
         rewriter.volume(name, volume, &mounts);
     }
     // Only the addresses that services lose. Their configuration may also name a replaced subnet, as a filter.
-    let mut dropped = Moves::default();
+    let mut dropped = AddressChanges::default();
     for (name, network) in &mut networks {
         dropped.subnets.extend(drop_fixed_addresses(name, network, &mut services));
         rewriter.network(name, network, &services)?;
@@ -88,18 +89,18 @@ pub(super) fn isolate(
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    let Rewriter { mut notes, mut moves, writes_to_host, .. } = rewriter;
-    moves.container_names = containers.into_keys().collect();
+    let Rewriter { mut notes, mut changes, writes_to_host, .. } = rewriter;
+    changes.container_names = containers.into_keys().collect();
     for name in &names {
-        configuration::check_ports(name, &model, &mut moves)?;
+        configuration::check_ports(name, &model, &mut changes)?;
         if !dropped.subnets.is_empty() {
             configuration::check_addresses(name, &model, &dropped)?;
         }
     }
-    moves.subnets.append(&mut dropped.subnets);
+    changes.subnets.append(&mut dropped.subnets);
     notes.sort();
     notes.dedup();
-    Ok(Isolated { model, notes, moves, writes_to_host })
+    Ok(Isolated { model, notes, changes, writes_to_host })
 }
 
 fn take_mapping(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
@@ -241,7 +242,7 @@ struct Rewriter<'a> {
     /// Host folders that do not exist, with the volumes that replace them.
     folders: BTreeMap<PathBuf, String>,
     writes_to_host: bool,
-    moves: Moves,
+    changes: AddressChanges,
 }
 
 impl Rewriter<'_> {
@@ -262,12 +263,12 @@ impl Rewriter<'_> {
                 continue;
             };
             let bound = address.or(entry["host_ip"].as_str()).and_then(host::address);
-            self.moves.host.addresses.extend(bound.filter(|ip| !host::is_loopback(*ip)));
+            self.changes.host.addresses.extend(bound.filter(|ip| !host::is_loopback(*ip)));
             let ports = first..=last.max(first);
             let in_use = self.used_resources.port_in(ports.clone());
             let taken_by = in_use.map(|(_, owner)| owner.to_string());
-            self.moves.published.push(Published { service: name.into(), ports, taken_by });
-            let pinned = self.moves.pinned.get(&first).copied().filter(|_| first == last);
+            self.changes.published.push(Published { service: name.into(), ports, taken_by });
+            let pinned = self.changes.pinned.get(&first).copied().filter(|_| first == last);
             match in_use {
                 Some((port, owner)) => self.notes.push(format!(
                     "port {port} of the host is used by container {owner}: service {name} gets a \
@@ -397,7 +398,7 @@ impl Rewriter<'_> {
             return Err(ProjectError::SubnetInUse { network: name.into(), subnet, other: owner });
         }
         network.remove("ipam");
-        self.moves.subnets.push((subnet, name.into()));
+        self.changes.subnets.push((subnet, name.into()));
         Ok(())
     }
 }

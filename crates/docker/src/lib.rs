@@ -2,7 +2,7 @@
 //! running.
 //!
 //! Invariant: firedrill does not modify running containers, except to inject faults. Each fault is reverted by
-//! [`Target::stop`], by the end of the agents' streams, or by the steps that [`Target::restores`] returns.
+//! `Target::stop`, by the end of the agents' streams, or by the steps that `Target::restores` returns.
 //!
 //! This crate does not schedule faults, and does not know which software the nodes run.
 //!
@@ -14,7 +14,7 @@
 //! | planning | `provider`, `discover`, `ports`, `survey`, `supported_faults` |
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
-//! | nodes during a drill | `running`, `member`, `events`, `ready`, `logs` |
+//! | nodes during a drill | `target`, `running`, `member`, `events`, `ready`, `logs` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
 //! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
@@ -59,48 +59,25 @@ mod running;
 mod ssh;
 mod subnet;
 mod survey;
+mod target;
 mod used_resources;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-
-use futures::future::{BoxFuture, FutureExt, join_all};
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 pub use agent_image::load;
 pub use compose::Compose;
-pub use discover::{Which, Zones};
-pub use engine_info::{described, kernel};
+pub use discover::{Selector, Zones};
 pub use error::Error;
-pub use supported_faults::{cannot, shaping};
-
-pub use address_changes::Moves;
 pub use leftover::{PROJECT_PREFIX, sweep};
 pub use ports::PortNumber;
 pub use provider::{DockerProvider, project_of};
 pub use restore::revert;
-pub use survey::{Survey, survey};
+pub use target::Docker;
 
-use bypass::Bypasses;
-use discover::{ContainerState, DiscoveredNode};
-use engine::Pin;
-use external_changes::Left;
-use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
-use firedrill_agent::network::probe::Prober;
-use firedrill_agent::network::protocol::Shaping;
-use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
-use firedrill_core::condition::{Condition, Life};
-use firedrill_target::handle::Handle;
-use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
-use host::Host;
-use member::{Context, Member, NodeState};
-use restore::What;
-use route::Route;
-use running::RunningTarget;
+use discover::ContainerState;
+use firedrill_check::inventory::NodeId;
 
 /// How long a container without a limit of its own may take to stop, as with `docker stop`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,7 +94,7 @@ pub struct Options {
     /// The Compose project to create, and whether to keep it after the drill.
     pub compose: Option<(Compose, bool)>,
     /// Selects the containers that are nodes.
-    pub which: Which,
+    pub selector: Selector,
     /// Sets the nodes' zones.
     pub zones: Zones,
     /// The nodes in the plan, with their zones.
@@ -141,7 +118,7 @@ impl Options {
     /// Whether containers may exit with code 0 while the project starts. They may if the drill starts the project and
     /// the user named no services.
     fn allows_completion(&self) -> bool {
-        self.compose.as_ref().is_some_and(|(compose, _)| compose.all)
+        self.compose.as_ref().is_some_and(|(compose, _)| compose.all_services)
     }
 
     /// How long a container may take to end after a stop request.
@@ -154,325 +131,16 @@ impl Options {
 pub async fn nodes(
     engine: Option<&str>,
     compose: Option<&Compose>,
-    which: &Which,
+    selector: &Selector,
     zones: &Zones,
 ) -> Result<(Vec<(NodeId, String)>, Vec<String>), Error> {
-    if let (Some(compose), Which::Project { services, .. }) = (compose, which) {
+    if let (Some(compose), Selector::Project { services, .. }) = (compose, selector) {
         let all = compose.services()?;
-        let joining = all.iter().filter(|_| compose.all);
+        let joining = all.iter().filter(|_| compose.all_services);
         let notes = joining.filter_map(|s| Some(discover::not_a_node(&s.name, s.joins.as_ref()?)));
         return Ok((discover::planned(&all, services, zones)?, notes.collect()));
     }
     let api = engine::connect(engine).await?;
-    let (found, notes) = discover::find_all(&api, which, zones).await?;
+    let (found, notes) = discover::find_all(&api, selector, zones).await?;
     Ok((found.into_iter().map(|found| (found.node, found.zone)).collect(), notes))
-}
-
-/// Fails if a port is set for a service that has no node.
-pub fn check_ports(ports: &BTreeMap<String, PortNumber>, nodes: &Inventory) -> Result<(), Error> {
-    ports::check(ports, &nodes.ids().collect::<Vec<_>>())
-}
-
-/// The Docker target.
-#[derive(Debug)]
-pub struct Docker {
-    options: Options,
-    handle: Handle<RunningTarget>,
-    /// Identifies the engine for restore steps, which another process may carry out.
-    pin: OnceLock<Pin>,
-}
-
-impl Docker {
-    /// Returns a target with these options. It does not contact the engine yet.
-    pub fn new(options: Options) -> Docker {
-        Docker { options, handle: Handle::new(), pin: OnceLock::new() }
-    }
-
-    async fn bring_up(&self) -> Result<Inventory, TargetError> {
-        let options = &self.options;
-        let api = engine::connect(options.engine.as_deref()).await?;
-        let started_at = engine::now(&api).await;
-        let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
-        if let (Some((compose, _)), Which::Project { project, .. }) =
-            (&options.compose, &options.which)
-        {
-            let isolated = compose.isolated().await?;
-            let (compose, project, guard) =
-                (compose.clone(), project.clone(), options.binary.clone());
-            blocking(move || compose.up(&project, &isolated, &guard)).await?;
-        }
-        let found = discover::find(&api, &options.which, &options.zones).await?;
-        managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
-        let addresses = NodeAddresses::default();
-        for found in &found {
-            addresses.record(&found.node, &found.state.addresses);
-            addresses.record_hardware(&found.node, &found.state.hardware);
-        }
-        let host = Host::discover(&api, options.engine.as_deref()).await;
-        let bypasses = Bypasses::default();
-        bypasses.add_host(host.map_err(Error::from)?.addresses);
-        let prober = Prober::bind().map_err(Error::ProbeSocket)?;
-        let (agents, new_agents) = mpsc::unbounded_channel();
-        let ports = ports::resolve(&options.ports, &found);
-        let member = |found: DiscoveredNode| {
-            let node_ports = ports.get(&found.node).cloned().unwrap_or_default();
-            (found.node.clone(), Member::new(found, node_ports))
-        };
-        let target = Arc::new(RunningTarget {
-            context: Context {
-                api,
-                options: options.clone(),
-                image,
-                route: Route::new(options.engine.as_deref()),
-                notices: self.handle.notices.clone(),
-                agents,
-            },
-            members: found.into_iter().map(member).collect(),
-            ports,
-            addresses,
-            bypasses,
-            book: self.handle.book(),
-            agents_started: AtomicBool::new(false),
-            started_at,
-            prober,
-            shutdown: CancellationToken::new(),
-        });
-        self.handle.begin(target.clone());
-        let started = target.start_agents().await;
-        match started {
-            Ok(()) => {
-                target.agents_started.store(true, Ordering::Release);
-                events::watch(target.clone(), new_agents);
-                ready::find_fallback_port(&target);
-                Ok(target.inventory().await)
-            }
-            Err(error) => {
-                drop(target);
-                self.tear_down().await;
-                Err(error)
-            }
-        }
-    }
-
-    async fn tear_down(&self) -> Vec<String> {
-        let Some(target) = self.handle.end() else { return self.compose_down().await };
-        target.shutdown.cancel();
-        let keeps_containers = match &self.options.compose {
-            Some((_, keep)) => *keep,
-            None => true,
-        };
-        let mut remaining = vec![];
-        for member in target.members.values() {
-            let mut state = member.state.lock().await;
-            state.node_network.remove_agent();
-            state.requested = ProcessFaults::default();
-            if keeps_containers
-                && let Err(error) = member.apply_resource_faults(&target.context, &mut state).await
-            {
-                tracing::warn!("{error}"); // the journal still lists the remaining changes
-            }
-            state.resource_agents.forget();
-            if keeps_containers
-                && let Err(e) = member.set_life(&target.context, &mut state, Life::Running).await
-            {
-                if state.is_changed_externally(&target.context.api).await {
-                    tracing::warn!("{e}");
-                    continue;
-                }
-                let change = self.life_change(state.life, &state.observed, None);
-                let by_hand =
-                    change.map(|change| format!("{} ({e})", self.restore(change).by_hand()));
-                remaining.extend(by_hand);
-            }
-        }
-        // A drill that is interrupted during its start may have requests pending at the engine.
-        let pending_timeout = if target.agents_started.load(Ordering::Acquire) {
-            Duration::ZERO
-        } else {
-            restore::PENDING_TIMEOUT
-        };
-        if let Err(error) =
-            restore::remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
-        {
-            remaining.push(format!("{} ({error})", self.helpers_restore().by_hand()));
-        }
-        // Only the removal of the drill's own containers has to wait for the logs.
-        logs::save(&target).await;
-        remaining.extend(self.compose_down().await);
-        remaining
-    }
-
-    async fn compose_down(&self) -> Vec<String> {
-        let (Some((compose, false)), Which::Project { project, .. }) =
-            (&self.options.compose, &self.options.which)
-        else {
-            return vec![];
-        };
-        let compose = compose.clone();
-        let idle = blocking(move || {
-            compose.wait_until_idle();
-            Ok(())
-        });
-        if let Err(e) = idle.await {
-            tracing::warn!("{e}");
-        }
-        let removal = self.restore(self.project_change(project));
-        let by_hand = removal.by_hand();
-        match blocking(move || revert(&removal)).await {
-            Ok(_) => vec![],
-            Err(e) => vec![format!("{by_hand} ({e})")],
-        }
-    }
-
-    /// How to remove the Compose project that the drill created.
-    fn project_change(&self, project: &str) -> What {
-        What::Project { project: project.to_string(), runner: std::process::id() }
-    }
-
-    fn restore(&self, change: What) -> restore::Restore {
-        let engine = self.options.engine.clone();
-        let pin = self.pin.get_or_init(|| engine::pin_blocking(engine.as_deref())).clone();
-        restore::Restore { engine, pin: Some(pin), what: change }
-    }
-
-    fn helpers_restore(&self) -> restore::Restore {
-        self.restore(What::Helpers { run: self.options.run.clone(), runner: std::process::id() })
-    }
-
-    /// How to remove the devices of an agent that shapes traffic with netem. They remain if the agent is killed.
-    fn device_change(
-        &self,
-        target: &RunningTarget,
-        condition: &Condition,
-        state: &NodeState,
-    ) -> Option<What> {
-        let netem = |agent: &Arc<Agent>| agent.hello.shaping == Shaping::Netem;
-        // Assume netem for an agent that has not started yet.
-        let may_remain =
-            is_shaped(condition) && state.node_network.agent.as_ref().is_none_or(netem);
-        may_remain.then(|| What::Devices {
-            container: state.observed.container.clone(),
-            name: state.observed.name.clone(),
-            run: self.options.run.clone(),
-            image: target.context.image.clone(),
-        })
-    }
-
-    /// How to revert a change to the node's life.
-    fn life_change(
-        &self,
-        life: Life,
-        observed: &ContainerState,
-        left: Option<Left>,
-    ) -> Option<What> {
-        let (container, name) = (observed.container.clone(), observed.name.clone());
-        let grace = match life {
-            Life::Running => return None,
-            Life::Paused => return Some(What::Unpause { container, name }),
-            Life::Crashed | Life::Killed => Duration::ZERO,
-            Life::Evicted | Life::Stopped => self.options.grace_period(observed),
-        };
-        let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
-        Some(What::Start { container, name, grace_ms, left })
-    }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
-) -> Result<T, Error> {
-    tokio::task::spawn_blocking(work).await?
-}
-
-impl Target for Docker {
-    fn inventory(&self) -> Inventory {
-        managed::inventory(&self.options.nodes)
-    }
-
-    fn restores_start(&self) -> Vec<Restore> {
-        let mut restores = vec![Restore::from(self.helpers_restore())];
-        if let (Some((_, false)), Which::Project { project, .. }) =
-            (&self.options.compose, &self.options.which)
-        {
-            restores.push(Restore::from(self.restore(self.project_change(project))));
-        }
-        restores
-    }
-
-    fn restores<'a>(
-        &'a self,
-        node: &'a NodeId,
-        condition: &'a Condition,
-    ) -> BoxFuture<'a, Vec<Restore>> {
-        async move {
-            let Ok(target) = self.handle.up() else { return vec![] };
-            let Ok(member) = target.member(node) else { return vec![] };
-            let mut state = member.state.lock().await;
-            let left = state.snapshot_before(&target.context.api, condition.life).await;
-            let life =
-                left.and_then(|left| self.life_change(condition.life, &state.observed, left));
-            let devices = self.device_change(&target, condition, &state);
-            let limits = target.limits_to_restore(member, &mut state, condition).await;
-            let change = life.into_iter().chain(devices).chain(limits);
-            change.map(|change| Restore::from(self.restore(change))).collect()
-        }
-        .boxed()
-    }
-
-    fn keep_addresses(&self, book: AddressBook) {
-        self.handle.keep_addresses(book);
-    }
-
-    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
-        self.bring_up().boxed()
-    }
-
-    fn prepare(
-        &self,
-        upcoming: BTreeMap<NodeId, Condition>,
-    ) -> BoxFuture<'_, Result<(), TargetError>> {
-        async move {
-            let target = self.handle.up()?;
-            target.refuse_completed(&upcoming).await?;
-            let ready = upcoming.into_iter().filter_map(|(node, condition)| {
-                let member = target.members.get(&node)?;
-                let target = &target;
-                Some(async move {
-                    let mut state = member.state.lock().await;
-                    member.prepare(&target.context, &mut state, &condition).await;
-                    let place = state.place();
-                    state.node_network.record_dns_baseline(&place, &condition.dns).await;
-                })
-            });
-            // If this is interrupted, requests may still be pending at the engine.
-            target.agents_started.store(false, Ordering::Release);
-            join_all(ready).await;
-            target.agents_started.store(true, Ordering::Release);
-            Ok(())
-        }
-        .boxed()
-    }
-
-    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
-        self.handle.notices()
-    }
-
-    fn apply<'a>(
-        &'a self,
-        node: &'a NodeId,
-        condition: &'a Condition,
-    ) -> BoxFuture<'a, Result<(), TargetError>> {
-        async move { self.handle.up()?.apply(node, condition).await }.boxed()
-    }
-
-    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
-        let proof = async {
-            let target = self.handle.up()?;
-            Ok::<_, TargetError>(target.prove(target.member(node)?).await)
-        };
-        proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
-    }
-
-    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
-        self.tear_down().boxed()
-    }
 }

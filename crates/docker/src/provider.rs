@@ -4,10 +4,15 @@ mod moved_ports;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::Mutex;
+
+use crate::address_changes::AddressChanges;
+use crate::survey::{self, Survey};
 use crate::{
-    self as docker, Compose, Docker, Moves, PROJECT_PREFIX, PortNumber, Survey, Which, Zones,
+    self as docker, Compose, Docker, Error, PROJECT_PREFIX, PortNumber, Selector, Zones,
+    engine_info, supported_faults,
 };
 use firedrill_agent::control;
 use firedrill_check::inventory::{Inventory, Node, NodeId};
@@ -39,7 +44,7 @@ impl Provider for DockerProvider {
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
         let revert = |change: &&PlatformChange| match change {
-            PlatformChange::Docker(restore) => docker::revert(restore).map_err(TargetError::Other),
+            PlatformChange::Docker(restore) => Ok(docker::revert(restore)?),
             other => Err(TargetError::NotBuilt(other.kind())),
         };
         changes.iter().map(revert).collect()
@@ -47,10 +52,8 @@ impl Provider for DockerProvider {
 }
 
 /// Works in async code, too: a drill asks the platform when it admits a fault.
-fn block_on<T: Send, F: Future<Output = T>>(
-    work: impl FnOnce() -> F + Send,
-) -> Result<T, TargetError> {
-    api::block_on(work).map_err(TargetError::Other)
+fn block_on<T: Send, F: Future<Output = T>>(work: impl FnOnce() -> F + Send) -> Result<T, Error> {
+    api::block_on(work).map_err(Error::runtime)
 }
 
 /// Finds the nodes of a scenario's containers, including those that Compose has yet to create, and warnings for the
@@ -61,9 +64,9 @@ async fn inspect(
     binary: &Path,
 ) -> Result<Inspection, Refused> {
     let compose = compose(spec, file)?;
-    let (which, zones) = (which(spec, compose.as_ref(), "")?, zones(spec));
-    let answer = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &which, &zones);
-    let (nodes, mut notes) = answer.await?;
+    let (selector, zones) = (selector(spec, compose.as_ref(), "")?, zones(spec));
+    let discovery = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &selector, &zones);
+    let (nodes, mut notes) = discovery.await?;
     // These notes may explain why a service with a port is not a node.
     let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
     let mut keeps_data = true;
@@ -73,14 +76,14 @@ async fn inspect(
     }
     let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
     let inventory = Inventory::new(nodes.into_iter().map(node).collect());
-    docker::check_ports(&ports(spec), &inventory)
+    crate::ports::check(&ports(spec), &inventory.ids().collect::<Vec<_>>())
         .map_err(|e| Refused { why: e.to_string(), help })?;
     let platform = Arc::new(DockerPlatform {
         spec: spec.clone(),
         file: file.to_path_buf(),
         binary: binary.to_path_buf(),
-        engine: OnceLock::new(),
-        old: OnceLock::new(),
+        shaping: OnceLock::new(),
+        has_old_kernel: OnceLock::new(),
         containers: OnceLock::new(),
     });
     Ok(Inspection { inventory, platform, notes, keeps_data })
@@ -95,19 +98,22 @@ fn follow_moved_ports(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
     if spec.compose.is_none() || !moved_ports::has_addresses(prepared) {
         return Ok(());
     }
-    let moves = || {
+    let changes = || {
         let compose = compose(&spec, Path::new(&prepared.file))?;
-        compose.map_or_else(|| Ok(Moves::default()), |compose| block_on(|| compose.moves())?)
+        compose.map_or_else(
+            || Ok(AddressChanges::default()),
+            |compose| block_on(|| compose.address_changes())?,
+        )
     };
-    let moves = moves().map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
-    moved_ports::follow(prepared, moves)
+    let changes = changes().map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
+    moved_ports::follow(prepared, changes)
 }
 
 /// Queries the engine for the containers that the scenario names.
-fn survey(spec: &scenario::Docker) -> Result<docker::Survey, TargetError> {
-    let which = which(spec, None, "")?;
+fn survey(spec: &scenario::Docker) -> Result<Survey, Error> {
+    let selector = selector(spec, None, "")?;
     let zones = zones(spec);
-    block_on(|| docker::survey(spec.engine.as_deref(), &which, &zones))?
+    block_on(|| survey::survey(spec.engine.as_deref(), &selector, &zones))?
 }
 
 /// Creates the target of a run, without starting anything.
@@ -117,14 +123,14 @@ fn target(
     paths: &RunPaths,
 ) -> Result<Arc<dyn Target>, TargetError> {
     let compose = compose(spec, Path::new(&prepared.file))?;
-    let which = which(spec, compose.as_ref(), &paths.run)?;
+    let selector = selector(spec, compose.as_ref(), &paths.run)?;
     let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
     Ok(Arc::new(Docker::new(docker::Options {
         run: paths.run.clone(),
         folder: paths.folder.clone(),
         engine: spec.engine.clone(),
         compose: compose.map(|compose| (compose, spec.keep)),
-        which,
+        selector,
         zones: zones(spec),
         nodes: nodes.collect(),
         ports: ports(spec),
@@ -136,9 +142,9 @@ fn target(
     })))
 }
 
-fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, TargetError> {
+fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Error> {
     let Some(files) = compose_files(spec, file) else { return Ok(None) };
-    let mut compose = Compose::of(&files, spec.engine.clone(), spec.services.is_empty())?;
+    let mut compose = Compose::new(&files, spec.engine.clone(), spec.services.is_empty())?;
     compose.profiles = spec.profiles.value.clone();
     compose.pinned = spec.pinned_ports.clone();
     Ok(Some(compose))
@@ -151,27 +157,30 @@ fn compose_files(spec: &scenario::Docker, file: &Path) -> Option<Vec<PathBuf>> {
 }
 
 /// Which containers are nodes. `compose`: the project to create for this run.
-fn which(
+fn selector(
     spec: &scenario::Docker,
     compose: Option<&Compose>,
     run: &str,
-) -> Result<Which, TargetError> {
+) -> Result<Selector, Error> {
     let services = spec.services.clone();
     Ok(match (&spec.selector, &spec.containers, &spec.project, compose) {
-        (Some(labels), ..) => Which::Labels(labels.value.clone()),
-        (_, Some(names), ..) => Which::Names(names.value.clone()),
-        (_, _, Some(project), _) => Which::Project { project: project.value.clone(), services },
+        (Some(labels), ..) => Selector::Labels(labels.value.clone()),
+        (_, Some(names), ..) => Selector::Names(names.value.clone()),
+        (_, _, Some(project), _) => Selector::Project { project: project.value.clone(), services },
         (.., Some(compose)) if services.is_empty() => {
-            Which::Project { project: project_of(run), services: compose.lasting()? }
+            Selector::Project { project: project_of(run), services: compose.node_services()? }
         }
-        _ => Which::Project { project: project_of(run), services },
+        _ => Selector::Project { project: project_of(run), services },
     })
 }
 
 /// A valid Compose project name for a run: lower-case letters, digits, `-` and `_`.
 pub fn project_of(run: &str) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
-    format!("{PROJECT_PREFIX}{}", run.to_ascii_lowercase().chars().map(plain).collect::<String>())
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+    format!(
+        "{PROJECT_PREFIX}{}",
+        run.to_ascii_lowercase().chars().map(sanitize).collect::<String>()
+    )
 }
 
 fn ports(spec: &scenario::Docker) -> BTreeMap<String, PortNumber> {
@@ -183,12 +192,12 @@ fn ports(spec: &scenario::Docker) -> BTreeMap<String, PortNumber> {
 }
 
 fn zones(spec: &scenario::Docker) -> Zones {
-    Zones { label: spec.zone_label.clone(), of: spec.zones.clone() }
+    Zones { label: spec.zone_label.clone(), by_node: spec.zones.clone() }
 }
 
 /// Describes the scenario's engine, and the containers to create there, for the user.
 fn describe(spec: &scenario::Docker, file: &Path) -> String {
-    let engine = block_on(|| docker::described(spec.engine.as_deref()));
+    let engine = block_on(|| engine_info::describe(spec.engine.as_deref()));
     let engine = engine.unwrap_or_else(|e| format!("({e})"));
     let compose = compose_files(spec, file).map(|files| {
         let files: Vec<String> = files.iter().map(|file| display_path(file)).collect();
@@ -204,9 +213,9 @@ struct DockerPlatform {
     file: PathBuf,
     binary: PathBuf,
     /// How the engine's containers can shape links.
-    engine: OnceLock<ShapingSupport>,
+    shaping: OnceLock<ShapingSupport>,
     /// Whether the engine's kernel is old.
-    old: OnceLock<bool>,
+    has_old_kernel: OnceLock<bool>,
     /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
     /// containers.
     containers: OnceLock<Option<Survey>>,
@@ -220,33 +229,33 @@ impl DockerPlatform {
             return None;
         }
         let support =
-            self.engine.get_or_init(|| query_shaping(self.spec.engine.as_deref(), &self.binary));
+            self.shaping.get_or_init(|| query_shaping(self.spec.engine.as_deref(), &self.binary));
         control::cannot_shape(condition, support.as_ref().ok()?)
     }
 
     /// Whether the engine's kernel may not support all network faults.
     fn is_old(&self) -> bool {
-        let ask = || {
-            let kernel = block_on(|| docker::kernel(self.spec.engine.as_deref())).ok()?;
+        let query = || {
+            let kernel = block_on(|| engine_info::kernel(self.spec.engine.as_deref())).ok()?;
             Some(control::is_old_kernel(&kernel?))
         };
-        *self.old.get_or_init(|| ask().unwrap_or_default())
+        *self.has_old_kernel.get_or_init(|| query().unwrap_or_default())
     }
 
     /// Surveys the running containers. Containers that a drill creates need no survey.
     fn survey(&self) -> Option<&Survey> {
-        let ask = || match self.spec.compose {
+        let query = || match self.spec.compose {
             Some(_) => None,
             None => survey(&self.spec).ok(),
         };
-        self.containers.get_or_init(ask).as_ref()
+        self.containers.get_or_init(query).as_ref()
     }
 }
 
 impl Platform for DockerPlatform {
     fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
         undefined_port(self.spec.ports.keys(), condition)
-            .or_else(|| docker::cannot(condition))
+            .or_else(|| supported_faults::cannot(condition))
             .or_else(|| self.survey()?.cannot(node, condition))
             .or_else(|| self.cannot_shape(condition))
     }
@@ -290,7 +299,7 @@ impl Platform for DockerPlatform {
     }
 
     fn shaping(&self) -> Option<String> {
-        self.engine.get().map(describe_shaping)
+        self.shaping.get().map(describe_shaping)
     }
 }
 
@@ -298,8 +307,9 @@ impl Platform for DockerPlatform {
 static SHAPING: Mutex<BTreeMap<Option<String>, ShapingSupport>> = Mutex::new(BTreeMap::new());
 
 fn query_shaping(engine: Option<&str>, binary: &Path) -> ShapingSupport {
-    let query =
-        || block_on(|| docker::shaping(engine, binary)).flatten().map_err(|e| e.to_string());
-    let mut answers = SHAPING.lock().unwrap_or_else(PoisonError::into_inner);
+    let query = || {
+        block_on(|| supported_faults::shaping(engine, binary)).flatten().map_err(|e| e.to_string())
+    };
+    let mut answers = SHAPING.lock();
     answers.entry(engine.map(String::from)).or_insert_with(query).clone()
 }

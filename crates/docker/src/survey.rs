@@ -9,7 +9,7 @@ use bollard::Docker as Api;
 use bollard::models::{ContainerInspectResponse, MountPoint, MountType, SystemInfo};
 use bollard::query_parameters::InspectContainerOptions;
 
-use super::discover::{self, Which, Zones};
+use super::discover::{self, Selector, Zones};
 use super::engine;
 use super::external_changes::{other_containers, shared_storage};
 use crate::error::{Error, NodeError};
@@ -47,12 +47,16 @@ struct Storage {
 }
 
 /// Reads the nodes' containers from the engine. Changes nothing.
-pub async fn survey(engine: Option<&str>, which: &Which, zones: &Zones) -> Result<Survey, Error> {
+pub async fn survey(
+    engine: Option<&str>,
+    selector: &Selector,
+    zones: &Zones,
+) -> Result<Survey, Error> {
     let api = engine::connect(engine).await?;
 
     let host = Host::new(api.info().await?);
     let mut nodes = BTreeMap::new();
-    for found in discover::find(&api, which, zones).await? {
+    for found in discover::find(&api, selector, zones).await? {
         let id = &found.state.container;
         let inspected = api.inspect_container(id, None::<InspectContainerOptions>).await;
         let container = Container::new(&api, &host, id, inspected?).await;

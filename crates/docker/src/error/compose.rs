@@ -96,4 +96,18 @@ pub enum AddressError {
     ExternalContainer { name: String },
     #[error("needs a free port in {range:?}, found none")]
     NoFreePort { range: Range<u16> },
+    /// The scenario's parser rejects the rewritten command.
+    #[error("{message}")]
+    InvalidCommand { message: String },
+}
+
+/// Why a scenario cannot run on the drill's copy.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ScenarioConflict {
+    /// `subject`: the key or the kind of item that contains the address.
+    #[error("{subject} {source}")]
+    Address { subject: String, source: AddressError },
+    /// A program of the user may connect to the address that a service announces.
+    #[error(transparent)]
+    Announced(ServiceConflict),
 }

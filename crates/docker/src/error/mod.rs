@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 
+pub(crate) use compose::ScenarioConflict;
 pub use compose::{AddressError, Conflict, ProjectError, ServiceConflict};
 pub use image::{ImageError, LoaderError};
 pub(crate) use node::{ExternalChange, NodeError, NotReady};
@@ -18,7 +19,7 @@ pub use registry::{CredentialsError, MissingCredentials, PushStep, RegistryError
 use firedrill_agent::LaunchError;
 use firedrill_agent::control::ControlError;
 use firedrill_core::image_reference::ReferenceError;
-use firedrill_target::{TargetError, api};
+use firedrill_target::{Refused, TargetError, api};
 
 /// An error of another crate, whose message is passed on.
 pub(crate) type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -170,6 +171,12 @@ impl From<bollard::errors::Error> for Error {
 impl From<Error> for TargetError {
     fn from(error: Error) -> TargetError {
         TargetError::platform(error)
+    }
+}
+
+impl From<Error> for Refused {
+    fn from(error: Error) -> Refused {
+        TargetError::from(error).into()
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::mount::Mount;
-use crate::address_changes::Moves;
+use crate::address_changes::AddressChanges;
 use crate::compose_output::as_text;
 use crate::error::ServiceConflict;
 use crate::host::{self, Host};
@@ -36,17 +36,17 @@ const EXTENSIONS: [&str; 12] = [
 pub(super) fn check_ports(
     name: &str,
     model: &Value,
-    moves: &mut Moves,
+    changes: &mut AddressChanges,
 ) -> Result<(), ServiceConflict> {
-    if moves.published.iter().all(|published| published.taken_by.is_none()) {
+    if changes.published.iter().all(|published| published.taken_by.is_none()) {
         return Ok(());
     }
     let service = &model["services"][name];
-    let host = with_extra_hosts(&moves.host, service);
+    let host = with_extra_hosts(&changes.host, service);
     let on_host = service["network_mode"] == "host";
     for (source, text) in texts(service, model) {
         for mention in mentions(&text) {
-            let Some(conflict) = moves.conflict(mention.port) else { continue };
+            let Some(conflict) = changes.conflict(mention.port) else { continue };
             let service_conflict =
                 ServiceConflict { origin: source.clone(), service: name.into(), conflict };
             if host.matches_mention(&mention, on_host) {
@@ -56,7 +56,7 @@ pub(super) fn check_ports(
             let is_announced = line.contains("advertis") || line.contains("announce");
             let is_loopback = host::address(mention.host).is_some_and(host::is_loopback);
             if is_announced && (is_loopback || mention.host == "localhost") {
-                moves.announced = Some(service_conflict);
+                changes.announced = Some(service_conflict);
             }
         }
     }
@@ -67,7 +67,7 @@ pub(super) fn check_ports(
 pub(super) fn check_addresses(
     name: &str,
     model: &Value,
-    moves: &Moves,
+    changes: &AddressChanges,
 ) -> Result<(), ServiceConflict> {
     let service = &model["services"][name];
     let extra_hosts = ("`extra_hosts`".to_string(), lines(&service["extra_hosts"]).join("\n"));
@@ -75,7 +75,7 @@ pub(super) fn check_addresses(
         Some(ServiceConflict {
             origin: source,
             service: name.into(),
-            conflict: moves.lost_address(&text)?,
+            conflict: changes.lost_address(&text)?,
         })
     });
     lost.map_or(Ok(()), Err)

@@ -195,9 +195,9 @@ fn configuration_that_names_a_moved_port_is_refused() {
         assert!(copy(&app, &UsedResources::default()).is_ok(), "the port is free");
     }
     let settings = json!({"command": "--listen 0.0.0.0:6379 db:6379 localhost:6379 10.9.0.1:80"});
-    assert_eq!(copy(&settings, &with_taken_port()).unwrap().moves.announced, None);
+    assert_eq!(copy(&settings, &with_taken_port()).unwrap().changes.announced, None);
     let announces = json!({"environment": {"ADVERTISED_LISTENERS": "PLAIN://localhost:6379"}});
-    assert!(copy(&announces, &with_taken_port()).unwrap().moves.announced.is_some());
+    assert!(copy(&announces, &with_taken_port()).unwrap().changes.announced.is_some());
 }
 
 #[test]

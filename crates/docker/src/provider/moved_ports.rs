@@ -4,12 +4,20 @@
 
 use serde_json::Value;
 
-use crate::Moves;
+use crate::address_changes::AddressChanges;
+use crate::error::{AddressError, ScenarioConflict};
 use firedrill_check::check::Spec;
 use firedrill_core::secret::Secret;
 use firedrill_scenario::fault::{Argv, Place};
 use firedrill_scenario::{ClientSpec, Diagnostic, Scenario, Target};
 use firedrill_target::provider::Prepared;
+
+/// A conflict, and its place in the scenario.
+type Located = (Place, Box<ScenarioConflict>);
+
+fn at(place: Place, subject: &str) -> impl Fn(AddressError) -> Located {
+    move |source| (place, ScenarioConflict::Address { subject: subject.into(), source }.into())
+}
 
 /// Whether a scenario can name addresses. If not, Compose need not read the project again.
 pub(super) fn has_addresses(prepared: &Prepared) -> bool {
@@ -31,25 +39,30 @@ fn runs_programs(prepared: &Prepared) -> bool {
 }
 
 /// Rewrites the addresses, and pins their ports. Fails if an address cannot follow its port.
-pub(super) fn follow(prepared: &mut Prepared, mut moves: Moves) -> Result<(), Vec<Diagnostic>> {
-    let followed = monitoring(&prepared.scenario, &moves);
-    let followed = followed.and_then(|()| addresses(&mut prepared.scenario, &mut moves));
-    let followed = followed.and_then(|()| faults(prepared, &mut moves));
-    followed.map_err(|(place, why)| vec![prepared.scenario.sources.diagnose(place, why, None)])?;
-    if let Some(conflict) = moves.first_conflict().filter(|_| runs_programs(prepared)) {
+pub(super) fn follow(
+    prepared: &mut Prepared,
+    mut changes: AddressChanges,
+) -> Result<(), Vec<Diagnostic>> {
+    let result = check_monitoring(&prepared.scenario, &changes);
+    let result = result.and_then(|()| rewrite_addresses(&mut prepared.scenario, &mut changes));
+    let result = result.and_then(|()| check_faults(prepared, &mut changes));
+    result.map_err(|(place, conflict)| {
+        vec![prepared.scenario.sources.diagnose(place, conflict.to_string(), None)]
+    })?;
+    if let Some(conflict) = changes.first_conflict().filter(|_| runs_programs(prepared)) {
         prepared.notes.push(format!(
             "firedrill cannot see addresses in scripts and variables: the scenario's programs must \
              not use {conflict}"
         ));
     }
     if let Target::Docker(spec) = &mut prepared.scenario.target.value {
-        spec.pinned_ports = moves.pinned;
+        spec.pinned_ports = changes.pinned;
     }
     Ok(())
 }
 
 /// Fails if a verdict or a guard would depend on metrics of the user's running project.
-fn monitoring(scenario: &Scenario, moves: &Moves) -> Result<(), (Place, String)> {
+fn check_monitoring(scenario: &Scenario, changes: &AddressChanges) -> Result<(), Located> {
     let guards = scenario.guards.iter().filter_map(|guard| guard.abort_when.probe.as_ref());
     let steady = scenario.steady_state.probes.iter().map(|steady| &steady.probe);
     let mut used: Vec<&String> = guards.chain(steady).map(|name| &name.value).collect();
@@ -57,67 +70,67 @@ fn monitoring(scenario: &Scenario, moves: &Moves) -> Result<(), (Place, String)>
     for check in &scenario.checks {
         match &check.value {
             Spec::Probe(probe) => used.push(&probe.name),
-            Spec::Alert(alert) => {
-                servers.extend(alert.prometheus.as_deref().map(|url| (check.place, "check", url)))
-            }
+            Spec::Alert(alert) => servers
+                .extend(alert.prometheus.as_deref().map(|url| (check.place, "this check", url))),
             _ => {}
         }
     }
     let probes = scenario.probes.iter().filter(|probe| used.contains(&&probe.name.value));
     let probes = probes.filter_map(|probe| probe.prometheus.as_ref());
-    servers.extend(probes.filter_map(|probe| Some((probe.place, "probe", probe.url.reveal()?))));
-    servers.into_iter().try_for_each(|(place, what, url)| {
-        moves.check_monitoring(url).map_err(|why| (place, format!("this {what} {why}")))
+    servers
+        .extend(probes.filter_map(|probe| Some((probe.place, "this probe", probe.url.reveal()?))));
+    servers.into_iter().try_for_each(|(place, subject, url)| {
+        changes.check_monitoring(url).map_err(at(place, subject))
     })
 }
 
-fn addresses(scenario: &mut Scenario, moves: &mut Moves) -> Result<(), (Place, String)> {
-    let at = |place: Place, what: &str| {
-        let what = what.to_string();
-        move |why: String| (place, format!("{what} {why}"))
-    };
-    for held in scenario.secrets().into_iter().filter(|held| !held.path.starts_with("notify.")) {
-        let path = &held.path;
+fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
+    for located in
+        scenario.secrets().into_iter().filter(|located| !located.path.starts_with("notify."))
+    {
+        let path = &located.path;
         let is_address =
             path.ends_with(".url") || path.ends_with(".proxy") || path.contains(".env.");
-        let Some(old) = held.secret.reveal().filter(|_| is_address) else { continue };
-        let new = moves.follow(old).map_err(at(held.place, path))?;
-        match held.secret.reference() {
+        let Some(old) = located.secret.reveal().filter(|_| is_address) else { continue };
+        let new = changes.follow(old).map_err(at(located.place, path))?;
+        match located.secret.reference() {
             _ if new == old => {}
-            Some(_) => held.secret.resolve(new),
-            None => *held.secret = Secret::literal(new),
+            Some(_) => located.secret.resolve(new),
+            None => *located.secret = Secret::literal(new),
         }
     }
     if let Some(client) = scenario.workload.as_mut().map(|workload| &mut workload.client)
         && let ClientSpec::Exec(exec) = &mut client.value
     {
         // firedrill cannot see where a program of the user connects to.
-        if let Some(why) = moves.announced.clone() {
-            return Err((client.place, why));
+        if let Some(conflict) = changes.announced.clone() {
+            return Err((client.place, ScenarioConflict::Announced(conflict).into()));
         }
-        command(&mut exec.command, moves).map_err(at(client.place, "this client"))?;
+        rewrite_command(&mut exec.command, changes).map_err(at(client.place, "this client"))?;
         let env = exec.env.iter().filter_map(|(k, v)| Some(format!("{k}={}\n", v.reveal()?)));
-        moves.check(&env.collect::<String>()).map_err(at(client.place, "this client"))?;
+        changes.check(&env.collect::<String>()).map_err(at(client.place, "this client"))?;
     }
     for probe in &mut scenario.probes {
         if let Some(tcp) = &mut probe.value.tcp {
-            tcp.value.address = moves.follow(&tcp.address).map_err(at(tcp.place, "this probe"))?;
+            tcp.value.address =
+                changes.follow(&tcp.address).map_err(at(tcp.place, "this probe"))?;
         }
-        if let Some(own) = &mut probe.value.command {
-            command(&mut own.value.run.value, moves).map_err(at(own.place, "this probe"))?;
+        if let Some(probe_command) = &mut probe.value.command {
+            rewrite_command(&mut probe_command.value.run.value, changes)
+                .map_err(at(probe_command.place, "this probe"))?;
         }
     }
     for check in &mut scenario.checks {
         // This program runs after the copy is removed, so its addresses cannot follow.
         if let Spec::Exec(exec) = &check.value {
             let line = exec.command.join(" ");
-            let checked = moves.check_docker_command(&line).and_then(|()| moves.check(&line));
+            let checked = changes.check_docker_command(&line).and_then(|()| changes.check(&line));
             checked.map_err(at(check.place, "this check"))?;
         }
         if let Spec::Alert(alert) = &mut check.value
             && let Some(url) = &mut alert.prometheus
         {
-            *url = moves.follow(url).map_err(at(check.place, "this check"))?;
+            *url = changes.follow(url).map_err(at(check.place, "this check"))?;
         }
     }
     Ok(())
@@ -125,32 +138,33 @@ fn addresses(scenario: &mut Scenario, moves: &mut Moves) -> Result<(), (Place, S
 
 /// Whether a command line runs a program in a container, where addresses have another meaning.
 fn is_in_container(line: &str) -> bool {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    words.iter().any(|word| word.starts_with("docker")) && words.contains(&"exec")
+    let arguments: Vec<&str> = line.split_whitespace().collect();
+    arguments.iter().any(|argument| argument.starts_with("docker")) && arguments.contains(&"exec")
 }
 
-fn command(argv: &mut Argv, moves: &mut Moves) -> Result<(), String> {
-    moves.check_docker_command(&argv.join(" "))?;
+fn rewrite_command(argv: &mut Argv, changes: &mut AddressChanges) -> Result<(), AddressError> {
+    changes.check_docker_command(&argv.join(" "))?;
     if is_in_container(&argv.join(" ")) {
         return Ok(());
     }
-    let words: Vec<String> =
-        argv.iter().map(|word| moves.follow(word)).collect::<Result<_, _>>()?;
-    moves.check(&words.join(" "))?;
-    *argv = words.try_into()?;
+    let arguments: Vec<String> =
+        argv.iter().map(|argument| changes.follow(argument)).collect::<Result<_, _>>()?;
+    changes.check(&arguments.join(" "))?;
+    *argv = Argv::try_from(arguments)
+        .map_err(|e| AddressError::InvalidCommand { message: e.to_string() })?;
     Ok(())
 }
 
 /// Fails if the commands of a fault name a moved port. They are part of the plan, which must not depend on the ports.
-fn faults(prepared: &Prepared, moves: &mut Moves) -> Result<(), (Place, String)> {
+fn check_faults(prepared: &Prepared, changes: &mut AddressChanges) -> Result<(), Located> {
     for fault in prepared.plan.faults.iter().filter(|fault| fault.fault == "command") {
         let effect = serde_json::to_value(&fault.effect).unwrap_or_default();
         for line in command_lines(&effect) {
             let place = Place { line: fault.line, column: 1, width: 1, ..Place::default() };
-            let refused = |why| (place, format!("this fault {why}"));
-            moves.check_docker_command(&line).map_err(refused)?;
+
+            changes.check_docker_command(&line).map_err(at(place, "this fault"))?;
             if !is_in_container(&line) {
-                moves.check(&line).map_err(refused)?;
+                changes.check(&line).map_err(at(place, "this fault"))?;
             }
         }
     }
