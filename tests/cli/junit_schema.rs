@@ -121,7 +121,7 @@ fn repeated_runs_and_several_scenarios_are_valid() {
 
 #[test]
 fn runs_that_never_started_are_valid() {
-    let broke_off = RunReport::broke_off("x", "x.yaml", "node n1: no such program `etcd`\nremedy");
+    let broke_off = RunReport::aborted("x", "x.yaml", "node n1: no such program `etcd`\nremedy");
     let skipped = RunReport::skipped("y", "y.yaml", "etcd is not installed").with_seed(7);
     assert_valid(&[broke_off, skipped]);
 }

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Kind {
-    /// The load of the drill begins.
+    /// The drill starts: before its `setup`, its nodes and its load.
     Started,
     /// A fault was injected.
     Injected,

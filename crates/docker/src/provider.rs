@@ -186,7 +186,7 @@ pub fn project_of(run: &str) -> String {
 fn ports(spec: &scenario::Docker) -> BTreeMap<String, PortNumber> {
     let number = |port: &scenario::ContainerPort| match port {
         scenario::ContainerPort::Same(number) => PortNumber::Same(*number),
-        scenario::ContainerPort::Of(numbers) => PortNumber::Of(numbers.clone()),
+        scenario::ContainerPort::ByService(numbers) => PortNumber::Of(numbers.clone()),
     };
     spec.ports.iter().map(|(name, port)| (name.clone(), number(port))).collect()
 }

@@ -89,7 +89,7 @@ mod tests {
     use crate::needs_agent;
     use firedrill_check::inventory::{Inventory, Node};
     use firedrill_scenario::Scenario;
-    use firedrill_scenario::plan::conceivable;
+    use firedrill_scenario::plan::possible_faults;
 
     /// The catalogue's own parameters decide which faults need an agent.
     #[test]
@@ -105,7 +105,7 @@ mod tests {
                  [{{availability: {{at_least: 1%}}}}]\n"
             );
             let scenario = Scenario::parse("x", &text, &[]).ok()?;
-            let all = conceivable(&scenario, &inventory);
+            let all = possible_faults(&scenario, &inventory);
             (!all.is_empty()).then(|| all.iter().any(|c| needs_agent(&c.condition)))
         };
         for entry in firedrill_scenario::fault::catalogue() {

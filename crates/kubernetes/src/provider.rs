@@ -168,7 +168,7 @@ fn image(scenario: &Scenario, spec: &scenario::Kubernetes) -> Option<AgentImage>
 
 /// The conditions that the scenario's faults can cause, each with a description.
 pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<(String, Condition)> {
-    let conceivable = plan::conceivable(scenario, &inventory(survey)).into_iter();
+    let conceivable = plan::possible_faults(scenario, &inventory(survey)).into_iter();
     conceivable.map(|c| (format!("{} (line {})", c.fault, c.line), c.condition)).collect()
 }
 
@@ -278,7 +278,7 @@ fn target(
         lease: prepared.scenario.lease.0,
         agent_image: spec.agent_image.clone().unwrap_or_default(),
         pull_policy: pull_policy(spec).into(),
-        upcoming: plan::conceivable(&prepared.scenario, &prepared.plan.inventory)
+        upcoming: plan::possible_faults(&prepared.scenario, &prepared.plan.inventory)
             .into_iter()
             .map(|conceivable| conceivable.condition)
             .collect(),

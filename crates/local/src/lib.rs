@@ -258,9 +258,9 @@ impl Local {
         for (name, at) in addresses.get(id).into_iter().flatten() {
             for part in Part::ALL {
                 let port = name.clone();
-                values.insert(Variable::Listen { port, part }, part.of(at.own));
+                values.insert(Variable::Listen { port, part }, part.format(at.own));
                 let port = name.clone();
-                values.insert(Variable::Address { port, part }, part.of(at.peer));
+                values.insert(Variable::Address { port, part }, part.format(at.peer));
             }
         }
         values

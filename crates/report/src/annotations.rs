@@ -15,33 +15,33 @@ pub fn render(runs: &[RunReport]) -> String {
                 Status::Pass | Status::Skipped => continue,
             };
             let line = case.line.map(|line| format!(",line={line}")).unwrap_or_default();
-            let file = property(&run.file);
-            let title = property(&format!("{name}: {}", case.name));
-            let mut said = vec![case.summary.clone()];
-            said.extend(case.evidence.iter().cloned());
-            let said = data(&said.join("\n"));
-            out += &format!("::{level} file={file}{line},title={title}::{said}\n");
+            let file = escape_property(&run.file);
+            let title = escape_property(&format!("{name}: {}", case.name));
+            let mut message = vec![case.summary.clone()];
+            message.extend(case.evidence.iter().cloned());
+            let message = escape_data(&message.join("\n"));
+            out += &format!("::{level} file={file}{line},title={title}::{message}\n");
         }
     }
     out
 }
 
-fn data(text: &str) -> String {
+fn escape_data(text: &str) -> String {
     plain(text).replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
 }
 
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+fn escape_property(text: &str) -> String {
+    escape_data(text).replace(':', "%3A").replace(',', "%2C")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specimen;
+    use crate::fixtures;
 
     #[test]
     fn failure_is_annotated_at_the_checks_line() {
-        let out = render(&[specimen::failed()]);
+        let out = render(&[fixtures::failed()]);
         let lines: Vec<&str> = out.lines().collect();
         assert_eq!(lines.len(), 2, "{out}");
         assert!(
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn text_cannot_inject_commands() {
-        let mut run = specimen::failed();
+        let mut run = fixtures::failed();
         run.cases[4].summary = "x\n::set-env name=A::b".into();
         assert!(
             render(&[run]).lines().all(|l| l.starts_with("::error") || l.starts_with("::warning"))

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::layout::{hang, plural};
+use super::layout::{plural, wrap};
 use super::plain::one_line;
 
 /// The effects of one scenario's runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Struck {
+pub struct Impact {
     /// The scenario's name.
     pub scenario: String,
     /// The scenario's file.
@@ -25,33 +25,33 @@ pub struct Struck {
 }
 
 /// If there are more nodes, the rest are only counted.
-const NAMED: usize = 20;
+const NAMED_NODES_MAX: usize = 20;
 
 /// Renders one paragraph per scenario.
-pub fn render(all: &[Struck]) -> String {
+pub fn render(all: &[Impact]) -> String {
     let lines = all.iter().flat_map(paragraph);
     lines.map(|line| line + "\n").collect()
 }
 
-fn paragraph(struck: &Struck) -> Vec<String> {
-    let runs = if struck.runs > 1 { format!(", {} runs", struck.runs) } else { String::new() };
-    let title = format!("{} ({}){runs}", one_line(&struck.scenario), one_line(&struck.file));
-    let named = struck.nodes.iter().take(NAMED).map(|node| one_line(node));
+fn paragraph(impact: &Impact) -> Vec<String> {
+    let runs = if impact.runs > 1 { format!(", {} runs", impact.runs) } else { String::new() };
+    let title = format!("{} ({}){runs}", one_line(&impact.scenario), one_line(&impact.file));
+    let named = impact.nodes.iter().take(NAMED_NODES_MAX).map(|node| one_line(node));
     let mut nodes = named.collect::<Vec<_>>().join(", ");
-    if let more @ 1.. = struck.nodes.len().saturating_sub(NAMED) {
+    if let more @ 1.. = impact.nodes.len().saturating_sub(NAMED_NODES_MAX) {
         nodes += &format!(" and {more} more");
     }
-    let kinds = struck.faults.iter().map(|(kind, count)| format!("{count} {}", one_line(kind)));
+    let kinds = impact.faults.iter().map(|(kind, count)| format!("{count} {}", one_line(kind)));
     let kinds = kinds.collect::<Vec<_>>().join(", ");
-    let faults = match struck.faults.values().sum() {
+    let faults = match impact.faults.values().sum() {
         0 => "none".to_string(),
         count => format!("{}: {kinds}", plural(count, "fault")),
     };
-    let mut lines = hang("", &title);
-    lines.extend(hang("  target  ", &one_line(&struck.place)));
-    lines.extend(hang("  nodes   ", &nodes));
-    lines.extend(hang("  faults  ", &faults));
-    lines.extend(struck.notes.iter().flat_map(|note| hang("  note    ", &one_line(note))));
+    let mut lines = wrap("", &title);
+    lines.extend(wrap("  target  ", &one_line(&impact.place)));
+    lines.extend(wrap("  nodes   ", &nodes));
+    lines.extend(wrap("  faults  ", &faults));
+    lines.extend(impact.notes.iter().flat_map(|note| wrap("  note    ", &one_line(note))));
     lines
 }
 
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn summary_lists_target_nodes_and_faults() {
-        let struck = Struck {
+        let impact = Impact {
             scenario: "leader-lost".into(),
             file: "s.yaml".into(),
             runs: 3,
@@ -70,19 +70,19 @@ mod tests {
             faults: [("kill".into(), 3), ("partition".into(), 6)].into(),
             notes: vec!["the drill writes into /srv\u{1b}[8m".into()],
         };
-        let text = render(std::slice::from_ref(&struck));
+        let text = render(std::slice::from_ref(&impact));
         let one = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        for words in [
+        for expected in [
             "leader-lost (s.yaml), 3 runs",
             "target docker engine unix:///run/docker.sock on vm1",
             "n20 and 2 more",
             "9 faults: 3 kill, 6 partition",
             "note the drill writes into /srv",
         ] {
-            assert!(one.contains(words), "{words}: {text}");
+            assert!(one.contains(expected), "{expected}: {text}");
         }
         assert!(!text.contains('\u{1b}'), "a note must not hide what it says");
-        let baseline = Struck { runs: 1, faults: BTreeMap::new(), ..struck };
+        let baseline = Impact { runs: 1, faults: BTreeMap::new(), ..impact };
         assert!(render(&[baseline]).contains("faults  none"));
     }
 }

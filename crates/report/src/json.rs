@@ -39,13 +39,12 @@ pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specimen;
+    use crate::fixtures;
     use firedrill_check::check::Code;
 
     #[test]
     fn document_round_trips() {
-        let mut runs =
-            [specimen::failed(), specimen::passed(), RunReport::broke_off("x", "x", "y")];
+        let mut runs = [fixtures::failed(), fixtures::passed(), RunReport::aborted("x", "x", "y")];
         // Only text reports contain the reasons.
         runs.iter_mut().flat_map(|run| &mut run.operations).for_each(|o| o.reasons.clear());
         let document: Document = serde_json::from_str(&render(&runs, 1).unwrap()).unwrap();
@@ -66,7 +65,7 @@ mod tests {
             let status = match code {
                 Code::Other => "any",
                 Code::Skipped => "skipped",
-                code => Status::from(code.verdict()).word(),
+                code => Status::from(code.verdict()).name(),
             };
             let meaning = code.meaning().trim_end_matches('.');
             format!("| `{code}` | {status} | {meaning} |\n")
@@ -78,10 +77,10 @@ mod tests {
     #[test]
     fn documentation_example_is_current() {
         let page = include_str!("../../../docs/report.md").replace("\r\n", "\n");
-        let shown = page.split_once("```json\n").and_then(|(_, rest)| rest.split_once("```"));
-        let document = render(&[specimen::failed()], 1).unwrap();
+        let example = page.split_once("```json\n").and_then(|(_, rest)| rest.split_once("```"));
+        let document = render(&[fixtures::failed()], 1).unwrap();
         assert_eq!(
-            shown.map(|(json, _)| json),
+            example.map(|(json, _)| json),
             Some(document.as_str()),
             "write it to docs/report.md"
         );

@@ -4,6 +4,8 @@
 //!
 //! Invariants: (classname, name) is unique in a file, because GitLab drops duplicates. Neither contains a seed or a
 //! time, because both tools match a test case with earlier runs by these names.
+//!
+//! The dependency `junit-report` is quick-junit, because the original has neither properties nor custom attributes.
 
 use std::time::Duration;
 
@@ -33,9 +35,10 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
     let mut suite = TestSuite::new(name);
     suite.set_time(duration(run.seconds));
     // Set as an extra attribute, because the typed setter requires another crate's time type. Omitted if invalid.
-    let began = run.began.as_deref().and_then(|began| began.parse::<jiff::Timestamp>().ok());
-    if let Some(began) = began {
-        suite.extra.insert("timestamp".into(), began.to_string().into());
+    let started_at =
+        run.began.as_deref().and_then(|started_at| started_at.parse::<jiff::Timestamp>().ok());
+    if let Some(started_at) = started_at {
+        suite.extra.insert("timestamp".into(), started_at.to_string().into());
     }
     suite.extra.insert("file".into(), label(&run.file).into());
     for (name, value) in properties(run) {
@@ -69,7 +72,7 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
     };
     let details = plain(&details(case));
     status.set_message(label(&case.summary));
-    status.set_type(case.status.word());
+    status.set_type(case.status.name());
     status.set_description(details.as_str());
     let mut output = vec![];
     if case.status == Status::Pass {
@@ -98,7 +101,7 @@ fn details(case: &CaseReport) -> String {
 }
 
 fn properties(run: &RunReport) -> Vec<(String, String)> {
-    let mut all = vec![("verdict".to_string(), run.verdict.word().to_string())];
+    let mut all = vec![("verdict".to_string(), run.verdict.name().to_string())];
     let mut add = |name: &str, value: Option<String>| {
         all.extend(value.map(|value| (name.to_string(), value)));
     };
@@ -146,7 +149,7 @@ fn duration(seconds: f64) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specimen;
+    use crate::fixtures;
 
     fn parsed(runs: &[RunReport]) -> Report {
         Report::deserialize_from_str(&render(runs).unwrap()).unwrap()
@@ -159,7 +162,7 @@ mod tests {
 
     #[test]
     fn failed_check_is_a_failure_with_evidence() {
-        let report = parsed(&[specimen::failed()]);
+        let report = parsed(&[fixtures::failed()]);
         let case = case_named(&report, "recovery");
         let TestCaseStatus::NonSuccess { kind, message, description, .. } = &case.status else {
             panic!("not a failure: {:?}", case.status)
@@ -178,19 +181,19 @@ mod tests {
 
     #[test]
     fn inconclusive_is_an_error_and_unsupported_is_skipped() {
-        let report = parsed(&[specimen::failed()]);
-        let unsaid = &case_named(&report, "latency").status;
+        let report = parsed(&[fixtures::failed()]);
+        let inconclusive = &case_named(&report, "latency").status;
         let error = NonSuccessKind::Error;
-        assert!(matches!(unsaid, TestCaseStatus::NonSuccess { kind, .. } if *kind == error));
-        let undone = &case_named(&report, "fault 3 clock-skew").status;
-        assert!(matches!(undone, TestCaseStatus::Skipped { .. }));
+        assert!(matches!(inconclusive, TestCaseStatus::NonSuccess { kind, .. } if *kind == error));
+        let skipped_case = &case_named(&report, "fault 3 clock-skew").status;
+        assert!(matches!(skipped_case, TestCaseStatus::Skipped { .. }));
         let suite = &report.test_suites[0];
         assert_eq!((suite.failures, suite.errors, suite.skipped, suite.tests), (1, 1, 1, 7));
     }
 
     #[test]
     fn properties_describe_the_run() {
-        let report = parsed(&[specimen::failed()]);
+        let report = parsed(&[fixtures::failed()]);
         let properties = &report.test_suites[0].properties;
         let value = |name: &str| {
             let found = properties.iter().find(|p| p.name.as_str() == name);
@@ -206,9 +209,9 @@ mod tests {
 
     #[test]
     fn repetitions_are_separate_suites_with_unique_cases() {
-        let mut twice = specimen::passed();
+        let mut twice = fixtures::passed();
         twice.cases.push(twice.cases[0].clone());
-        let report = parsed(&[twice.clone(), twice, specimen::failed()]);
+        let report = parsed(&[twice.clone(), twice, fixtures::failed()]);
         let names: Vec<&str> = report.test_suites.iter().map(|s| s.name.as_str()).collect();
         let first = "leader-datacenter-loss";
         assert_eq!(names, [first, &format!("{first} #2"), &format!("{first} #3")]);
@@ -222,19 +225,20 @@ mod tests {
 
     #[test]
     fn names_do_not_depend_on_seed_or_time() {
-        let (mut other, run) = (specimen::failed(), specimen::failed());
+        let (mut other, run) = (fixtures::failed(), fixtures::failed());
         other.seed = Some(7);
         other.began = Some("2030-01-01T00:00:00Z".into());
         let names = |run| parsed(&[run]).test_suites[0].test_cases.clone();
         let key = |c: TestCase| (c.classname, c.name);
-        let of = |run| names(run).into_iter().map(key).collect::<Vec<_>>();
-        assert_eq!(of(other), of(run));
+        let keys = |run| names(run).into_iter().map(key).collect::<Vec<_>>();
+        assert_eq!(keys(other), keys(run));
     }
 
     #[test]
     fn failed_start_is_a_suite_with_one_error() {
-        let why = "node n1: did not become ready within 10 s\nlast lines of its log:\n  disk full";
-        let report = parsed(&[RunReport::broke_off("x", "x.yaml", why).with_seed(3)]);
+        let reason =
+            "node n1: did not become ready within 10 s\nlast lines of its log:\n  disk full";
+        let report = parsed(&[RunReport::aborted("x", "x.yaml", reason).with_seed(3)]);
         let case = case_named(&report, "drill begins");
         let TestCaseStatus::NonSuccess { kind, message, description, .. } = &case.status else {
             panic!("not an error: {:?}", case.status)
@@ -246,16 +250,16 @@ mod tests {
 
     #[test]
     fn special_characters_keep_the_file_valid() {
-        let nasty =
+        let hostile =
             "]]> <x a=\"b\"> & \u{1b}[31mred\u{1b}]0;t \0\u{b}\u{fffe}\u{ffff}\u{85} \u{1f525}\n'";
-        let mut run = specimen::failed();
+        let mut run = fixtures::failed();
         for case in &mut run.cases {
-            case.name = format!("{}{nasty}", case.name);
-            case.summary = nasty.into();
-            case.evidence = vec![nasty.into()];
+            case.name = format!("{}{hostile}", case.name);
+            case.summary = hostile.into();
+            case.evidence = vec![hostile.into()];
         }
-        run.scenario = nasty.into();
-        run.file = nasty.into();
+        run.scenario = hostile.into();
+        run.file = hostile.into();
         run.seconds = f64::NAN;
         let report = parsed(&[run]);
         assert_eq!(report.test_suites[0].test_cases.len(), 7);

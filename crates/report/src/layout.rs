@@ -15,13 +15,13 @@ pub enum Colour {
 }
 
 /// Extra indentation of wrapped evidence lines.
-const FURTHER: usize = 4;
+const CONTINUATION_INDENT: usize = 4;
 
 pub(super) const GOOD: Style = AnsiColor::Green.on_default();
 pub(super) const BAD: Style = AnsiColor::Red.on_default().bold();
-pub(super) const UNSURE: Style = AnsiColor::Yellow.on_default().bold();
-pub(super) const FAINT: Style = Style::new().dimmed();
-pub(super) const STRONG: Style = Style::new().bold();
+pub(super) const WARNING: Style = AnsiColor::Yellow.on_default().bold();
+pub(super) const DIM: Style = Style::new().dimmed();
+pub(super) const BOLD: Style = Style::new().bold();
 
 impl Colour {
     /// The text in this style, if colours are enabled.
@@ -35,14 +35,14 @@ impl Colour {
 
 /// Wraps `text` after the prefix `first` to [`COLUMNS`], with further lines indented by the width of `first`. A word
 /// that exceeds the line is not split, so that a path can still be copied.
-pub(super) fn hang(first: &str, text: &str) -> Vec<String> {
+pub(super) fn wrap(first: &str, text: &str) -> Vec<String> {
     let indent = first.chars().count();
-    let room = COLUMNS.saturating_sub(indent).max(20);
+    let text_width = COLUMNS.saturating_sub(indent).max(20);
     let mut lines: Vec<String> = vec![];
     let mut line = String::new();
     for word in text.split_whitespace() {
         let width = line.chars().count() + 1 + word.chars().count();
-        if !line.is_empty() && width > room {
+        if !line.is_empty() && width > text_width {
             lines.push(std::mem::take(&mut line));
         }
         if !line.is_empty() {
@@ -58,13 +58,13 @@ pub(super) fn hang(first: &str, text: &str) -> Vec<String> {
 /// Wraps a line of evidence. Its own indentation is kept, because evidence contains tables and histories.
 /// Continuation lines are indented further, so that the start of each line remains visible.
 pub(super) fn evidence(indent: &str, line: &str) -> Vec<String> {
-    let own = line.len() - line.trim_start_matches(' ').len();
-    let first = format!("{indent}{}", &line[..own]);
-    match first.chars().count() + line[own..].chars().count() <= COLUMNS {
-        true => vec![format!("{first}{}", &line[own..]).trim_end().to_string()],
+    let leading_spaces = line.len() - line.trim_start_matches(' ').len();
+    let first = format!("{indent}{}", &line[..leading_spaces]);
+    match first.chars().count() + line[leading_spaces..].chars().count() <= COLUMNS {
+        true => vec![format!("{first}{}", &line[leading_spaces..]).trim_end().to_string()],
         false => {
-            let rest = format!("{first}{}", " ".repeat(FURTHER));
-            let mut lines = hang(&rest, line);
+            let rest = format!("{first}{}", " ".repeat(CONTINUATION_INDENT));
+            let mut lines = wrap(&rest, line);
             if let Some(line) = lines.first_mut() {
                 *line = format!("{first}{}", line.trim_start());
             }
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn wrapped_text_has_a_hanging_indent() {
-        let lines = hang("  ok  ", &"word ".repeat(30));
+        let lines = wrap("  ok  ", &"word ".repeat(30));
         assert!(lines.len() > 1);
         assert!(lines.iter().all(|l| l.chars().count() <= COLUMNS), "{lines:#?}");
         assert!(lines[1].starts_with("      word"), "{lines:#?}");
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn long_words_are_not_split() {
         let path = "p".repeat(120);
-        assert_eq!(hang("at ", &format!("a {path} b")), ["at a", &format!("   {path}"), "   b"]);
+        assert_eq!(wrap("at ", &format!("a {path} b")), ["at a", &format!("   {path}"), "   b"]);
     }
 
     #[test]

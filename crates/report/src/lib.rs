@@ -1,17 +1,27 @@
 //! Renders results as JUnit for continuous integration, JSON for programs, and text and Markdown for users. All
 //! formats are rendered from the same [`RunReport`], which keeps them consistent.
 //!
-//! Pure functions: they use no clock, file or terminal, check nothing and print nothing.
+//! Rendering is pure: it uses no clock, file or terminal, checks nothing and prints nothing. So firedrill can report a
+//! record again years later. Only [`notify`] has side effects: it sends requests.
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | `run`, `from_record`, `detection_times` | the [`RunReport`], and how a judged record becomes one |
+//! | [`junit`], [`json`], [`text`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
+//! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
+//! | `layout`, `operations`, `plain` | wrap text, format figures, sanitise external text |
+//! | [`notify`] | turns notifications into requests for webhooks, Grafana and others, and delivers them |
 
 pub mod annotations;
 pub mod ask_text;
-mod facts;
+mod detection_times;
+mod error;
+mod from_record;
 pub mod json;
 pub mod junit;
 mod layout;
 pub mod markdown;
 pub mod metrics;
-mod noticed;
 pub mod notify;
 mod operations;
 mod plain;
@@ -20,25 +30,15 @@ mod run;
 pub mod text;
 
 #[cfg(test)]
-mod specimen;
+mod fixtures;
 
+pub use error::ReportError;
 pub use layout::plural;
 pub use plain::plain;
 pub use run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, Operations, RunReport,
     Status, WorkloadReport,
 };
-
-/// A report that cannot be rendered.
-#[derive(Debug, thiserror::Error)]
-pub enum ReportError {
-    /// The XML writer failed.
-    #[error("JUnit report: {0}")]
-    Junit(#[from] junit_report::SerializeError),
-    /// The JSON writer failed.
-    #[error("JSON report: {0}")]
-    Json(#[from] serde_json::Error),
-}
 
 /// Names for several runs in one report: the scenario's name, followed by `#2`, `#3` and so on for repetitions.
 pub fn suite_names(runs: &[RunReport]) -> Vec<String> {

@@ -17,8 +17,12 @@ pub fn render(runs: &[RunReport]) -> String {
             .map(|(_, ms)| super::layout::millis(*ms))
             .collect();
         let seed = run.seed.map(|s| s.to_string()).unwrap_or_default();
-        let (mark, word) = (mark(run.verdict), run.verdict.word());
-        out += &format!("| {} | {mark} {word} | {} | {seed} |\n", cell(name), recovery.join(", "));
+        let (mark, word) = (mark(run.verdict), run.verdict.name());
+        out += &format!(
+            "| {} | {mark} {word} | {} | {seed} |\n",
+            escape_cell(name),
+            recovery.join(", ")
+        );
     }
     for (run, name) in runs.iter().zip(&names) {
         out += &details(run, name);
@@ -36,35 +40,37 @@ fn mark(status: Status) -> &'static str {
 }
 
 fn details(run: &RunReport, name: &str) -> String {
-    let told = run.cases.iter().filter(|c| matches!(c.status, Status::Fail | Status::Inconclusive));
+    let problems =
+        run.cases.iter().filter(|c| matches!(c.status, Status::Fail | Status::Inconclusive));
     let mut out = String::new();
-    for case in told {
-        let point = format!("{}: {}", cell(&case.name), cell(&case.summary));
-        out += &format!("\n{} **{}**, {point}\n", mark(case.status), cell(name));
+    for case in problems {
+        let point = format!("{}: {}", escape_cell(&case.name), escape_cell(&case.summary));
+        out += &format!("\n{} **{}**, {point}\n", mark(case.status), escape_cell(name));
         if !case.evidence.is_empty() {
-            out += &fenced(&case.evidence.join("\n"));
+            out += &code_block(&case.evidence.join("\n"));
         }
     }
     if !out.is_empty() {
         out += &format!(
             "\n<details><summary>Timeline</summary>\n{}\n</details>\n",
-            fenced(&text::timeline(run))
+            code_block(&text::timeline(run))
         );
     }
     for note in &run.notes {
-        out += &format!("\n:information_source: **{}**, {}\n", cell(name), cell(note));
+        out +=
+            &format!("\n:information_source: **{}**, {}\n", escape_cell(name), escape_cell(note));
     }
     for left in &run.left_behind {
-        out += &format!("\n:warning: **not restored**: {}\n", cell(left));
+        out += &format!("\n:warning: **not restored**: {}\n", escape_cell(left));
     }
-    for why in &run.undelivered {
-        out += &format!("\n:warning: not notified: {}\n", cell(why));
+    for reason in &run.undelivered {
+        out += &format!("\n:warning: not notified: {}\n", escape_cell(reason));
     }
     out
 }
 
 /// A code block with a fence longer than any run of backticks in the text.
-fn fenced(text: &str) -> String {
+fn code_block(text: &str) -> String {
     let text = plain(text);
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
@@ -72,7 +78,7 @@ fn fenced(text: &str) -> String {
 }
 
 /// Escapes text for a table cell.
-fn cell(text: &str) -> String {
+fn escape_cell(text: &str) -> String {
     let mut out = String::new();
     for c in one_line(text).chars() {
         match c {
@@ -88,11 +94,11 @@ fn cell(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specimen;
+    use crate::fixtures;
 
     #[test]
     fn a_failed_run_shows_its_evidence() {
-        insta::assert_snapshot!(render(&[specimen::failed(), specimen::passed()]), @r#"
+        insta::assert_snapshot!(render(&[fixtures::failed(), fixtures::passed()]), @r#"
         ### firedrill
 
         | run | verdict | recovery | seed |
@@ -128,7 +134,7 @@ mod tests {
 
     #[test]
     fn markup_in_text_is_escaped() {
-        let mut run = specimen::failed();
+        let mut run = fixtures::failed();
         run.scenario = "a | b <script>".into();
         run.cases[4].evidence = vec!["```".into(), "# no headline".into()];
         let out = render(&[run]);

@@ -36,30 +36,30 @@ type Samples = BTreeMap<&'static str, BTreeMap<String, f64>>;
 pub fn render(runs: &[RunReport], before: &str) -> String {
     let mut samples = read(before);
     for run in runs {
-        let Some(ended) = ended(run) else { continue };
+        let Some(ended_at) = ended_at(run) else { continue };
         let labels = labels(run);
         // A result without a target replaces those of all targets, and any result replaces it.
         let replaced = match run.target {
-            Some(_) => labels_of(&run.scenario, UNKNOWN),
+            Some(_) => format_labels(&run.scenario, UNKNOWN),
             None => format!("scenario=\"{}\",", escaped(&run.scenario)),
         };
-        for (_, of) in samples.iter_mut().filter(|(name, _)| **name != LAST_PASS.0) {
-            of.retain(|labels, _| !labels.starts_with(&replaced));
+        for (_, series) in samples.iter_mut().filter(|(name, _)| **name != LAST_PASS.0) {
+            series.retain(|labels, _| !labels.starts_with(&replaced));
         }
         let mut set = |(name, _): Metric, labels: String, value: Option<f64>| {
-            let of = samples.entry(name).or_default();
+            let series = samples.entry(name).or_default();
             match value {
-                Some(value) => drop(of.insert(labels, value)),
-                None => drop(of.remove(&labels)),
+                Some(value) => drop(series.insert(labels, value)),
+                None => drop(series.remove(&labels)),
             }
         };
-        set(LAST_RUN, labels.clone(), Some(ended));
+        set(LAST_RUN, labels.clone(), Some(ended_at));
         if run.verdict == Status::Pass {
-            set(LAST_PASS, labels.clone(), Some(ended));
+            set(LAST_PASS, labels.clone(), Some(ended_at));
         }
         for verdict in VERDICTS {
-            let is_it = f64::from(u8::from(run.verdict == verdict));
-            set(VERDICT, format!("{labels},verdict=\"{}\"", verdict.word()), Some(is_it));
+            let value = f64::from(u8::from(run.verdict == verdict));
+            set(VERDICT, format!("{labels},verdict=\"{}\"", verdict.name()), Some(value));
         }
         set(DURATION, labels.clone(), Some(run.seconds));
         let recovery = run.figures.iter().filter(|(name, _)| name.ends_with(".recovery_ms"));
@@ -81,9 +81,9 @@ pub fn for_pushgateway(run: &RunReport) -> (String, String) {
 fn text(samples: &Samples) -> String {
     let mut text = String::new();
     for (name, help) in ALL {
-        let Some(of) = samples.get(name).filter(|of| !of.is_empty()) else { continue };
+        let Some(series) = samples.get(name).filter(|series| !series.is_empty()) else { continue };
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n"); // never fails
-        for (labels, value) in of {
+        for (labels, value) in series {
             let _ = writeln!(text, "{name}{{{labels}}} {value}"); // never fails
         }
     }
@@ -91,16 +91,16 @@ fn text(samples: &Samples) -> String {
 }
 
 /// The Unix time at which the drill ended. `None`: the report is preliminary, or the user prevented the drill.
-fn ended(run: &RunReport) -> Option<f64> {
-    let began: jiff::Timestamp = run.began.as_ref()?.parse().ok()?;
-    Some((began.as_millisecond() as f64 / 1e3 + run.seconds).round())
+fn ended_at(run: &RunReport) -> Option<f64> {
+    let started_at: jiff::Timestamp = run.began.as_ref()?.parse().ok()?;
+    Some((started_at.as_millisecond() as f64 / 1e3 + run.seconds).round())
 }
 
 fn labels(run: &RunReport) -> String {
-    labels_of(&run.scenario, run.target.as_deref().unwrap_or(UNKNOWN))
+    format_labels(&run.scenario, run.target.as_deref().unwrap_or(UNKNOWN))
 }
 
-fn labels_of(scenario: &str, target: &str) -> String {
+fn format_labels(scenario: &str, target: &str) -> String {
     format!("scenario=\"{}\",target=\"{target}\"", escaped(scenario))
 }
 
@@ -125,7 +125,7 @@ fn read(text: &str) -> Samples {
 
 #[cfg(test)]
 mod tests {
-    use super::super::specimen;
+    use super::super::fixtures;
     use super::*;
 
     fn value(text: &str, start: &str) -> Option<f64> {
@@ -135,8 +135,8 @@ mod tests {
 
     #[test]
     fn failed_drill_keeps_the_time_of_the_last_pass() {
-        let passed = render(&[specimen::passed()], "");
-        let failed = RunReport { verdict: Status::Fail, seconds: 1e6, ..specimen::passed() };
+        let passed = render(&[fixtures::passed()], "");
+        let failed = RunReport { verdict: Status::Fail, seconds: 1e6, ..fixtures::passed() };
         let text = render(&[failed], &passed);
         let last = "firedrill_last_pass_timestamp_seconds{";
         assert!(value(&passed, last).is_some());
@@ -152,9 +152,9 @@ mod tests {
 
     #[test]
     fn unreadable_scenario_replaces_its_earlier_result() {
-        let passed = specimen::passed();
+        let passed = fixtures::passed();
         let before = render(std::slice::from_ref(&passed), "");
-        let mut refused = RunReport::broke_off(&passed.scenario, "x.yaml", "syntax error");
+        let mut refused = RunReport::aborted(&passed.scenario, "x.yaml", "syntax error");
         refused.began.clone_from(&passed.began);
         let text = render(&[refused], &before);
         assert!(text.contains("target=\"unknown\",verdict=\"inconclusive\"} 1"), "{text}");
@@ -165,10 +165,10 @@ mod tests {
 
     #[test]
     fn other_scenarios_keep_their_metrics() {
-        let other = RunReport { scenario: "other".into(), ..specimen::passed() };
-        let both = render(&[specimen::passed()], &render(&[other], ""));
+        let other = RunReport { scenario: "other".into(), ..fixtures::passed() };
+        let both = render(&[fixtures::passed()], &render(&[other], ""));
         assert!(both.contains("scenario=\"other\""));
         assert_eq!(render(&[], &both), both);
-        assert_eq!(render(&[RunReport::broke_off("x", "x.yaml", "not started")], ""), "");
+        assert_eq!(render(&[RunReport::aborted("x", "x.yaml", "not started")], ""), "");
     }
 }

@@ -1,6 +1,6 @@
 //! Renders the operations of a run as text: their counts, their latency and their most frequent errors.
 
-use super::layout::{COLUMNS, count, hang, millis, number};
+use super::layout::{COLUMNS, count, millis, number, wrap};
 use super::plain::one_line;
 use super::run::Operations;
 
@@ -16,18 +16,18 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
     let available =
         operations.availability().map(|a| format!("; {}% successful", number(a * 100.0)));
     let text = format!("{}{}", parts.join(", "), available.unwrap_or_default());
-    let mut lines = hang("operations  ", &text);
+    let mut lines = wrap("operations  ", &text);
     if operations.warm_up > 0 {
         let text = format!("{} earlier operations are not counted", count(operations.warm_up));
-        lines.extend(hang("warm-up     ", &text));
+        lines.extend(wrap("warm-up     ", &text));
     }
     if let Some(l) = operations.latency_ms {
         let [p50, p99, max] = [l.p50, l.p99, l.max].map(millis);
         lines.push(format!("latency     p50 {p50}, p99 {p99}, max {max} (successful operations)"));
     }
-    let error = |(n, (why, times)): (usize, &(String, u64))| {
+    let error = |(n, (reason, times)): (usize, &(String, u64))| {
         let label = if n == 0 { "errors" } else { "" };
-        let line = format!("{label:<12}{}: {}", count(*times), one_line(why));
+        let line = format!("{label:<12}{}: {}", count(*times), one_line(reason));
         match line.chars().count() > COLUMNS {
             true => line.chars().take(COLUMNS - 3).collect::<String>() + "...",
             false => line,
@@ -40,13 +40,13 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{RunReport, specimen};
+    use crate::{RunReport, fixtures};
     use firedrill_check::check::Judgement;
     use firedrill_check::history::{Operation, Outcome, Time};
 
     #[test]
     fn most_frequent_errors_are_counted() {
-        let mut record = specimen::record();
+        let mut record = fixtures::record();
         let failed = record.operations[2].clone();
         let mut add = |outcome: Outcome, count: usize| {
             let operation = Operation { outcome, ..failed.clone() };
@@ -57,49 +57,51 @@ mod tests {
         add(Outcome::Unknown("time-out after 1s; sent to n1; no leader".into()), 30);
         add(Outcome::Unknown("time-out after 1s; sent to n2".into()), 10);
         add(Outcome::Unknown("x".repeat(100).into()), 2);
-        let run = RunReport::judged(&record, &Judgement::of(vec![]), None);
-        let shown = lines(&run.operations.unwrap());
+        let run = RunReport::from_record(&record, &Judgement::of(vec![]), None);
+        let rendered = lines(&run.operations.unwrap());
         let long = format!("            2: {}...", "x".repeat(62));
         let errors = ["errors      2,000: status 502", "            40: time-out after 1s", &long];
-        assert_eq!(shown[shown.len() - 3..], errors);
+        assert_eq!(rendered[rendered.len() - 3..], errors);
     }
 
     #[test]
     fn warm_up_is_not_counted() {
-        let mut record = specimen::record();
-        let before = RunReport::judged(&record, &Judgement::of(vec![]), None).operations.unwrap();
+        let mut record = fixtures::record();
+        let before =
+            RunReport::from_record(&record, &Judgement::of(vec![]), None).operations.unwrap();
         let early = Operation { invoked: Time::ZERO, ..record.operations[2].clone() };
         record.operations.extend([early.clone(), early]);
         record.dropped.push(Time::ZERO);
-        let after = RunReport::judged(&record, &Judgement::of(vec![]), None).operations.unwrap();
+        let after =
+            RunReport::from_record(&record, &Judgement::of(vec![]), None).operations.unwrap();
         assert_eq!(after, Operations { warm_up: 3, ..before });
         assert_eq!(lines(&after)[1], "warm-up     3 earlier operations are not counted");
     }
 
     #[test]
     fn errors_of_each_request_are_shown() {
-        let mut record = specimen::record();
+        let mut record = fixtures::record();
         let failed = record.operations[2].clone();
         record.operations.clear();
-        for (why, count) in [
+        for (reason, count) in [
             ("n1: GET /timeline: status 502", 40),
             ("n1: GET /timeline: time-out", 30),
             ("n2: GET /timeline: Connection refused", 20),
             ("n2: GET /timeline: status 500", 10),
             ("n2: POST /messages: no \"id\" in the answer", 5),
         ] {
-            let outcome = Outcome::Fail(why.into());
+            let outcome = Outcome::Fail(reason.into());
             let operation = Operation { outcome, ..failed.clone() };
             record.operations.extend(std::iter::repeat_n(operation, count));
         }
-        let run = RunReport::judged(&record, &Judgement::of(vec![]), None);
-        let shown = lines(&run.operations.unwrap());
+        let run = RunReport::from_record(&record, &Judgement::of(vec![]), None);
+        let rendered = lines(&run.operations.unwrap());
         let errors = [
             "errors      40: GET /timeline: status 502",
             "            30: GET /timeline: time-out",
             "            20: GET /timeline: Connection refused",
             "            5: POST /messages: no \"id\" in the answer",
         ];
-        assert_eq!(shown[shown.len() - 4..], errors);
+        assert_eq!(rendered[rendered.len() - 4..], errors);
     }
 }

@@ -10,11 +10,11 @@ pub fn plain(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(c) = rest.chars().next() {
-        if let Some(behind) = behind_control_sequence(rest) {
-            rest = behind;
+        if let Some(after) = strip_control_sequence(rest) {
+            rest = after;
             continue;
         }
-        out.push(if is_fit(c) { c } else { char::REPLACEMENT_CHARACTER });
+        out.push(if is_printable(c) { c } else { char::REPLACEMENT_CHARACTER });
         rest = &rest[c.len_utf8()..];
     }
     out
@@ -27,7 +27,7 @@ pub(super) fn one_line(text: &str) -> String {
 
 /// The characters of XML 1.0, section 2.2, except for control characters, which it discourages, and for bidirectional
 /// formatting characters, with which a name could disguise the text after it.
-fn is_fit(c: char) -> bool {
+fn is_printable(c: char) -> bool {
     match c {
         '\n' | '\t' => true,
         '\u{fffe}' | '\u{ffff}' => false,
@@ -38,7 +38,7 @@ fn is_fit(c: char) -> bool {
 
 /// The text after a complete control sequence (ECMA-48, section 5.4) at its start. `None` if the sequence is
 /// incomplete, because removing it could also remove the text that follows.
-fn behind_control_sequence(text: &str) -> Option<&str> {
+fn strip_control_sequence(text: &str) -> Option<&str> {
     let rest = text.strip_prefix("\u{1b}[")?;
     let end = rest.find(|c| !matches!(c, '\u{20}'..='\u{3f}'))?;
     matches!(rest.as_bytes()[end], 0x40..=0x7e).then(|| &rest[end + 1..])
@@ -71,8 +71,8 @@ mod tests {
     proptest! {
         #[test]
         fn control_characters_are_removed(text in any::<String>()) {
-            let obeyed = |c: char| c.is_control() && c != '\n' && c != '\t';
-            prop_assert!(!plain(&text).contains(obeyed));
+            let is_command = |c: char| c.is_control() && c != '\n' && c != '\t';
+            prop_assert!(!plain(&text).contains(is_command));
         }
 
         #[test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::layout::{self, Colour, FAINT, STRONG, hang, plural};
+use super::layout::{self, BOLD, Colour, DIM, plural, wrap};
 use super::plain::one_line;
 
 /// General information about the plan.
@@ -50,21 +50,21 @@ pub struct Row {
 }
 
 /// Width of the bar that shows when a fault is active.
-const BAR: usize = 54;
+const BAR_WIDTH: usize = 54;
 
 /// Renders the plan as a table, followed by a bar for each fault on a common time axis.
 pub fn render(head: &Head, rows: &[Row], colour: Colour) -> String {
-    let mut lines = vec![colour.paint(STRONG, &one_line(&head.scenario))];
+    let mut lines = vec![colour.paint(BOLD, &one_line(&head.scenario))];
     let nodes: Vec<String> =
         head.nodes.iter().map(|(n, z)| format!("{} ({})", one_line(n), one_line(z))).collect();
     let nodes = format!("target {}: {}", one_line(&head.target), nodes.join(", "));
-    lines.extend(hang("", &nodes));
+    lines.extend(wrap("", &nodes));
     lines.push(format!("seed {}, plan {}", head.seed, head.digest));
     if let Some(shaping) = &head.shaping {
-        lines.extend(hang("traffic shaping: ", &one_line(shaping)));
+        lines.extend(wrap("traffic shaping: ", &one_line(shaping)));
     }
     for note in &head.notes {
-        lines.extend(hang("", &one_line(note)));
+        lines.extend(wrap("", &one_line(note)));
     }
     lines.push(String::new());
     let load = layout::seconds(head.load.as_secs_f64());
@@ -80,7 +80,7 @@ pub fn render(head: &Head, rows: &[Row], colour: Colour) -> String {
     for (i, (title, names)) in lists.enumerate() {
         let names: Vec<String> = names.iter().map(|name| one_line(name)).collect();
         lines.extend((i == 0).then(String::new));
-        lines.extend(hang(title, &names.join(", ")));
+        lines.extend(wrap(title, &names.join(", ")));
     }
     lines.join("\n") + "\n"
 }
@@ -97,7 +97,7 @@ fn table(rows: &[Row]) -> Vec<String> {
             true => what,
             false => format!("{}: {what}", one_line(&row.fault)),
         };
-        lines.extend(hang(&format!("{at:>10}  {until:>10}  {:>4}  ", row.line), &what));
+        lines.extend(wrap(&format!("{at:>10}  {until:>10}  {:>4}  ", row.line), &what));
     }
     lines
 }
@@ -107,22 +107,23 @@ fn bars(load: Duration, rows: &[Row], colour: Colour) -> Vec<String> {
     if rows.is_empty() || end <= 0.0 {
         return vec![];
     }
-    let column = |t: Duration| (t.as_secs_f64() / end * BAR as f64) as usize;
+    let column = |t: Duration| (t.as_secs_f64() / end * BAR_WIDTH as f64) as usize;
     let mut lines = vec![String::new()];
     for (i, row) in rows.iter().enumerate() {
-        let from = column(row.at).min(BAR - 1);
-        let to = column(row.until).clamp(from + 1, BAR);
-        let bar = format!("{}{}{}", ".".repeat(from), "#".repeat(to - from), ".".repeat(BAR - to));
-        let name: String = one_line(&row.fault).chars().take(COLUMN_OF_NAME).collect();
-        lines.push(format!("{:>3} |{}| {name}", i + 1, colour.paint(FAINT, &bar)));
+        let from = column(row.at).min(BAR_WIDTH - 1);
+        let to = column(row.until).clamp(from + 1, BAR_WIDTH);
+        let bar =
+            format!("{}{}{}", ".".repeat(from), "#".repeat(to - from), ".".repeat(BAR_WIDTH - to));
+        let name: String = one_line(&row.fault).chars().take(NAME_WIDTH).collect();
+        lines.push(format!("{:>3} |{}| {name}", i + 1, colour.paint(DIM, &bar)));
     }
     let end = layout::seconds(end);
-    lines.push(format!("     0 s{end:>width$}", width = BAR - 3));
+    lines.push(format!("     0 s{end:>width$}", width = BAR_WIDTH - 3));
     lines
 }
 
 /// The remaining width for the fault's name after the bar.
-const COLUMN_OF_NAME: usize = 80 - BAR - 7;
+const NAME_WIDTH: usize = 80 - BAR_WIDTH - 7;
 
 #[cfg(test)]
 mod tests {

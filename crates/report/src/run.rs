@@ -38,7 +38,7 @@ impl From<Verdict> for Status {
 
 impl Status {
     /// The name in reports: `pass`, `fail`, `inconclusive`, `skipped`.
-    pub fn word(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Status::Skipped => "skipped",
             Status::Pass => "pass",
@@ -334,17 +334,22 @@ impl RunReport {
     /// The report of a run that ended before there was a record, for example because of an invalid scenario or a
     /// target that did not start. It is inconclusive, with a single case `drill begins`. `why`: lines of text, the
     /// summary first.
-    pub fn broke_off(scenario: &str, file: &str, why: &str) -> RunReport {
-        RunReport::unrecorded(scenario, file, Status::Inconclusive, why)
+    pub fn aborted(scenario: &str, file: &str, reason: &str) -> RunReport {
+        RunReport::without_record(scenario, file, Status::Inconclusive, reason)
     }
 
     /// The report of a run that was not tried, because it is not possible here.
-    pub fn skipped(scenario: &str, file: &str, why: &str) -> RunReport {
-        RunReport::unrecorded(scenario, file, Status::Skipped, why)
+    pub fn skipped(scenario: &str, file: &str, reason: &str) -> RunReport {
+        RunReport::without_record(scenario, file, Status::Skipped, reason)
     }
 
-    pub(super) fn unrecorded(scenario: &str, file: &str, status: Status, why: &str) -> RunReport {
-        let (summary, evidence) = why.split_once('\n').unwrap_or((why, ""));
+    pub(super) fn without_record(
+        scenario: &str,
+        file: &str,
+        status: Status,
+        reason: &str,
+    ) -> RunReport {
+        let (summary, evidence) = reason.split_once('\n').unwrap_or((reason, ""));
         let mut case = CaseReport::new("drill begins", status, summary);
         if status == Status::Inconclusive {
             case.code = Code::NoRecord;
@@ -421,7 +426,10 @@ impl RunReport {
                 applied.proof.iter_mut().chain(&mut applied.unproven).for_each(clean);
             }
         }
-        self.operations.iter_mut().flat_map(|o| &mut o.reasons).for_each(|(why, _)| clean(why));
+        self.operations
+            .iter_mut()
+            .flat_map(|o| &mut o.reasons)
+            .for_each(|(reason, _)| clean(reason));
         for case in &mut self.cases {
             clean(&mut case.summary);
             case.object.iter_mut().for_each(clean);

@@ -7,7 +7,7 @@ use anstyle::Style;
 use firedrill_check::check::CaseKind;
 use firedrill_core::secret::{REDACTED, variable};
 
-use super::layout::{self, BAD, FAINT, GOOD, STRONG, UNSURE, hang, plural, seconds};
+use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status, WorkloadReport};
 use super::{operations, plain, suite_names};
@@ -50,7 +50,7 @@ pub fn tally(runs: &[RunReport], colour: Colour) -> String {
         let seed = run.seed.map(|s| format!("  seed {s}")).unwrap_or_default();
         let (mark, style) = mark(run.verdict);
         let mark = colour.paint(style, &format!("{mark:<4}"));
-        out.push_str(&format!("{mark}  {}{seed}  {}\n", one_line(&name), verdict_words(run)));
+        out.push_str(&format!("{mark}  {}{seed}  {}\n", one_line(&name), describe_verdict(run)));
     }
     out
 }
@@ -60,7 +60,7 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     let mut lines = head(run, name, colour);
     let timeline = match detail {
         Detail::Figures => timeline(run),
-        _ => timeline_of(run, MEASUREMENTS_MOST),
+        _ => limited_timeline(run, MEASUREMENTS_MAX),
     };
     if !timeline.is_empty() {
         lines.push(String::new());
@@ -85,8 +85,9 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
 
 /// Renders what went wrong in a run, and its result.
 fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
-    let wrong = |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
-    let cases = run.cases.iter().filter(wrong);
+    let is_problem =
+        |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
+    let cases = run.cases.iter().filter(is_problem);
     let mut lines: Vec<String> = cases.flat_map(|case| case_lines(case, colour)).collect();
     lines.extend(verdict(run, name, colour));
     if matches!(run.verdict, Status::Fail | Status::Inconclusive) {
@@ -105,16 +106,16 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
         facts.push(format!("{nodes} in {}", plural(zones.len(), "zone")));
     }
     facts.extend(run.seed.map(|seed| format!("seed {seed}")));
-    let mut lines = vec![colour.paint(STRONG, &one_line(name))];
+    let mut lines = vec![colour.paint(BOLD, &one_line(name))];
     if !facts.is_empty() {
-        lines.extend(hang("", &facts.join(", ")));
+        lines.extend(wrap("", &facts.join(", ")));
     }
-    lines.extend(run.workload.iter().flat_map(|w| hang("", &work(w))));
-    lines.extend(run.notes.iter().flat_map(|note| hang("note: ", &one_line(note))));
+    lines.extend(run.workload.iter().flat_map(|w| wrap("", &describe_workload(w))));
+    lines.extend(run.notes.iter().flat_map(|note| wrap("note: ", &one_line(note))));
     lines
 }
 
-fn work(w: &WorkloadReport) -> String {
+fn describe_workload(w: &WorkloadReport) -> String {
     format!(
         "client {}, model {}: {} operations/s by {} on {}, time-out {}",
         one_line(&w.client),
@@ -127,32 +128,32 @@ fn work(w: &WorkloadReport) -> String {
 }
 
 /// How many measurements a summary shows per injection or heal.
-const MEASUREMENTS_MOST: usize = 4;
+const MEASUREMENTS_MAX: usize = 4;
 
 /// The faults and other events in chronological order, one per line, without colour.
 pub fn timeline(run: &RunReport) -> String {
-    timeline_of(run, usize::MAX)
+    limited_timeline(run, usize::MAX)
 }
 
 /// The timeline with at most `most` measurements per injection or heal. A partition of many nodes has very many.
-fn timeline_of(run: &RunReport, most: usize) -> String {
+fn limited_timeline(run: &RunReport, limit: usize) -> String {
     let mut rows: Vec<(f64, String, Vec<String>)> = vec![];
     let begins = if run.workload.is_some() { "load begins" } else { "observation begins" };
     rows.extend(run.load_began_s.map(|at| (at, begins.into(), vec![])));
     for fault in &run.faults {
-        rows.extend(fault_rows(fault, most));
+        rows.extend(fault_rows(fault, limit));
     }
     rows.extend(run.events.iter().map(|e| (e.at_s, one_line(&e.what), vec![])));
-    if let Some(why) = &run.aborted {
-        rows.push((run.seconds, format!("aborted: {}", one_line(why)), vec![]));
+    if let Some(reason) = &run.aborted {
+        rows.push((run.seconds, format!("aborted: {}", one_line(reason)), vec![]));
     }
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut out = String::new();
     for (at, what, details) in rows {
         let first = format!("{:>10}  ", seconds(at));
         let indent = " ".repeat(first.len() + 2);
-        let lines = hang(&first, &what).into_iter();
-        let details = details.iter().flat_map(|line| hang(&indent, line));
+        let lines = wrap(&first, &what).into_iter();
+        let details = details.iter().flat_map(|line| wrap(&indent, line));
         for line in lines.chain(details) {
             out.push_str(&line);
             out.push('\n');
@@ -161,22 +162,22 @@ fn timeline_of(run: &RunReport, most: usize) -> String {
     out
 }
 
-fn fault_rows(fault: &FaultReport, most: usize) -> Vec<(f64, String, Vec<String>)> {
+fn fault_rows(fault: &FaultReport, limit: usize) -> Vec<(f64, String, Vec<String>)> {
     let name = format!("fault {}: {}", u64::from(fault.id) + 1, one_line(&fault.what));
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
         let Some(change) = change else { continue };
         let took = layout::millis((change.effective_s - change.issued_s) * 1e3);
-        let shown = change.proof.iter().take(most);
-        let mut details: Vec<String> = shown.map(|line| one_line(line)).collect();
-        if change.proof.len() > most {
-            let more = plural(change.proof.len() - most, "more measurement");
+        let proofs = change.proof.iter().take(limit);
+        let mut details: Vec<String> = proofs.map(|line| one_line(line)).collect();
+        if change.proof.len() > limit {
+            let more = plural(change.proof.len() - limit, "more measurement");
             details.push(format!("and {more} (shown by -v)"));
         }
         let what = match &change.unproven {
             None => format!("{name}: {verb} (took {took})"),
-            Some(why) => {
-                details.insert(0, format!("not proven: {}", one_line(why)));
+            Some(reason) => {
+                details.insert(0, format!("not proven: {}", one_line(reason)));
                 format!("{name}: {verb}, NOT PROVEN (took {took})")
             }
         };
@@ -198,8 +199,8 @@ fn mark(status: Status) -> (&'static str, Style) {
     match status {
         Status::Pass => ("ok", GOOD),
         Status::Fail => ("FAIL", BAD),
-        Status::Inconclusive => ("??", UNSURE),
-        Status::Skipped => ("skip", FAINT),
+        Status::Inconclusive => ("??", WARNING),
+        Status::Skipped => ("skip", DIM),
     }
 }
 
@@ -208,9 +209,9 @@ fn case_lines(case: &CaseReport, colour: Colour) -> Vec<String> {
     let name = one_line(&case.name);
     let line = case.line.map(|l| format!(" (line {l})")).unwrap_or_default();
     let shows_line = matches!(case.status, Status::Fail | Status::Inconclusive);
-    let said =
+    let text =
         format!("{name}: {}{}", one_line(&case.summary), if shows_line { &line } else { "" });
-    let mut lines = hang("      ", &said);
+    let mut lines = wrap("      ", &text);
     // Add the mark after wrapping, so that colour codes do not count towards the width.
     if let Some(first) = lines.first_mut() {
         *first = format!("{}  {}", colour.paint(style, &format!("{mark:<4}")), first.trim_start());
@@ -242,19 +243,19 @@ fn figures(run: &RunReport) -> Vec<String> {
 fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     let mut lines = vec![];
     if !run.left_behind.is_empty() {
-        let again = run.folder.as_deref().map(|folder| in_a_shell(&one_line(folder)));
+        let again = run.folder.as_deref().map(|folder| shell_quote(&one_line(folder)));
         let again = again.map(|folder| format!("to try again, run `firedrill heal {folder}`; "));
         let how = format!("NOT RESTORED: {}to restore by hand:", again.unwrap_or_default());
         lines.push(colour.paint(BAD, &how));
         lines.extend(run.left_behind.iter().map(|left| format!("  {}", one_line(left))));
     }
     let undelivered = run.undelivered.iter();
-    let undelivered = undelivered.map(|why| format!("not notified: {}", one_line(why)));
+    let undelivered = undelivered.map(|reason| format!("not notified: {}", one_line(reason)));
     lines.extend(undelivered);
     let (_, style) = mark(run.verdict);
-    let word = run.verdict.word().to_uppercase();
-    let said = format!("{}: {}", one_line(name), verdict_words(run));
-    lines.extend(hang(&format!("{word}  "), &said));
+    let word = run.verdict.name().to_uppercase();
+    let text = format!("{}: {}", one_line(name), describe_verdict(run));
+    lines.extend(wrap(&format!("{word}  "), &text));
     if let Some(first) = lines.iter_mut().find(|line| line.starts_with(&word)) {
         *first = format!("{}{}", colour.paint(style, &word), &first[word.len()..]);
     }
@@ -271,9 +272,9 @@ fn next_steps(run: &RunReport) -> Vec<String> {
     }
     if let Some(seed) = run.seed {
         let file = one_line(&run.file);
-        let config = run.config.iter().map(|config| in_a_shell(&one_line(config)));
+        let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
         let config = config.map(|config| format!(" --config {config}")).collect::<String>();
-        let (set, missing) = repeated(&run.set);
+        let (set, missing) = repeat_options(&run.set);
         lines.push(format!("  repeat  firedrill run {file}{config} --seed {seed}{set}"));
         lines.extend(missing.iter().map(|what| format!("          {what}")));
     }
@@ -282,7 +283,7 @@ fn next_steps(run: &RunReport) -> Vec<String> {
 
 /// The overrides as command-line options, and the secrets that the user has to provide again, because the record does
 /// not contain them.
-fn repeated(set: &[String]) -> (String, Vec<String>) {
+fn repeat_options(set: &[String]) -> (String, Vec<String>) {
     let (mut options, mut missing) = (String::new(), vec![]);
     for set in set {
         let set = one_line(set);
@@ -299,13 +300,13 @@ fn repeated(set: &[String]) -> (String, Vec<String>) {
             }
             _ => set,
         };
-        options += &format!(" --set {}", in_a_shell(&option));
+        options += &format!(" --set {}", shell_quote(&option));
     }
     (options, missing)
 }
 
 /// Quotes a word for a shell if necessary.
-fn in_a_shell(word: &str) -> String {
+fn shell_quote(word: &str) -> String {
     match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c)) {
         true => word.to_string(),
         false => format!("'{}'", word.replace('\'', r"'\''")),
@@ -313,16 +314,18 @@ fn in_a_shell(word: &str) -> String {
 }
 
 /// For example: `2 of 9 failed (recovery, linearizable)`.
-fn verdict_words(run: &RunReport) -> String {
-    let of = |status: Status| -> Vec<String> {
+fn describe_verdict(run: &RunReport) -> String {
+    let names_with = |status: Status| -> Vec<String> {
         let cases = run.cases.iter().filter(|c| c.status == status);
         cases.map(|c| one_line(&c.name)).collect()
     };
-    let (failed, unsure, skipped) =
-        (of(Status::Fail), of(Status::Inconclusive), of(Status::Skipped));
+    let (failed, inconclusive, skipped) =
+        (names_with(Status::Fail), names_with(Status::Inconclusive), names_with(Status::Skipped));
     let all = run.cases.len();
     let mut parts = vec![];
-    for (names, word) in [(&failed, "failed"), (&unsure, "inconclusive"), (&skipped, "skipped")] {
+    for (names, word) in
+        [(&failed, "failed"), (&inconclusive, "inconclusive"), (&skipped, "skipped")]
+    {
         if !names.is_empty() {
             parts.push(format!("{} of {all} {word} ({})", names.len(), names.join(", ")));
         }
@@ -340,11 +343,11 @@ fn verdict_words(run: &RunReport) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::specimen;
+    use crate::fixtures;
 
     #[test]
     fn failed_run_shows_evidence_and_next_commands() {
-        let text = render(&[specimen::failed()], Detail::Figures, Colour::No);
+        let text = render(&[fixtures::failed()], Detail::Figures, Colour::No);
         assert!(text.lines().all(|l| l.chars().count() <= 80), "{text}");
         insta::assert_snapshot!(text, @r#"
         leader-datacenter-loss
@@ -390,14 +393,14 @@ mod tests {
     #[test]
     fn repeat_command_reads_secrets_from_environment() {
         let set = ["a.rate=9/s", "a.redis.password=<redacted>", "a={b: <redacted>}"];
-        let (options, missing) = repeated(&set.map(String::from));
+        let (options, missing) = repeat_options(&set.map(String::from));
         assert_eq!(options, " --set a.rate=9/s --set 'a.redis.password={env: REDIS_PASSWORD}'");
         assert_eq!(missing.len(), 2, "{missing:?}");
     }
 
     #[test]
     fn a_passed_run_is_short() {
-        insta::assert_snapshot!(render(&[specimen::passed()], Detail::Summary, Colour::No), @r#"
+        insta::assert_snapshot!(render(&[fixtures::passed()], Detail::Summary, Colour::No), @r#"
         leader-datacenter-loss
         target local, 3 nodes in 2 zones, seed 42
         client store, model register: 500 operations/s by 10 workers on 50 keys,
@@ -430,7 +433,7 @@ mod tests {
 
     #[test]
     fn quiet_report_shows_only_problems_and_the_result() {
-        let runs = [specimen::passed(), specimen::failed()];
+        let runs = [fixtures::passed(), fixtures::failed()];
         insta::assert_snapshot!(render(&runs, Detail::Problems, Colour::No), @r#"
         PASS  leader-datacenter-loss: all of 4 cases passed
         FAIL  recovery: recovery 41.2 s, allowed 30 s (line 31)
@@ -448,9 +451,9 @@ mod tests {
 
     #[test]
     fn several_runs_end_with_a_tally() {
-        let late = RunReport::broke_off("other", "o.yaml", "etcd: no such program").with_seed(9);
+        let late = RunReport::aborted("other", "o.yaml", "etcd: no such program").with_seed(9);
         let text =
-            render(&[specimen::passed(), specimen::failed(), late], Detail::Summary, Colour::No);
+            render(&[fixtures::passed(), fixtures::failed(), late], Detail::Summary, Colour::No);
         let tail: Vec<&str> = text.lines().rev().take(3).collect();
         assert!(tail[2].starts_with("ok    leader-datacenter-loss  seed 42"), "{}", tail[2]);
         assert!(tail[1].starts_with("FAIL  leader-datacenter-loss #2  seed 42"), "{}", tail[1]);
@@ -459,7 +462,7 @@ mod tests {
 
     #[test]
     fn colour_does_not_change_the_text() {
-        let runs = [specimen::failed(), specimen::passed()];
+        let runs = [fixtures::failed(), fixtures::passed()];
         let coloured = render(&runs, Detail::Summary, Colour::Yes);
         assert!(coloured.contains("\u{1b}["));
         assert_eq!(plain(&coloured), render(&runs, Detail::Summary, Colour::No));
@@ -467,7 +470,7 @@ mod tests {
 
     #[test]
     fn unrestored_changes_are_listed_with_commands() {
-        let mut run = specimen::passed();
+        let mut run = fixtures::passed();
         run.left_behind = vec!["n1 is stopped: docker start n1".into()];
         let text = render(&[run], Detail::Summary, Colour::No);
         let how =
@@ -477,7 +480,7 @@ mod tests {
 
     #[test]
     fn unproven_and_missing_faults_are_marked() {
-        let mut run = specimen::passed();
+        let mut run = fixtures::passed();
         let mut never = run.faults[0].clone();
         (never.id, never.injected, never.healed) = (1, None, None);
         run.faults.push(never);

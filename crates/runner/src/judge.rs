@@ -19,7 +19,7 @@ use firedrill_target::provider::{Prepared, RunPaths, display_path};
 pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> RunReport {
     let history = find_history(&paths.folder);
     let without_record = |reason: &str| {
-        RunReport::broke_off(&prepared.scenario.name, &prepared.file, reason)
+        RunReport::aborted(&prepared.scenario.name, &prepared.file, reason)
             .with_seed(prepared.plan.seed)
             .with_config(prepared.config())
     };
@@ -27,7 +27,8 @@ pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> R
         Some(Ok(Run { record, .. })) => {
             let checks = assemble::checks(&prepared.scenario);
             let judgement = check::judge_within(&record, &checks, Budget::default());
-            let report = RunReport::judged(&record, &judgement, Some(display_path(&paths.folder)));
+            let report =
+                RunReport::from_record(&record, &judgement, Some(display_path(&paths.folder)));
             // If the disk was full, the record does not say how the drill ended.
             match (&record.end, &end.aborted) {
                 (None, Some(reason)) => {
@@ -105,7 +106,7 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
     let refusal = consent::refusal(folder, recorded);
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
     let judgement = check::judge_allowed(&record, &checks, options.budget, &refuse);
-    let report = RunReport::judged(&record, &judgement, Some(display_path(folder)));
+    let report = RunReport::from_record(&record, &judgement, Some(display_path(folder)));
     Ok(RunReport { notes, ..report }.with_set(&folder::overrides(folder)))
 }
 

@@ -26,7 +26,7 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         let custom = step.faults.iter().filter(|fault| matches!(fault.value, Spec::Command(_)));
         custom.map(|fault| (fault.place.or(step.place), "this fault is a program".to_string()))
     });
-    let checks = scenario.checks.iter();
+    let checks = scenario.record_checks();
     let checks = checks.filter(|check| matches!(check.value, check::Spec::Exec(_)));
     let checks = checks.map(|check| (check.place, "this check is a program".to_string()));
     let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());

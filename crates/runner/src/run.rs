@@ -120,7 +120,7 @@ impl Runner {
 
 /// The inconclusive report of a drill that did not run.
 pub fn not_run(prepared: &Prepared, reason: &str) -> RunReport {
-    RunReport::broke_off(&prepared.scenario.name, &prepared.file, reason)
+    RunReport::aborted(&prepared.scenario.name, &prepared.file, reason)
         .with_seed(prepared.plan.seed)
         .with_config(prepared.config())
         .with_set(&prepared.set)

@@ -20,7 +20,7 @@ pub fn resolve(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidScenar
         match read(reference, sources.config_folder(field.place).unwrap_or(scenario_folder)) {
             Ok(value) => {
                 field.secret.resolve(value);
-                let message = field.wrong().map(|why| format!("{} {why}", field.secret));
+                let message = field.validate().err().map(|why| format!("{} {why}", field.secret));
                 errors.extend(message.map(|message| (field.place, message, None)));
             }
             Err(error) => errors.push(at(field.place, error)),

@@ -136,7 +136,7 @@ impl Run {
         };
         let now = Timestamp::now().as_millisecond();
         let notice = Notice::new(Kind::Finished, now, text, &self.info.about);
-        let verdict = Some(self.verdict.word());
+        let verdict = Some(self.verdict.name());
         self.send(vec![Notice { verdict, left_behind: left.to_vec(), ..notice }]);
     }
 
@@ -147,7 +147,7 @@ impl Run {
             began: Timestamp::from_millisecond(*started_ms).ok().map(|time| time.to_string()),
             seconds: (Timestamp::now().as_millisecond() - started_ms) as f64 / 1e3,
             left_behind: left.to_vec(),
-            ..RunReport::broke_off(&about.scenario, "", why).with_target(&about.target)
+            ..RunReport::aborted(&about.scenario, "", why).with_target(&about.target)
         };
         if let Err(e) = metrics::update(metrics.as_deref(), std::slice::from_ref(&report)) {
             tracing::warn!("{e}");

@@ -49,7 +49,7 @@ fn renewal_of(
     is_kubernetes: bool,
     is_forwarded: bool,
 ) -> Option<NonZeroU64> {
-    let limit = match (client.connections, client.to_nodes().is_some()) {
+    let limit = match (client.connections, client.node_access().is_some()) {
         (Some(Connections::New), _) => return Some(NonZeroU64::MIN),
         (Some(Connections::Keep), _) => return None,
         // The health checks, and not new connections, move these clients.
@@ -66,7 +66,7 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
     let has_choice = prepared.plan.inventory.nodes().len() > 1;
     match prepared.scenario.client().map(|client| &client.value) {
         Some(ClientSpec::Http(client)) => {
-            let is_balanced = client.to_nodes().is_some();
+            let is_balanced = client.node_access().is_some();
             if is_balanced && is_kubernetes(prepared) {
                 notes.push(SERVICE.into());
             } else if is_balanced && has_choice {

@@ -2,12 +2,13 @@
 
 use serde::de::{Deserialize, Deserializer, Error};
 
+use crate::error::ValueError;
 use crate::fault::At;
 use firedrill_check::quantity::Span;
 use firedrill_core::secret::{self, REDACTED, Secret};
 
 /// An integer from `LOW` to `HIGH`.
-pub fn whole<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<u32, D::Error>
+pub fn integer<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<u32, D::Error>
 where
     D: Deserializer<'de>,
 {
@@ -15,48 +16,49 @@ where
     match (LOW..=HIGH).contains(&number) {
         true => Ok(number),
         false => {
-            Err(Error::custom(format!("expected a number from {LOW} to {HIGH}, found `{number}`")))
+            Err(Error::custom(ValueError::NumberOutOfRange { low: LOW, high: HIGH, found: number }))
         }
     }
 }
 
-/// Like [`whole`], for an optional field.
-pub fn some_whole<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<Option<u32>, D::Error>
+/// Like [`integer`], for an optional field.
+pub fn optional_integer<'de, D, const LOW: u32, const HIGH: u32>(
+    d: D,
+) -> Result<Option<u32>, D::Error>
 where
     D: Deserializer<'de>,
 {
-    whole::<D, LOW, HIGH>(d).map(Some)
+    integer::<D, LOW, HIGH>(d).map(Some)
 }
 
 /// The name of a scenario.
 pub fn name<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let name = String::deserialize(d)?;
-    let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     // The name becomes part of file names, so it must not refer to a parent folder.
-    match name.chars().all(fits) && (1..=100).contains(&name.len()) && !name.starts_with('.') {
+    match name.chars().all(is_allowed) && (1..=100).contains(&name.len()) && !name.starts_with('.')
+    {
         true => Ok(name),
-        false => Err(Error::custom(format!(
-            "expected a name of letters, digits, `-`, `_` and `.`, at most 100, not beginning \
-             with a dot; found `{}`",
-            name.chars().take(100).collect::<String>()
-        ))),
+        false => {
+            Err(Error::custom(ValueError::InvalidScenarioName(name.chars().take(100).collect())))
+        }
     }
 }
 
 /// A duration above zero.
-pub fn some_time<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
+pub fn positive_duration<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
     match span.0.is_zero() {
-        true => Err(Error::custom("expected a duration above 0s, found `0s`")),
+        true => Err(Error::custom(ValueError::ZeroDuration)),
         false => Ok(span),
     }
 }
 
-/// Like [`some_time`], with its position.
-pub fn placed_time<'de, D: Deserializer<'de>>(d: D) -> Result<At<Span>, D::Error> {
+/// Like [`positive_duration`], with its position.
+pub fn positive_duration_with_place<'de, D: Deserializer<'de>>(d: D) -> Result<At<Span>, D::Error> {
     let span = At::<Span>::deserialize(d)?;
     match span.0.is_zero() {
-        true => Err(Error::custom("expected a duration above 0s, found `0s`")),
+        true => Err(Error::custom(ValueError::ZeroDuration)),
         false => Ok(span),
     }
 }
@@ -66,7 +68,7 @@ pub fn lease<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
     match (Span::secs(1)..=Span::secs(3600)).contains(&span) {
         true => Ok(span),
-        false => Err(Error::custom(format!("expected a lease from 1s to 1h, found `{span}`"))),
+        false => Err(Error::custom(ValueError::LeaseOutOfRange(span))),
     }
 }
 
@@ -75,7 +77,7 @@ pub fn timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
     let span = Span::deserialize(d)?;
     match (Span::millis(1)..=Span::secs(600)).contains(&span) {
         true => Ok(span),
-        false => Err(Error::custom(format!("expected a time-out from 1ms to 10m, found `{span}`"))),
+        false => Err(Error::custom(ValueError::TimeoutOutOfRange(span))),
     }
 }
 
@@ -83,13 +85,14 @@ pub fn timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Span, D::Error> {
 pub fn url<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<Secret>>, D::Error> {
     let url = At::<Secret>::deserialize(d)?;
     // The value of a reference is checked when it is read.
-    let why = url.reveal().filter(|url| *url != REDACTED).and_then(no_url);
-    why.map_or(Ok(Some(url)), |why| Err(Error::custom(why)))
+    let text = url.reveal().filter(|url| *url != REDACTED);
+    text.map_or(Ok(()), validate_url).map_err(Error::custom)?;
+    Ok(Some(url))
 }
 
 /// Like [`url`], for a required field.
-pub fn needed_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Error> {
-    url(d)?.ok_or_else(|| Error::custom("expected a URL"))
+pub fn required_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Error> {
+    url(d)?.ok_or_else(|| Error::custom(ValueError::MissingUrl))
 }
 
 /// Whether the text has the form HOST:PORT.
@@ -103,20 +106,20 @@ pub fn address<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     let address = String::deserialize(d)?;
     match is_address(&address) {
         true => Ok(address),
-        false => Err(Error::custom(format!("expected HOST:PORT, found `{address}`"))),
+        false => Err(Error::custom(ValueError::InvalidAddress(address))),
     }
 }
 
-/// Explains why the text is not a valid HTTP URL. `None`: it is one.
-pub fn no_url(url: &str) -> Option<String> {
+/// Checks that the text is an HTTP URL.
+pub fn validate_url(url: &str) -> Result<(), ValueError> {
     if is_http(url) {
-        return None;
+        return Ok(());
     }
-    let mut shown = url.to_string();
+    let mut redacted = url.to_string();
     if let Some(credentials) = secret::credentials(url) {
-        shown.replace_range(credentials, REDACTED);
+        redacted.replace_range(credentials, REDACTED);
     }
-    Some(format!("expected `http://HOST[:PORT]/PATH` or `https://...`, found `{shown}`"))
+    Err(ValueError::InvalidUrl(redacted))
 }
 
 fn is_http(url: &str) -> bool {
@@ -129,9 +132,7 @@ pub fn path<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<String>>, D::Er
     let path = At::<String>::deserialize(d)?;
     match path.starts_with('/') {
         true => Ok(Some(path)),
-        false => {
-            Err(Error::custom(format!("expected a path that begins with `/`, found `{path}`")))
-        }
+        false => Err(Error::custom(ValueError::RelativeUrlPath(path.value))),
     }
 }
 
@@ -140,6 +141,6 @@ pub fn keys<'de, D: Deserializer<'de>>(d: D) -> Result<At<u32>, D::Error> {
     let keys = At::<u32>::deserialize(d)?;
     match (1..=1_000_000).contains(&keys.value) {
         true => Ok(keys),
-        false => Err(Error::custom(format!("expected 1 to 1000000 keys, found `{keys}`"))),
+        false => Err(Error::custom(ValueError::KeysOutOfRange(keys.value))),
     }
 }

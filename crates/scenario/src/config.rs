@@ -10,10 +10,10 @@ use super::diagnostic::{CONFIG, ConfigFile, Diagnostic, Sources};
 use super::lines::lines;
 use super::notify::NotifySpec;
 use super::probes::ProbeSpec;
-use super::redact::{self, Hidden};
+use super::redact::{self, Redactions};
 use super::tls::TlsOptions;
 use super::tree::{self, Ids, Node, SyntaxError, Value};
-use super::{ClientSpec, Scenario, characters, outline, recover};
+use super::{ClientSpec, Scenario, lookalikes, outline, recover};
 use crate::fault::At;
 
 /// Probes and receivers for many scenarios.
@@ -31,7 +31,7 @@ pub struct Config {
 /// A configuration file with its tree.
 pub(super) struct Parsed {
     file: ConfigFile,
-    hidden: Hidden,
+    redactions: Redactions,
     root: Result<Node, SyntaxError>,
 }
 
@@ -43,11 +43,11 @@ impl ConfigFile {
             return None;
         }
         let root = tree::read(&self.text, CONFIG, ids);
-        let hidden = match &root {
+        let redactions = match &root {
             Ok(root) => redact::find(root, &self.text, "", false),
             Err(_) => redact::guess(&self.text),
         };
-        Some(Parsed { file: self.clone(), hidden, root })
+        Some(Parsed { file: self.clone(), redactions, root })
     }
 
     /// Whether the file is a scenario, and not a configuration.
@@ -64,8 +64,8 @@ impl ConfigFile {
 impl Parsed {
     /// Like [`Parsed::join`], but ignores errors: adds the receivers if they can be parsed.
     pub(super) fn join_receivers(self, scenario: &mut Node, sources: &mut Sources, ids: &mut Ids) {
-        let Parsed { file, hidden, .. } = self;
-        sources.push_config(&file.name, &file.text, hidden);
+        let Parsed { file, redactions, .. } = self;
+        sources.push_config(&file.name, &file.text, redactions);
         merge(scenario, outline::sections(&file.text, CONFIG, &["notify"], ids));
     }
 
@@ -75,11 +75,11 @@ impl Parsed {
         scenario: &mut Node,
         sources: &mut Sources,
     ) -> Result<(), Vec<Diagnostic>> {
-        let Parsed { file, hidden, root } = self;
-        sources.push_config(&file.name, &file.text, hidden);
+        let Parsed { file, redactions, root } = self;
+        sources.push_config(&file.name, &file.text, redactions);
         let root = root.map_err(|error| {
-            let help = characters::found_near(&file.text, error.place.line);
-            vec![sources.diagnose(error.place, error.message, help)]
+            let help = lookalikes::describe_near(&file.text, error.place.line);
+            vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
         recover::decode::<Config>(root.clone(), sources)?;
         merge(scenario, root);
@@ -91,23 +91,24 @@ fn merge(scenario: &mut Node, config: Node) {
     let (Value::Map(entries), Value::Map(configured)) = (&mut scenario.value, config.value) else {
         return;
     };
-    for own in configured {
-        let Some(known) = entries.iter_mut().find(|entry| entry.key == own.key) else {
-            entries.push(own);
+    for addition in configured {
+        let Some(existing) = entries.iter_mut().find(|entry| entry.key == addition.key) else {
+            entries.push(addition);
             continue;
         };
-        if known.value.is_null() {
-            known.value = own.value;
+        if existing.value.is_null() {
+            existing.value = addition.value;
             continue;
         }
         // If this is not a list, decoding reports it.
-        let (Value::List(items), Value::List(more)) = (&mut known.value.value, own.value.value)
+        let (Value::List(items), Value::List(additions)) =
+            (&mut existing.value.value, addition.value.value)
         else {
             continue;
         };
         let names: Vec<String> = items.iter().filter_map(name).map(String::from).collect();
         let is_new = |item: &Node| name(item).is_none_or(|name| names.iter().all(|n| n != name));
-        items.extend(more.into_iter().filter(is_new));
+        items.extend(additions.into_iter().filter(is_new));
     }
 }
 
@@ -123,9 +124,9 @@ fn name(item: &Node) -> Option<&str> {
 /// Makes the paths of certificates in the configuration file independent of the current folder.
 pub(super) fn rebase(scenario: &mut Scenario) {
     let Scenario { sources, probes, notify, .. } = scenario;
-    let of_probes = probes.iter_mut().map(|probe| (probe.place, probe.value.tls()));
-    let of_receivers = notify.iter_mut().map(|own| (own.place, own.value.tls()));
-    for (place, tls) in of_probes.chain(of_receivers) {
+    let probe_tls = probes.iter_mut().map(|probe| (probe.place, probe.value.tls()));
+    let receiver_tls = notify.iter_mut().map(|receiver| (receiver.place, receiver.value.tls()));
+    for (place, tls) in probe_tls.chain(receiver_tls) {
         if let Some((folder, tls)) = sources.config_folder(place).zip(tls) {
             tls.paths().for_each(|path| *path = folder.join(&*path));
         }
@@ -137,14 +138,14 @@ impl Scenario {
     pub fn tls_options(&mut self) -> impl Iterator<Item = &mut TlsOptions> {
         let client = self.workload.as_mut().map(|workload| &mut workload.client.value);
         let client = client.and_then(|client| match client {
-            ClientSpec::Etcd(own) => own.tls.as_mut(),
-            ClientSpec::Redis(own) => own.tls.as_mut(),
-            ClientSpec::Postgres(own) => own.tls.as_mut(),
-            ClientSpec::Http(own) => own.tls.as_mut(),
+            ClientSpec::Etcd(options) => options.tls.as_mut(),
+            ClientSpec::Redis(options) => options.tls.as_mut(),
+            ClientSpec::Postgres(options) => options.tls.as_mut(),
+            ClientSpec::Http(options) => options.tls.as_mut(),
             ClientSpec::Store | ClientSpec::Exec(_) => None,
         });
         let probes = self.probes.iter_mut().filter_map(|probe| probe.value.tls());
-        let receivers = self.notify.iter_mut().filter_map(|own| own.value.tls());
+        let receivers = self.notify.iter_mut().filter_map(|receiver| receiver.value.tls());
         client.into_iter().chain(probes).chain(receivers)
     }
 }

@@ -12,8 +12,8 @@ use serde::de::{self, Deserializer, Unexpected, Visitor};
 
 use super::suggest;
 use super::tree::{Id, Node, Value};
-use crate::fault::{PLACE, Place};
-use access::{Fields, Items, Placed, Variant};
+use crate::place::{PLACE, Place};
+use access::{Fields, Items, PlaceAndValue, Variant};
 use firedrill_core::secret::TEXT_OR_REFERENCE;
 
 /// An error in a node.
@@ -26,17 +26,17 @@ pub struct DecodeError {
     /// The position, as soon as it is known.
     pub place: Option<Place>,
     /// The node to drop so that the rest can be decoded, as soon as it is known.
-    pub culprit: Option<Id>,
+    pub node_id: Option<Id>,
 }
 
 impl DecodeError {
     fn new(message: impl Into<String>) -> Self {
-        DecodeError { message: message.into(), help: None, place: None, culprit: None }
+        DecodeError { message: message.into(), help: None, place: None, node_id: None }
     }
     /// Sets the position and the node, unless they are already known.
-    fn at(mut self, place: Place, culprit: Id) -> Self {
+    fn at(mut self, place: Place, node_id: Id) -> Self {
         self.place.get_or_insert(place);
-        self.culprit.get_or_insert(culprit);
+        self.node_id.get_or_insert(node_id);
         self
     }
 }
@@ -71,11 +71,11 @@ impl de::Error for DecodeError {
         Self::invalid_type(found, expected)
     }
     fn unknown_field(field: &str, known: &'static [&'static str]) -> Self {
-        let help = suggest::remedy(field, known);
+        let help = suggest::name_hint(field, known);
         DecodeError { help, ..DecodeError::new(format!("unknown field `{field}`")) }
     }
     fn unknown_variant(variant: &str, known: &'static [&'static str]) -> Self {
-        let help = suggest::remedy(variant, known);
+        let help = suggest::name_hint(variant, known);
         DecodeError { help, ..DecodeError::new(format!("unknown name `{variant}`")) }
     }
     fn missing_field(field: &'static str) -> Self {
@@ -91,12 +91,12 @@ impl de::Error for DecodeError {
 pub struct Decoder<'a>(pub &'a Node);
 
 impl<'a> Decoder<'a> {
-    fn placed<T>(self, result: Result<T, DecodeError>) -> Result<T, DecodeError> {
+    fn locate<T>(self, result: Result<T, DecodeError>) -> Result<T, DecodeError> {
         result.map_err(|error| error.at(self.0.place, self.0.id))
     }
-    fn refuse<T>(self, expected: &dyn de::Expected) -> Result<T, DecodeError> {
-        let message = format!("expected {expected}, found {}", self.0.words());
-        self.placed(Err(DecodeError::new(message)))
+    fn unexpected<T>(self, expected: &dyn de::Expected) -> Result<T, DecodeError> {
+        let message = format!("expected {expected}, found {}", self.0.describe());
+        self.locate(Err(DecodeError::new(message)))
     }
     fn number<T: std::str::FromStr>(self) -> Option<T> {
         match &self.0.value {
@@ -110,8 +110,8 @@ macro_rules! numbers {
     ($expected:literal $($method:ident $visit:ident $type:ty),*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
             match self.number::<$type>() {
-                Some(number) => self.placed(visitor.$visit(number)),
-                None => self.refuse(&$expected),
+                Some(number) => self.locate(visitor.$visit(number)),
+                None => self.unexpected(&$expected),
             }
         }
     )*};
@@ -124,7 +124,7 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
         match &self.0.value {
             Value::List(_) => self.deserialize_seq(visitor),
             Value::Map(_) => self.deserialize_map(visitor),
-            Value::Scalar { .. } if self.0.is_null() => self.placed(visitor.visit_unit()),
+            Value::Scalar { .. } if self.0.is_null() => self.locate(visitor.visit_unit()),
             Value::Scalar { text, plain } => {
                 let text = text.as_str();
                 let result = match (plain, text) {
@@ -143,7 +143,7 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
                     }
                     _ => visitor.visit_borrowed_str(text),
                 };
-                self.placed(result)
+                self.locate(result)
             }
         }
     }
@@ -156,21 +156,21 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let Value::Scalar { text, .. } = &self.0.value else {
-            return self.refuse(&"true or false");
+            return self.unexpected(&"true or false");
         };
         match text.trim().to_lowercase().as_str() {
             "true" | "yes" | "on" => visitor.visit_bool(true),
             "false" | "no" | "off" => visitor.visit_bool(false),
-            _ => self.refuse(&"true or false"),
+            _ => self.unexpected(&"true or false"),
         }
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match &self.0.value {
             Value::Scalar { text, .. } if !self.0.is_null() => {
-                self.placed(visitor.visit_borrowed_str(text))
+                self.locate(visitor.visit_borrowed_str(text))
             }
-            _ => self.refuse(&"text"),
+            _ => self.unexpected(&"text"),
         }
     }
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -191,8 +191,8 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
     }
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match self.0.is_null() {
-            true => self.placed(visitor.visit_unit()),
-            false => self.refuse(&"nothing"),
+            true => self.locate(visitor.visit_unit()),
+            false => self.unexpected(&"nothing"),
         }
     }
     fn deserialize_unit_struct<V: Visitor<'de>>(
@@ -209,27 +209,29 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
         visitor: V,
     ) -> Result<V::Value, DecodeError> {
         let result = match (name, &self.0.value) {
-            (PLACE, _) => visitor.visit_seq(Placed { node: self.0, next: 0 }),
+            (PLACE, _) => visitor.visit_seq(PlaceAndValue { node: self.0, next: 0 }),
             // A password such as `0123` must not be parsed as a number.
             (TEXT_OR_REFERENCE, Value::Scalar { text, .. }) if !self.0.is_null() => {
                 visitor.visit_str(text)
             }
             (TEXT_OR_REFERENCE, Value::Scalar { .. } | Value::List(_)) => {
-                return self.refuse(&"text, {env: NAME} or {file: PATH}");
+                return self.unexpected(&"text, {env: NAME} or {file: PATH}");
             }
             _ => visitor.visit_newtype_struct(self),
         };
-        self.placed(result)
+        self.locate(result)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match &self.0.value {
-            Value::List(items) => self.placed(visitor.visit_seq(Items { left: items.iter() })),
-            Value::Scalar { .. } if !self.0.is_null() => self.refuse(&"a list").map_err(|error| {
-                let help = "write the words in brackets, separated by commas: `[one, two]`";
-                DecodeError { help: Some(help.into()), ..error }
-            }),
-            _ => self.refuse(&"a list"),
+            Value::List(items) => self.locate(visitor.visit_seq(Items { remaining: items.iter() })),
+            Value::Scalar { .. } if !self.0.is_null() => {
+                self.unexpected(&"a list").map_err(|error| {
+                    let help = "write the words in brackets, separated by commas: `[one, two]`";
+                    DecodeError { help: Some(help.into()), ..error }
+                })
+            }
+            _ => self.unexpected(&"a list"),
         }
     }
     fn deserialize_tuple<V: Visitor<'de>>(
@@ -241,9 +243,9 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
             Value::List(items) if items.len() == length => self.deserialize_seq(visitor),
             Value::List(items) => {
                 let message = format!("expected a list of {length}, found {}", items.len());
-                self.placed(Err(DecodeError::new(message)))
+                self.locate(Err(DecodeError::new(message)))
             }
-            _ => self.refuse(&format!("a list of {length}").as_str()),
+            _ => self.unexpected(&format!("a list of {length}").as_str()),
         }
     }
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -258,9 +260,9 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         match &self.0.value {
             Value::Map(entries) => {
-                self.placed(visitor.visit_map(Fields { left: entries.iter(), value: None }))
+                self.locate(visitor.visit_map(Fields { remaining: entries.iter(), value: None }))
             }
-            _ => self.refuse(&"a mapping"),
+            _ => self.unexpected(&"a mapping"),
         }
     }
     fn deserialize_struct<V: Visitor<'de>>(
@@ -272,9 +274,9 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
         match &self.0.value {
             Value::Map(_) => self.deserialize_map(visitor),
             _ => {
-                let message = format!("expected a mapping, found {}", self.0.words());
+                let message = format!("expected a mapping, found {}", self.0.describe());
                 let help = Some(format!("its fields are {}", fields.join(", ")));
-                self.placed(Err(DecodeError { help, ..DecodeError::new(message) }))
+                self.locate(Err(DecodeError { help, ..DecodeError::new(message) }))
             }
         }
     }
@@ -289,19 +291,19 @@ impl<'de> Deserializer<'de> for Decoder<'de> {
             Value::Scalar { text, .. } if !self.0.is_null() => (text, self.0.place, None),
             Value::Map(entries) => match entries.as_slice() {
                 [only] => (&only.key, only.place, Some(&only.value)),
-                [] => return self.refuse(&format!("one of {}", names.join(", ")).as_str()),
+                [] => return self.unexpected(&format!("one of {}", names.join(", ")).as_str()),
                 [_, second, ..] => {
                     let message = format!("expected a single name, also found `{}`", second.key);
                     let error = DecodeError::new(message);
                     return Err(error.at(second.place, second.value.id));
                 }
             },
-            _ => return self.refuse(&format!("one of {}", names.join(", ")).as_str()),
+            _ => return self.unexpected(&format!("one of {}", names.join(", ")).as_str()),
         };
         let known = names.iter().find(|known| known.eq_ignore_ascii_case(name));
         let name = known.map_or(name.as_str(), |known| *known);
         let variant = Variant { name, place, owner: self.0, content };
-        self.placed(visitor.visit_enum(variant))
+        self.locate(visitor.visit_enum(variant))
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {

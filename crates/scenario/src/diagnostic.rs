@@ -3,13 +3,14 @@
 //!
 //! Pure: a diagnostic is data, and `render` returns plain text. The command line adds colours.
 
-use std::fmt::Write;
 use std::ops::Range;
 use std::path::Path;
 
-use super::characters;
+use annotate_snippets::{Annotation, AnnotationKind, Group, Level, Renderer, Snippet};
+
 use super::lines::lines;
-use super::redact::{Clear, Hidden};
+use super::lookalikes;
+use super::redact::{ClearTextSecret, Redactions};
 use crate::fault::Place;
 use firedrill_core::secret::REDACTED;
 
@@ -36,28 +37,36 @@ pub struct Diagnostic {
 
 /// Maximum length of an excerpt, in characters.
 const EXCERPT_CHARS_MAX: usize = 160;
+/// Enough columns for any excerpt and its margin. A tab takes four.
+const RENDER_WIDTH: usize = 5 * EXCERPT_CHARS_MAX;
 
 impl Diagnostic {
-    /// Renders a few lines of plain text without a final line break.
+    /// Renders a few lines of plain text without a final line break. The first is `FILE:LINE:COLUMN: message`, which
+    /// editors parse.
     pub fn render(&self) -> String {
-        let mut text = format!("{}:{}:{}: {}", self.file, self.line, self.column, self.message);
-        let margin = " ".repeat(self.line.to_string().len());
-        let shown: String = self.excerpt.chars().take(EXCERPT_CHARS_MAX).collect();
-        // Keep the caret within the visible part of the line.
-        let column = (self.caret.max(1) as usize - 1).min(shown.chars().count());
-        if !shown.trim().is_empty() {
-            // Keep tabs in the indentation, so that the caret is aligned with its character.
-            let indent: String =
-                shown.chars().take(column).map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
-            let room = shown.chars().count().saturating_sub(column).max(1);
-            let carets = "^".repeat((self.width.max(1) as usize).min(room));
-            let _ =
-                write!(text, "\n{margin} |\n{} | {shown}\n{margin} | {indent}{carets}", self.line);
+        let title = format!("{}:{}:{}: {}", self.file, self.line, self.column, self.message);
+        let help = self.help.as_deref().map(|help| Level::HELP.no_name().message(help));
+        let group = Group::with_level(Level::ERROR).elements(self.snippet()).elements(help);
+        if group.is_empty() {
+            return title;
         }
-        if let Some(help) = &self.help {
-            let _ = write!(text, "\n{margin} = {help}");
-        }
-        text
+        // The excerpt is already shortened, so the renderer must not trim it.
+        let details = Renderer::plain().term_width(RENDER_WIDTH).render(&[group]);
+        format!("{title}\n{}", details.trim_end())
+    }
+
+    /// The beginning of the line, with the invalid value underlined. `None`: the line is blank.
+    fn snippet(&self) -> Option<Snippet<'_, Annotation<'_>>> {
+        // A position beyond the visible part of the line moves to its end.
+        let offset = |chars: usize| {
+            let character = self.excerpt.char_indices().nth(chars.min(EXCERPT_CHARS_MAX));
+            character.map_or(self.excerpt.len(), |(offset, _)| offset)
+        };
+        let visible = &self.excerpt[..offset(EXCERPT_CHARS_MAX)];
+        let first = self.caret.max(1) as usize - 1;
+        let span = offset(first)..offset(first + self.width.max(1) as usize);
+        let snippet = Snippet::source(visible).line_start(self.line as usize);
+        (!visible.trim().is_empty()).then(|| snippet.annotation(AnnotationKind::Primary.span(span)))
     }
 }
 
@@ -86,60 +95,66 @@ pub(super) const CONFIG: u32 = 1;
 pub struct Sources {
     all: Vec<Source>,
     has_config: bool,
-    clear: Vec<Clear>,
-    lost: Vec<Clear>,
+    clear_text: Vec<ClearTextSecret>,
+    arguments: Vec<ClearTextSecret>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Source {
     name: String,
     text: String,
-    cuts: Vec<Cut>,
+    redacted_spans: Vec<RedactedSpan>,
 }
 
 /// The position of a redacted secret, in characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Cut {
+struct RedactedSpan {
     line: u32,
     column: u32,
     width: u32,
     /// The column of its replacement.
-    shown: u32,
+    redacted_column: u32,
 }
 
 impl Source {
-    fn new(name: &str, text: &str, hidden: &[Range<usize>]) -> Source {
-        let (mut clean, mut cuts, mut done) = (String::new(), vec![], 0);
+    fn new(name: &str, text: &str, redactions: &[Range<usize>]) -> Source {
+        let (mut output, mut redacted_spans, mut copied) = (String::new(), vec![], 0);
         let column = |before: &str| {
             let line = before.rsplit(['\n', '\r']).next().unwrap_or_default();
             line.chars().count() as u32 + 1
         };
-        for span in hidden {
+        for span in redactions {
             let (before, secret) = (&text[..span.start], &text[span.clone()]);
-            clean.push_str(&text[done..span.start]);
+            output.push_str(&text[copied..span.start]);
             let first = secret.split(['\n', '\r']).next().unwrap_or_default();
-            cuts.push(Cut {
+            redacted_spans.push(RedactedSpan {
                 line: lines(&format!("{before}x")).count() as u32,
                 column: column(before),
                 width: first.chars().count() as u32,
-                shown: column(&clean),
+                redacted_column: column(&output),
             });
-            clean.push_str(REDACTED);
+            output.push_str(REDACTED);
             // Keep the line breaks, so that the lines after the secret keep their numbers.
-            clean.extend(secret.chars().filter(|c| matches!(c, '\n' | '\r')));
-            done = span.end;
+            output.extend(secret.chars().filter(|c| matches!(c, '\n' | '\r')));
+            copied = span.end;
         }
-        clean.push_str(&text[done..]);
-        Source { name: name.to_string(), text: clean, cuts }
+        output.push_str(&text[copied..]);
+        Source { name: name.to_string(), text: output, redacted_spans }
     }
 
     /// Converts a position to the column and width in the redacted text.
-    fn shown(&self, place: Place) -> (u32, u32) {
+    fn redacted_position(&self, place: Place) -> (u32, u32) {
         let (column, length) = (place.column.max(1), REDACTED.len() as u32);
-        let before = |cut: &&Cut| cut.line == place.line && cut.column <= column;
-        match self.cuts.iter().rfind(before) {
-            Some(cut) if column < cut.column + cut.width => (cut.shown, length),
-            Some(cut) => (cut.shown + length + column - cut.column - cut.width, place.width.max(1)),
+        let before =
+            |redacted: &&RedactedSpan| redacted.line == place.line && redacted.column <= column;
+        match self.redacted_spans.iter().rfind(before) {
+            Some(redacted) if column < redacted.column + redacted.width => {
+                (redacted.redacted_column, length)
+            }
+            Some(redacted) => (
+                redacted.redacted_column + length + column - redacted.column - redacted.width,
+                place.width.max(1),
+            ),
             None => (column, place.width.max(1)),
         }
     }
@@ -147,23 +162,28 @@ impl Source {
 
 impl Sources {
     /// Creates the sources with a scenario file.
-    pub(super) fn new(file: &str, text: &str, hidden: Hidden) -> Self {
-        let all = vec![Source::new(file, text, &hidden.spans)];
-        Sources { all, has_config: false, clear: hidden.clear, lost: hidden.lost }
+    pub(super) fn new(file: &str, text: &str, redactions: Redactions) -> Self {
+        let all = vec![Source::new(file, text, &redactions.spans)];
+        Sources {
+            all,
+            has_config: false,
+            clear_text: redactions.clear_text,
+            arguments: redactions.arguments,
+        }
     }
     /// The index of the next override.
     pub(super) fn next(&self) -> u32 {
         self.all.len() as u32
     }
     /// Adds an override.
-    pub(super) fn push(&mut self, name: &str, text: &str, hidden: Hidden) {
-        self.all.push(Source::new(name, text, &hidden.spans));
-        self.clear.extend(hidden.clear);
-        self.lost.extend(hidden.lost);
+    pub(super) fn push(&mut self, name: &str, text: &str, redactions: Redactions) {
+        self.all.push(Source::new(name, text, &redactions.spans));
+        self.clear_text.extend(redactions.clear_text);
+        self.arguments.extend(redactions.arguments);
     }
     /// Adds the configuration file, before any override.
-    pub(super) fn push_config(&mut self, name: &str, text: &str, hidden: Hidden) {
-        self.push(name, text, hidden);
+    pub(super) fn push_config(&mut self, name: &str, text: &str, redactions: Redactions) {
+        self.push(name, text, redactions);
         self.has_config = true;
     }
     /// The configuration file. `None`: the scenario has none.
@@ -200,12 +220,12 @@ impl Sources {
         all.map(|(path, value)| (path.to_string(), value.to_string())).collect()
     }
     /// Secrets in clear text that references could replace.
-    pub fn in_clear_text(&self) -> &[Clear] {
-        &self.clear
+    pub fn in_clear_text(&self) -> &[ClearTextSecret] {
+        &self.clear_text
     }
     /// Command arguments that contained secrets. [`Sources::text`] does not contain these.
-    pub fn in_arguments(&self) -> &[Clear] {
-        &self.lost
+    pub fn in_arguments(&self) -> &[ClearTextSecret] {
+        &self.arguments
     }
     /// Creates an error at this position. An unknown position refers to the beginning of the file.
     pub fn diagnose(
@@ -217,12 +237,12 @@ impl Sources {
         let source = self.all.get(place.source as usize);
         let (file, text) = source.map_or(("", ""), |source| (&source.name, &source.text));
         let line = place.line.max(1);
-        let (caret, width) = source.map_or((1, 1), |source| source.shown(place));
+        let (caret, width) = source.map_or((1, 1), |source| source.redacted_position(place));
         let excerpt = lines(text).nth(line as usize - 1).unwrap_or_default();
         // A no-break space at the end does not count towards the width.
         let part: String =
             excerpt.chars().skip(caret as usize - 1).take(width as usize + 1).collect();
-        let character = characters::found(&part, place.column.max(1) as usize);
+        let character = lookalikes::describe_first(&part, place.column.max(1) as usize);
         let help = match (character, help) {
             (Some(character), Some(help)) => Some(format!("{character}; {help}")),
             (character, help) => character.or(help),

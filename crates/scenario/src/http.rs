@@ -9,6 +9,7 @@ use super::bounds;
 use super::json::Json;
 use super::status::StatusCodes;
 use super::tls::TlsOptions;
+use crate::error::{HeaderError, RuleError, ValueError};
 use crate::fault::{At, Place};
 use firedrill_core::secret::Secret;
 
@@ -87,7 +88,7 @@ pub struct HttpRequest {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "bounds::some_whole::<_, 1, 1000000>"
+        deserialize_with = "bounds::optional_integer::<_, 1, 1000000>"
     )]
     #[schemars(range(min = 1, max = 1000000))]
     pub weight: Option<u32>,
@@ -113,7 +114,7 @@ pub struct HttpRequest {
 
 /// How clients reach the nodes of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ToNodes<'a> {
+pub struct NodeAccess<'a> {
     /// The name of the port. `None`: `client`, or else the first port.
     pub port: Option<&'a str>,
     /// Whether they use TLS.
@@ -122,75 +123,71 @@ pub struct ToNodes<'a> {
     pub prefix: &'a str,
 }
 
-/// An error in the options: its position, its message, and how to fix it.
-pub(super) type Mistake = (Place, String, Option<String>);
+/// The errors in the options, each with its position.
+type Errors = Vec<(Place, RuleError)>;
 
 impl HttpClient {
     /// How clients reach the nodes. `None`: all clients use `url`.
-    pub fn to_nodes(&self) -> Option<ToNodes<'_>> {
+    pub fn node_access(&self) -> Option<NodeAccess<'_>> {
         let Some(url) = &self.url else {
             let (port, is_https) = (self.port.as_deref(), self.tls.is_some());
-            return Some(ToNodes { port, is_https, prefix: "" });
+            return Some(NodeAccess { port, is_https, prefix: "" });
         };
-        let (scheme, host, prefix) = parts(written(url)?)?;
+        let (scheme, host, prefix) = split_url(literal_text(url)?)?;
         let port = match host.strip_prefix("{address")?.strip_suffix('}')? {
             "" => self.port.as_deref(),
             port => Some(port.strip_prefix('.')?),
         };
-        Some(ToNodes { port, is_https: scheme == "https", prefix })
+        Some(NodeAccess { port, is_https: scheme == "https", prefix })
     }
 
     /// The errors that involve several fields, or the characters in a field.
-    pub(super) fn mistakes(&self) -> Vec<Mistake> {
-        let mut found = vec![];
-        headers(&self.headers, &mut found);
+    pub(super) fn validate(&self) -> Errors {
+        let mut errors = vec![];
+        headers(&self.headers, &mut errors);
         if let (Some(path), false) = (&self.path, self.requests.is_empty()) {
-            let help = format!("add `- get: {path}` to `requests`, and leave out `path`");
-            found.push((path.place, "`path` has no effect with `requests`".into(), Some(help)));
+            errors.push((path.place, RuleError::PathWithRequests { path: path.value.clone() }));
         }
         if let Some(url) = &self.url {
-            found.extend(self.wrong_url(url.place, written(url).unwrap_or_default()));
+            errors.extend(
+                self.url_error(literal_text(url).unwrap_or_default())
+                    .map(|error| (url.place, error)),
+            );
         }
         if let Some(login) = &self.login {
-            login.mistakes(login.place, &self.headers, &mut found);
+            login.validate(login.place, &self.headers, &mut errors);
             if login.weight.is_some() {
-                let why = "`login` has no `weight`: each worker logs in once".to_string();
-                found.push((login.place, why, Some("leave out `weight`".into())));
+                errors.push((login.place, RuleError::LoginWithWeight));
             }
         }
         for request in &self.requests {
-            request.mistakes(request.place, &self.headers, &mut found);
+            request.validate(request.place, &self.headers, &mut errors);
         }
-        found
+        errors
     }
 
-    fn wrong_url(&self, place: Place, url: &str) -> Option<Mistake> {
-        let (_, host, path) = parts(url)?;
-        if host.contains("{address") && self.to_nodes().is_none() {
-            let why = "invalid address of the nodes in `url`".to_string();
-            let help = "write `{address}` or `{address.PORT}`, with the name of a port of `target`";
-            return Some((place, why, Some(help.into())));
+    fn url_error(&self, url: &str) -> Option<RuleError> {
+        let (_, host, path) = split_url(url)?;
+        if host.contains("{address") && self.node_access().is_none() {
+            return Some(RuleError::InvalidNodeAddress);
         }
         if host.starts_with("{address.") && self.port.is_some() {
-            let why = "both `url` and `port` name a port".to_string();
-            return Some((place, why, Some("leave out `port`".into())));
+            return Some(RuleError::TwoPorts);
         }
         if path.contains(['?', '#']) && !self.requests.is_empty() {
-            let why = "the paths of `requests` cannot be appended to a `url` with `?` or `#`";
-            let help = "move that part of the URL to the paths of the requests";
-            return Some((place, why.into(), Some(help.into())));
+            return Some(RuleError::QueryWithRequests);
         }
         None
     }
 }
 
 /// The text of a value that is no reference.
-fn written(secret: &Secret) -> Option<&str> {
+fn literal_text(secret: &Secret) -> Option<&str> {
     secret.reveal().filter(|_| secret.reference().is_none())
 }
 
 /// The scheme, the host with its port, and the rest of a URL.
-fn parts(url: &str) -> Option<(&str, &str, &str)> {
+fn split_url(url: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = url.split_once("://")?;
     let (host, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     Some((scheme, host, path))
@@ -214,105 +211,76 @@ impl HttpRequest {
         self.paths().next().map_or(("GET", "/"), |(method, path)| (method, &path.value))
     }
 
-    fn mistakes(
-        &self,
-        place: Place,
-        common: &BTreeMap<String, At<Secret>>,
-        found: &mut Vec<Mistake>,
-    ) {
-        let mut refuse = |place: Place, why: &str, help: &str| {
-            found.push((place, why.to_string(), Some(help.to_string())));
-        };
+    fn validate(&self, place: Place, common: &BTreeMap<String, At<Secret>>, errors: &mut Errors) {
         match self.paths().collect::<Vec<_>>()[..] {
-            [(_, path)] => {
-                if let Some((why, help)) = wrong_path(path) {
-                    refuse(path.place, &why, &help);
-                }
-            }
-            [] => refuse(
-                place,
-                "a request without a method",
-                "add one with its path, such as `get: /`: get, head, post, put, patch, delete",
-            ),
-            [_, (_, path), ..] => {
-                refuse(path.place, "a request with two methods", "write a request for each");
-            }
+            [(_, path)] => errors.extend(path_error(path).map(|error| (path.place, error))),
+            [] => errors.push((place, RuleError::MissingMethod)),
+            [_, (_, path), ..] => errors.push((path.place, RuleError::TwoMethods)),
         }
         let bodies = [
-            self.json.as_ref().map(|own| own.place),
-            self.form.as_ref().map(|own| own.place),
-            self.body.as_ref().map(|own| own.place),
+            self.json.as_ref().map(|body| body.place),
+            self.form.as_ref().map(|body| body.place),
+            self.body.as_ref().map(|body| body.place),
         ];
         if let Some(second) = bodies.into_iter().flatten().nth(1) {
-            refuse(
-                second,
-                "a request with two bodies",
-                "use only one of `json`, `form` and `body`",
-            );
+            errors.push((second, RuleError::TwoBodies));
         }
         if let Some(body) = &self.body
-            && written(body)
+            && literal_text(body)
                 .is_some_and(|text| text.contains(|c: char| c.is_control() && c != '\t'))
         {
-            let why = "a line break or another control character in `body`";
-            refuse(body.place, why, "write the body to a file, and `body: {file: PATH}`");
+            errors.push((body.place, RuleError::ControlCharacterInBody));
         }
         if let Some(text) = &self.contains {
-            let asks = |(name, _): (&String, _)| name.eq_ignore_ascii_case("accept-encoding");
+            let is_accept_encoding =
+                |(name, _): (&String, _)| name.eq_ignore_ascii_case("accept-encoding");
             if text.is_empty() {
-                refuse(text.place, "`contains` without a text", "leave it out");
+                errors.push((text.place, RuleError::EmptyContains));
             } else if self.head.is_some() {
-                refuse(text.place, "the answer to a HEAD request has no content", "use `get`");
-            } else if common.iter().chain(&self.headers).any(asks) {
-                let why = "`contains` cannot search a compressed answer";
-                refuse(text.place, why, "leave out the header `Accept-Encoding`");
+                errors.push((text.place, RuleError::ContainsWithHead));
+            } else if common.iter().chain(&self.headers).any(is_accept_encoding) {
+                errors.push((text.place, RuleError::ContainsWithCompression));
             }
         }
-        headers(&self.headers, found);
+        headers(&self.headers, errors);
     }
 }
 
-fn wrong_path(path: &str) -> Option<(String, String)> {
+fn path_error(path: &str) -> Option<RuleError> {
     if !path.starts_with('/') {
-        let why = format!("expected a path that begins with `/`, found `{path}`");
-        return Some((why, "add the `/`; the host belongs in `url`".into()));
+        return Some(ValueError::RelativeUrlPath(path.into()).into());
     }
     if let Some(c) = path.chars().find(|c| c.is_whitespace() || c.is_control() || *c == '#') {
-        let why = format!("a path cannot contain {c:?}");
-        return Some((why, "encode it as in a URL, such as `%20` for a space".into()));
+        return Some(RuleError::InvalidPathCharacter(c));
     }
     let mut names = path.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     let unknown = names.find(|name| !["id", "key"].contains(name))?;
-    let help = "known: {id}, a unique number, and {key}, a number below `keys`";
-    Some((format!("unknown placeholder `{{{unknown}}}`"), help.into()))
+    Some(RuleError::UnknownPathPlaceholder(unknown.into()))
 }
 
 /// Headers that follow from the rest of the request.
-const OWN_HEADERS: &[&str] = &["content-length", "transfer-encoding", "connection"];
+const RESERVED_HEADERS: &[&str] = &["content-length", "transfer-encoding", "connection"];
 
-fn headers(headers: &BTreeMap<String, At<Secret>>, found: &mut Vec<Mistake>) {
+fn headers(headers: &BTreeMap<String, At<Secret>>, errors: &mut Errors) {
     // RFC 9110, section 5.6.2.
-    let fits = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(c);
     for (name, value) in headers {
-        if name.is_empty() || !name.chars().all(fits) {
-            let why = format!("invalid name of a header: {name:?}");
-            let help = "use ASCII letters, digits and `-`".to_string();
-            found.push((value.place, why, Some(help)));
-        } else if OWN_HEADERS.contains(&name.to_lowercase().as_str()) {
-            let why = format!("the client sets the header `{name}` itself");
-            found.push((value.place, why, Some("leave it out".into())));
-        } else if let Some(why) = written(value).and_then(no_header) {
-            let help = "write it in one line, and encode other characters as the service expects";
-            found.push((value.place, format!("the header `{name}` {why}"), Some(help.into())));
+        if name.is_empty() || !name.chars().all(is_allowed) {
+            errors.push((value.place, RuleError::InvalidHeaderName(name.clone())));
+        } else if RESERVED_HEADERS.contains(&name.to_lowercase().as_str()) {
+            errors.push((value.place, RuleError::ReservedHeader(name.clone())));
+        } else if let Some(Err(error)) = literal_text(value).map(validate_header_value) {
+            errors.push((value.place, RuleError::InvalidHeaderValue { name: name.clone(), error }));
         }
     }
 }
 
-/// Explains why a text cannot be the value of a header.
-pub(super) fn no_header(value: &str) -> Option<&'static str> {
-    let fits = |c: char| matches!(c, ' '..='~' | '\t');
-    match value.chars().find(|c| !fits(*c))? {
-        '\n' | '\r' => Some("contains a line break, which a header cannot transport"),
-        _ => Some("contains a character that is not ASCII text, which a header cannot transport"),
+/// Checks that a header can have this value.
+pub(super) fn validate_header_value(value: &str) -> Result<(), HeaderError> {
+    let is_allowed = |c: char| matches!(c, ' '..='~' | '\t');
+    match value.chars().find(|c| !is_allowed(*c)) {
+        None => Ok(()),
+        Some('\n' | '\r') => Err(HeaderError::LineBreak),
+        Some(_) => Err(HeaderError::NotAscii),
     }
 }

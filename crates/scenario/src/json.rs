@@ -41,7 +41,7 @@ impl Json {
     ) {
         match self {
             Json::Null | Json::Bool(_) | Json::Number(_) | Json::Text(_) => {}
-            Json::Secret(own) => found.push((path, own)),
+            Json::Secret(secret) => found.push((path, secret)),
             Json::List(items) => items
                 .iter_mut()
                 .enumerate()

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::Scenario;
-use crate::fault::{NODE_WORDS, ZONE_WORDS};
+use crate::fault::{NODE_KEYWORDS, ZONE_KEYWORDS};
 use firedrill_check::inventory::Inventory;
 
 impl Scenario {
@@ -18,17 +18,17 @@ impl Scenario {
         let zones: Vec<&str> = inventory.zones().into_iter().collect();
         let names = Names { nodes, zones };
         for spec in scenario.faults.iter_mut().flat_map(|step| &mut step.value.faults) {
-            let Ok(mut written) = serde_json::to_value(&spec.value) else { continue };
+            let Ok(mut json) = serde_json::to_value(&spec.value) else { continue };
             // A fault that is not changed keeps the positions of its names.
-            if names.fault(&mut written)
-                && let Ok(matched) = serde_json::from_value(written)
+            if names.fault(&mut json)
+                && let Ok(matched) = serde_json::from_value(json)
             {
                 spec.value = matched;
             }
         }
         let workload = scenario.workload.as_mut();
         if let Some(zone) = workload.and_then(|workload| workload.clients_in.as_mut())
-            && let Some(name) = similar(&zone.value, &names.zones, &[])
+            && let Some(name) = match_ignoring_case(&zone.value, &names.zones, &[])
         {
             zone.value = name;
         }
@@ -37,11 +37,11 @@ impl Scenario {
 }
 
 /// The only name that differs from `found` in nothing but letter case. `None` if `found` itself exists.
-fn similar(found: &str, names: &[&str], words: &[&str]) -> Option<String> {
+fn match_ignoring_case(found: &str, names: &[&str], keywords: &[&str]) -> Option<String> {
     if names.contains(&found) {
         return None;
     }
-    let mut all = names.iter().chain(words).filter(|name| name.eq_ignore_ascii_case(found));
+    let mut all = names.iter().chain(keywords).filter(|name| name.eq_ignore_ascii_case(found));
     let first = all.next().filter(|name| **name != found)?;
     all.next().is_none().then(|| first.to_string())
 }
@@ -53,8 +53,8 @@ struct Names<'a> {
 
 impl Names<'_> {
     /// Matches all names in a fault. Returns whether one changed.
-    fn fault(&self, written: &mut Value) -> bool {
-        let Value::Object(fields) = written else { return false };
+    fn fault(&self, json: &mut Value) -> bool {
+        let Value::Object(fields) = json else { return false };
         let mut changed = false;
         for (field, value) in fields {
             changed |= match (field.as_str(), value) {
@@ -66,7 +66,7 @@ impl Names<'_> {
                 ("zones", Value::Array(zones)) => {
                     zones.iter_mut().fold(false, |any, zone| self.zone(zone, &[]) | any)
                 }
-                ("zone", zone) => self.zone(zone, ZONE_WORDS),
+                ("zone", zone) => self.zone(zone, ZONE_KEYWORDS),
                 (_, value) => self.fault(value),
             };
         }
@@ -76,10 +76,12 @@ impl Names<'_> {
     fn selection(&self, value: &mut Value) -> bool {
         match value {
             Value::Array(names) => {
-                let words = if names.len() == 1 { NODE_WORDS } else { &[] };
+                let keywords = if names.len() == 1 { NODE_KEYWORDS } else { &[] };
                 let mut changed = false;
                 for name in names.iter_mut() {
-                    let matched = name.as_str().and_then(|name| similar(name, &self.nodes, words));
+                    let matched = name
+                        .as_str()
+                        .and_then(|name| match_ignoring_case(name, &self.nodes, keywords));
                     changed |= matched.is_some();
                     *name = matched.map_or_else(|| name.take(), Value::String);
                 }
@@ -96,8 +98,9 @@ impl Names<'_> {
         }
     }
 
-    fn zone(&self, value: &mut Value, words: &[&str]) -> bool {
-        let matched = value.as_str().and_then(|name| similar(name, &self.zones, words));
+    fn zone(&self, value: &mut Value, keywords: &[&str]) -> bool {
+        let matched =
+            value.as_str().and_then(|name| match_ignoring_case(name, &self.zones, keywords));
         let changed = matched.is_some();
         *value = matched.map_or_else(|| value.take(), Value::String);
         changed

@@ -1,23 +1,41 @@
-//! Parses scenarios. Values keep their position in the file for error messages. Pure functions.
+//! Parses scenarios, and plans their faults. All functions are pure: they use no clock, no I/O and no unseeded
+//! randomness, so firedrill can show a plan before it changes anything.
 //!
 //! Invariant: a parsed [`Scenario`] is complete and valid, except for rules that need the inventory, such as whether
 //! a node exists; the plan checks those. Unknown fields are errors, and several errors are reported together.
+//!
+//! | modules | purpose |
+//! |---|---|
+//! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
+//! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
+//! | `target`, `workload`, `http`, `step`, `check`, `probes`, `notify`, `limits` | the sections of a scenario |
+//! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
+//! | `redact`, `secrets` | find secrets in the text and in the fields |
+//! | `schema`, `starter` | the JSON Schema, and the scenarios of `firedrill new` |
+//! | [`fault`] | the catalogue of faults: turns a fault into conditions of nodes |
+//! | [`plan`] | random choices, schedule and blast radius |
+//!
+//! The doc comments of the sections and faults are the descriptions in the JSON Schema and in `firedrill list`. After a
+//! change, run `make schema`.
 
 mod bounds;
-mod characters;
+mod check;
 mod config;
 mod decode;
 mod diagnostic;
+mod error;
 pub mod fault;
 mod http;
 mod json;
 mod letter_case;
 mod limits;
 mod lines;
+mod lookalikes;
 mod node_commands;
 mod notify;
 mod outline;
 mod overrides;
+mod place;
 mod placeholders;
 pub mod plan;
 mod probes;
@@ -40,23 +58,27 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+pub use check::CheckSpec;
 pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
-pub use http::{Connections, HttpClient, HttpRequest, ToNodes};
+pub use error::{HeaderError, RuleError, SecretError, TemplateError, ValueError};
+pub use http::{Connections, HttpClient, HttpRequest, NodeAccess};
 pub use json::Json;
 pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use node_commands::NodeCommands;
 pub use notify::NotifySpec;
 pub use outline::Outline;
-pub use placeholders::{Part, Piece, Template, TemplateError, Variable};
-pub use probes::{Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, Steady, TcpProbe};
-pub use redact::Clear;
+pub use placeholders::{Part, Piece, Template, Variable};
+pub use probes::{
+    Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
+};
+pub use redact::ClearTextSecret;
 pub use schema::{config_schema, schema};
-pub use secrets::Held;
+pub use secrets::SecretField;
 pub use starter::{Starter, System, starter, template};
 pub use status::StatusCodes;
 pub use step::{Step, When};
-pub use suggest::remedy;
+pub use suggest::name_hint;
 pub use target::{
     ComposeFiles, ContainerPort, Docker, EnvValue, Kubernetes, Local, PodClients, PullPolicy,
     Ready, Target, TargetKind,
@@ -68,7 +90,7 @@ pub use workload::{
 
 use crate::fault::At;
 use firedrill_check::catalogue::{Entry, entries};
-use firedrill_check::check::Spec as CheckSpec;
+use firedrill_check::check::Spec;
 use firedrill_check::quantity::Span;
 use firedrill_core::model::Model;
 use firedrill_core::secret;
@@ -175,44 +197,51 @@ impl Scenario {
     ) -> Result<Scenario, Vec<Diagnostic>> {
         // The words in the files' names appear in reports, so they must not be redacted.
         let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
-        let words = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
-        secret::exempt(words.map(String::from));
+        let name_parts = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
+        secret::exempt(name_parts.map(String::from));
         let mut ids = tree::Ids::default();
         // First, so that its secrets are also redacted in the scenario.
         let config = config.and_then(|config| config.parse(&mut ids));
         let read = tree::read(source, 0, &mut ids);
-        let hidden = match &read {
+        let redactions = match &read {
             Ok(root) => redact::find(root, source, "", false),
             Err(_) => redact::guess(source),
         };
-        let mut sources = Sources::new(file, source, hidden);
+        let mut sources = Sources::new(file, source, redactions);
         let mut root = read.map_err(|error| {
-            let help = characters::found_near(source, error.place.line);
-            vec![sources.diagnose(error.place, error.message, help)]
+            let help = lookalikes::describe_near(source, error.place.line);
+            vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
         let configured = config.map_or(Ok(()), |config| config.join(&mut root, &mut sources));
-        let mut refused = configured.err().unwrap_or_default();
+        let mut input_errors = configured.err().unwrap_or_default();
         for (path, value) in overrides {
             if let Err(diagnostic) =
                 overrides::apply(&mut root, path, value, &mut sources, &mut ids)
             {
-                refused.push(diagnostic);
+                input_errors.push(diagnostic);
             }
         }
         let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
         match decoded {
-            Ok(mut scenario) if refused.is_empty() => {
+            Ok(mut scenario) if input_errors.is_empty() => {
                 scenario.sources = sources;
                 config::rebase(&mut scenario);
-                let found = validate::validate(&scenario);
-                if found.is_empty() { Ok(scenario) } else { Err(found) }
+                let errors = validate::validate(&scenario);
+                if errors.is_empty() { Ok(scenario) } else { Err(errors) }
             }
-            Ok(_) => Err(refused),
-            Err(mut found) => {
-                found.append(&mut refused);
-                Err(found)
+            Ok(_) => Err(input_errors),
+            Err(mut errors) => {
+                errors.append(&mut input_errors);
+                Err(errors)
             }
         }
+    }
+
+    /// The checks of the record, in order. Leaves out other kinds of checks, which the caller must judge separately.
+    pub fn record_checks(&self) -> impl Iterator<Item = At<&Spec>> {
+        self.checks
+            .iter()
+            .filter_map(|check| Some(At { value: check.as_record()?, place: check.place }))
     }
 
     /// The client of the workload, if there is one.
@@ -238,13 +267,16 @@ impl Scenario {
                 At { value: Target::Local(Local::default()), place: self.target.place }
             }
             (None, TargetKind::Docker | TargetKind::Kubernetes) => {
-                let message = format!("the scenario has no `{kind}` target to switch to");
-                let help = format!("add one to `targets`, or give --set target={{{kind}: ...}}");
-                return Err(vec![self.sources.diagnose(self.target.place, message, Some(help))]);
+                let error = RuleError::MissingTarget(kind.to_string());
+                return Err(vec![self.sources.diagnose(
+                    self.target.place,
+                    error.to_string(),
+                    error.help(),
+                )]);
             }
         };
-        let found = validate::validate(self);
-        if found.is_empty() { Ok(()) } else { Err(found) }
+        let errors = validate::validate(self);
+        if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 }
 

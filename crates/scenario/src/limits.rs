@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::bounds;
-use super::probes::Steady;
+use super::probes::SteadyProbe;
 use crate::fault::{Argv, At};
 use firedrill_check::quantity::{Level, Ratio, Span};
 
@@ -15,7 +15,7 @@ pub struct Hook {
     /// The program with its arguments; not a shell command line.
     pub run: At<Argv>,
     /// Kill the command after this time, and treat it as failed. Default: 1m.
-    #[serde(default = "hook_timeout", deserialize_with = "bounds::some_time")]
+    #[serde(default = "hook_timeout", deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
 }
 
@@ -51,7 +51,7 @@ pub struct Guard {
     #[serde(default)]
     pub below: Option<Level>,
     /// How long the condition must last.
-    #[serde(rename = "for", deserialize_with = "bounds::some_time")]
+    #[serde(rename = "for", deserialize_with = "bounds::positive_duration")]
     pub length: Span,
     /// What to do if the probe has no result for that time. Default: abort.
     #[serde(default)]
@@ -101,7 +101,7 @@ pub struct BlastRadius {
 #[serde(deny_unknown_fields, default)]
 pub struct SteadyState {
     /// The time window in which operations are measured. Default: 3s.
-    #[serde(deserialize_with = "bounds::placed_time")]
+    #[serde(deserialize_with = "bounds::positive_duration_with_place")]
     pub window: At<Span>,
     /// Minimum percentage of successful operations. Default: 99%.
     pub success: At<Ratio>,
@@ -111,15 +111,16 @@ pub struct SteadyState {
     /// may need time after startup. Default: 30s.
     pub wait: Span,
     /// Probes that must meet their limits as well.
-    pub probes: Vec<Steady>,
+    pub probes: Vec<SteadyProbe>,
     /// Which faults wait for these conditions. Default: first.
     pub before: Before,
 }
 
 impl Default for SteadyState {
     fn default() -> Self {
-        let (success, rate) = (At::nowhere(Ratio::new(0.99)), At::nowhere(Ratio::new(0.9)));
-        let window = At::nowhere(Span::secs(3));
+        let (success, rate) =
+            (At::without_place(Ratio::new(0.99)), At::without_place(Ratio::new(0.9)));
+        let window = At::without_place(Span::secs(3));
         SteadyState {
             window,
             success,

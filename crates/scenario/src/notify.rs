@@ -33,7 +33,7 @@ pub enum NotifySpec {
 #[serde(deny_unknown_fields)]
 pub struct WebhookSpec {
     /// The URL.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The events to send. `failed` is the end of a drill that did not pass. Default: started, finished.
     #[serde(default = "on_default")]
@@ -52,7 +52,7 @@ pub struct WebhookSpec {
 #[serde(deny_unknown_fields)]
 pub struct SlackSpec {
     /// The URL, which is a secret.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The events to send. `failed` is the end of a drill that did not pass. Default: started, finished.
     #[serde(default = "on_default")]
@@ -68,7 +68,7 @@ fn on_default() -> Vec<Kind> {
 #[serde(deny_unknown_fields)]
 pub struct GrafanaSpec {
     /// The URL of the server.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The token of a service account that may write annotations.
     pub token: Option<At<Secret>>,
@@ -83,7 +83,7 @@ pub struct GrafanaSpec {
 #[serde(deny_unknown_fields)]
 pub struct ElasticsearchSpec {
     /// The URL of the server.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The index or data stream. Default: firedrill.
     #[serde(default = "index_default")]
@@ -105,7 +105,7 @@ fn index_default() -> String {
 #[serde(deny_unknown_fields)]
 pub struct PushgatewaySpec {
     /// The URL of the gateway.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// How to log in.
     pub auth: Option<At<Auth>>,
@@ -114,7 +114,7 @@ pub struct PushgatewaySpec {
 }
 
 /// A secret with its path.
-type Named<'a> = (String, &'a mut At<Secret>);
+type NamedSecret<'a> = (String, &'a mut At<Secret>);
 
 impl NotifySpec {
     /// The name in scenarios.
@@ -131,44 +131,45 @@ impl NotifySpec {
     /// The login and the TLS options.
     pub fn access(&self) -> (Option<&At<Auth>>, Option<&TlsOptions>) {
         match self {
-            NotifySpec::Webhook(own) => (own.auth.as_ref(), own.tls.as_ref()),
+            NotifySpec::Webhook(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
             NotifySpec::Slack(_) => (None, None),
-            NotifySpec::Grafana(own) => (None, own.tls.as_ref()),
-            NotifySpec::Elasticsearch(own) => (own.auth.as_ref(), own.tls.as_ref()),
-            NotifySpec::Pushgateway(own) => (own.auth.as_ref(), own.tls.as_ref()),
+            NotifySpec::Grafana(spec) => (None, spec.tls.as_ref()),
+            NotifySpec::Elasticsearch(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
+            NotifySpec::Pushgateway(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
         }
     }
 
     /// The TLS options, to change them.
     pub fn tls(&mut self) -> Option<&mut TlsOptions> {
         match self {
-            NotifySpec::Webhook(own) => own.tls.as_mut(),
+            NotifySpec::Webhook(spec) => spec.tls.as_mut(),
             NotifySpec::Slack(_) => None,
-            NotifySpec::Grafana(own) => own.tls.as_mut(),
-            NotifySpec::Elasticsearch(own) => own.tls.as_mut(),
-            NotifySpec::Pushgateway(own) => own.tls.as_mut(),
+            NotifySpec::Grafana(spec) => spec.tls.as_mut(),
+            NotifySpec::Elasticsearch(spec) => spec.tls.as_mut(),
+            NotifySpec::Pushgateway(spec) => spec.tls.as_mut(),
         }
     }
 
     /// The secrets, each with its path below the entry.
-    pub fn secrets(&mut self) -> Vec<Named<'_>> {
+    pub fn secrets(&mut self) -> Vec<NamedSecret<'_>> {
         let name = self.name();
-        let (url, auth, others): (_, Option<&mut At<Auth>>, Vec<Named<'_>>) = match self {
-            NotifySpec::Webhook(own) => {
-                let headers = own.headers.iter_mut();
-                let headers = headers.map(|(key, own)| (format!("{name}.headers.{key}"), own));
-                (&mut own.url, own.auth.as_mut(), headers.collect())
+        let (url, auth, others): (_, Option<&mut At<Auth>>, Vec<NamedSecret<'_>>) = match self {
+            NotifySpec::Webhook(spec) => {
+                let headers = spec.headers.iter_mut();
+                let headers =
+                    headers.map(|(key, secret)| (format!("{name}.headers.{key}"), secret));
+                (&mut spec.url, spec.auth.as_mut(), headers.collect())
             }
-            NotifySpec::Slack(own) => (&mut own.url, None, vec![]),
-            NotifySpec::Grafana(own) => {
-                let token = own.token.iter_mut().map(|own| (format!("{name}.token"), own));
-                (&mut own.url, None, token.collect())
+            NotifySpec::Slack(spec) => (&mut spec.url, None, vec![]),
+            NotifySpec::Grafana(spec) => {
+                let token = spec.token.iter_mut().map(|secret| (format!("{name}.token"), secret));
+                (&mut spec.url, None, token.collect())
             }
-            NotifySpec::Elasticsearch(own) => {
-                let key = own.api_key.iter_mut().map(|own| (format!("{name}.api_key"), own));
-                (&mut own.url, own.auth.as_mut(), key.collect())
+            NotifySpec::Elasticsearch(spec) => {
+                let key = spec.api_key.iter_mut().map(|secret| (format!("{name}.api_key"), secret));
+                (&mut spec.url, spec.auth.as_mut(), key.collect())
             }
-            NotifySpec::Pushgateway(own) => (&mut own.url, own.auth.as_mut(), vec![]),
+            NotifySpec::Pushgateway(spec) => (&mut spec.url, spec.auth.as_mut(), vec![]),
         };
         let mut found = vec![(format!("{name}.url"), url)];
         found.extend(auth.into_iter().flat_map(|auth| auth.value.secrets(name)));

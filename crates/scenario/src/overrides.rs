@@ -2,9 +2,9 @@
 //! therefore apply to them, and errors point to the override.
 
 use super::diagnostic::{Diagnostic, Sources};
-use super::redact::{self, Hidden};
-use super::suggest;
+use super::redact::{self, Redactions};
 use super::tree::{self, Entry, Id, Ids, Node, Value};
+use crate::error::OverrideError;
 use crate::fault::Place;
 use firedrill_core::secret::is_secret;
 
@@ -21,28 +21,28 @@ pub fn apply(
 ) -> Result<(), Diagnostic> {
     let source = sources.next();
     let read = tree::read(value, source, ids);
-    let mut hidden = match &read {
+    let mut redactions = match &read {
         Ok(node) => redact::find(node, value, path, true),
         // An invalid value may consist of parts of a secret, so all of it is hidden.
         Err(_) if is_secret(path) && !value.is_empty() => {
-            Hidden { spans: std::iter::once(0..value.len()).collect(), ..Hidden::default() }
+            Redactions { spans: std::iter::once(0..value.len()).collect(), ..Redactions::default() }
         }
         Err(_) => redact::guess(value),
     };
-    let behind = path.len() + 1;
-    for span in &mut hidden.spans {
-        *span = span.start + behind..span.end + behind;
+    let value_start = path.len() + 1;
+    for span in &mut redactions.spans {
+        *span = span.start + value_start..span.end + value_start;
     }
-    for found in hidden.clear.iter_mut().chain(&mut hidden.lost) {
-        if found.place.line == 1 {
-            found.place.column += path.chars().count() as u32 + 1;
+    for secret in redactions.clear_text.iter_mut().chain(&mut redactions.arguments) {
+        if secret.place.line == 1 {
+            secret.place.column += path.chars().count() as u32 + 1;
         }
     }
-    sources.push(NAME, &format!("{path}={value}"), hidden);
+    sources.push(NAME, &format!("{path}={value}"), redactions);
     let offset = path.chars().count() as u32 + 1;
     let start = Place { source, line: 1, column: 1, width: offset.max(2) - 1 };
-    let fail = |place: Place, message: String, help: Option<String>| {
-        Err(sources.diagnose(place, message, help))
+    let diagnose = |(place, error): (Place, OverrideError)| {
+        sources.diagnose(place, error.to_string(), error.help())
     };
     let new = match read {
         Ok(mut node) => {
@@ -50,15 +50,11 @@ pub fn apply(
             node
         }
         Err(_) if value.trim().is_empty() => {
-            return fail(
-                start,
-                format!("no value for `{path}`"),
-                Some(format!("write {path}=VALUE")),
-            );
+            return Err(diagnose((start, OverrideError::MissingValue { path: path.into() })));
         }
         Err(mut error) => {
             error.place.column += offset;
-            return fail(error.place, error.message, None);
+            return Err(sources.diagnose(error.place, error.kind.to_string(), None));
         }
     };
     let mut column = 1;
@@ -68,36 +64,38 @@ pub fn apply(
         steps.push((key, Place { source, line: 1, column, width: width.max(1) }));
         column += width + 1;
     }
-    replace(root, &steps, new, ids.next())
-        .map_err(|(place, message, help)| sources.diagnose(place, message, help))
+    replace(root, &steps, new, ids.next()).map_err(diagnose)
 }
 
-type Refusal = (Place, String, Option<String>);
-
-fn replace(node: &mut Node, steps: &[(&str, Place)], new: Node, fresh: Id) -> Result<(), Refusal> {
+fn replace(
+    node: &mut Node,
+    steps: &[(&str, Place)],
+    new: Node,
+    next_id: Id,
+) -> Result<(), (Place, OverrideError)> {
     let Some(((key, place), rest)) = steps.split_first() else {
         *node = new;
         return Ok(());
     };
     if key.is_empty() {
-        return Err((*place, "expected a name between the dots".into(), None));
+        return Err((*place, OverrideError::EmptyKey));
     }
     if node.is_null() {
         node.value = Value::Map(vec![]);
     }
-    let words = node.words();
+    let parent = node.describe();
     match &mut node.value {
         Value::Map(entries) => {
             if let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key) {
-                return replace(&mut entry.value, rest, new, fresh);
+                return replace(&mut entry.value, rest, new, next_id);
             }
             // Add missing names without validation: decoding reports unknown ones, with a suggestion.
             let value = match rest {
                 [] => new,
                 _ => {
                     let empty = Value::Map(vec![]);
-                    let mut inner = Node { id: fresh, place: *place, bytes: 0..0, value: empty };
-                    replace(&mut inner, rest, new, fresh + NESTED)?;
+                    let mut inner = Node { id: next_id, place: *place, bytes: 0..0, value: empty };
+                    replace(&mut inner, rest, new, next_id + NESTED)?;
                     inner
                 }
             };
@@ -105,19 +103,17 @@ fn replace(node: &mut Node, steps: &[(&str, Place)], new: Node, fresh: Id) -> Re
             Ok(())
         }
         Value::List(items) => {
-            let count = items.len();
+            let length = items.len();
             let item = key.parse::<usize>().ok().and_then(|index| items.get_mut(index));
             match item {
-                Some(item) => replace(item, rest, new, fresh),
+                Some(item) => replace(item, rest, new, next_id),
                 None => {
-                    let known: Vec<String> = (0..count).map(|n| n.to_string()).collect();
-                    let message = format!("index `{key}` is out of range for a list of {count}");
-                    Err((*place, message, suggest::remedy(key, &known)))
+                    Err((*place, OverrideError::IndexOutOfRange { index: key.to_string(), length }))
                 }
             }
         }
         Value::Scalar { .. } => {
-            Err((*place, format!("cannot set `{key}` in {words}, which has no fields"), None))
+            Err((*place, OverrideError::NotAMapping { key: key.to_string(), parent }))
         }
     }
 }

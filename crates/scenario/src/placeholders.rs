@@ -9,7 +9,7 @@ use std::str::FromStr;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::suggest;
+use crate::error::TemplateError;
 
 /// A text with placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl Part {
     pub const ALL: [Part; 3] = [Part::Whole, Part::Host, Part::Port];
 
     /// Formats this part of an address.
-    pub fn of(self, address: SocketAddr) -> String {
+    pub fn format(self, address: SocketAddr) -> String {
         match self {
             Part::Whole => address.to_string(),
             Part::Host => address.ip().to_string(),
@@ -97,25 +97,6 @@ impl Part {
             Part::Port => ".port",
         }
     }
-}
-
-/// An invalid template, or one that cannot be expanded.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum TemplateError {
-    /// An unmatched brace.
-    #[error("unmatched brace in `{0}`; write literal braces as {{{{ and }}}}")]
-    Brace(String),
-    /// An unknown placeholder.
-    #[error("unknown placeholder `{{{name}}}`: {help}")]
-    Unknown {
-        /// The name in the braces.
-        name: String,
-        /// The valid names, with the most similar one.
-        help: String,
-    },
-    /// The placeholder has no value in this context.
-    #[error("`{{{0}}}` has no value here")]
-    NoValue(Variable),
 }
 
 const KNOWN: &[&str] = &[
@@ -159,8 +140,7 @@ impl FromStr for Variable {
                 if let Some((port, part)) = of_port("address.") {
                     return Ok(Variable::Address { port, part });
                 }
-                let help = suggest::remedy(name, KNOWN).unwrap_or_default();
-                return Err(TemplateError::Unknown { name: name.to_string(), help });
+                return Err(TemplateError::Unknown { name: name.to_string(), known: KNOWN });
             }
         };
         Ok(variable)
@@ -188,7 +168,7 @@ impl Template {
     }
 
     /// Two placeholders with text between them.
-    pub(super) fn of(first: Variable, between: &str, second: Variable) -> Template {
+    pub(super) fn pair(first: Variable, between: &str, second: Variable) -> Template {
         let text = Piece::Text(between.to_string());
         Template { pieces: vec![Piece::Variable(first), text, Piece::Variable(second)] }
     }
@@ -212,7 +192,9 @@ impl Template {
                 Piece::Text(piece) => text.push_str(piece),
                 Piece::Variable(variable) => {
                     let found = value(variable);
-                    text.push_str(&found.ok_or_else(|| TemplateError::NoValue(variable.clone()))?);
+                    text.push_str(
+                        &found.ok_or_else(|| TemplateError::NoValue(variable.to_string()))?,
+                    );
                 }
             }
         }

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::bounds;
 use super::status::StatusCodes;
 use super::tls::TlsOptions;
+use crate::error::RuleError;
 use crate::fault::{Argv, At, Place};
 use firedrill_check::quantity::{Level, Span};
 use firedrill_core::secret::Secret;
@@ -37,7 +38,7 @@ pub struct ProbeSpec {
 }
 
 fn interval<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
-    bounds::some_time(d).map(Some)
+    bounds::positive_duration(d).map(Some)
 }
 
 fn timeout_default() -> Span {
@@ -50,7 +51,7 @@ fn timeout_default() -> Span {
 #[serde(deny_unknown_fields)]
 pub struct PrometheusProbe {
     /// The URL of the server, without `/api/v1`.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The query in PromQL.
     pub query: String,
@@ -58,7 +59,7 @@ pub struct PrometheusProbe {
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
     /// How long to wait for the answer. Default: 5s.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::some_time")]
+    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
     /// How to log in.
     pub auth: Option<At<Auth>>,
@@ -74,7 +75,7 @@ pub struct PrometheusProbe {
 #[serde(deny_unknown_fields)]
 pub struct HttpProbe {
     /// The URL of the page.
-    #[serde(deserialize_with = "bounds::needed_url")]
+    #[serde(deserialize_with = "bounds::required_url")]
     pub url: At<Secret>,
     /// The expected status, or a range of them. Default: 200-299.
     #[serde(default)]
@@ -89,7 +90,7 @@ pub struct HttpProbe {
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
     /// How long to wait for the answer. Default: 5s.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::some_time")]
+    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
     /// How to log in.
     pub auth: Option<At<Auth>>,
@@ -120,7 +121,7 @@ pub struct CommandProbe {
     /// The program with its arguments; not a shell command line.
     pub run: At<Argv>,
     /// Kill the program after this time. The sample then has no result. Default: 5s.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::some_time")]
+    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
 }
 
@@ -132,14 +133,14 @@ pub struct TcpProbe {
     #[serde(deserialize_with = "bounds::address")]
     pub address: String,
     /// How long to wait for the connection. Default: 5s.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::some_time")]
+    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
 }
 
 /// A probe that must be good before the first fault.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Steady {
+#[serde(rename = "Steady", deny_unknown_fields)]
+pub struct SteadyProbe {
     /// The name of the probe.
     pub probe: At<String>,
     /// The maximum figure.
@@ -149,56 +150,60 @@ pub struct Steady {
 }
 
 impl ProbeSpec {
-    /// The sources that are set, with their names and positions.
-    pub fn sources(&self) -> Vec<(&'static str, Place)> {
-        let all = [
+    /// The fields of all kinds of probes, each with its position if it is set.
+    pub(super) fn kinds(&self) -> [(&'static str, Option<Place>); 4] {
+        [
             ("prometheus", self.prometheus.as_ref().map(|at| at.place)),
             ("http", self.http.as_ref().map(|at| at.place)),
             ("command", self.command.as_ref().map(|at| at.place)),
             ("tcp", self.tcp.as_ref().map(|at| at.place)),
-        ];
-        all.into_iter().filter_map(|(name, place)| Some((name, place?))).collect()
+        ]
     }
 
     /// The TLS options.
     pub(super) fn tls(&mut self) -> Option<&mut TlsOptions> {
-        let prometheus = self.prometheus.as_mut().and_then(|own| own.value.tls.as_mut());
-        prometheus.or(self.http.as_mut().and_then(|own| own.value.tls.as_mut()))
+        let prometheus = self.prometheus.as_mut().and_then(|probe| probe.value.tls.as_mut());
+        prometheus.or(self.http.as_mut().and_then(|probe| probe.value.tls.as_mut()))
     }
 
     /// The secrets of the probe, each with its path below the probe.
     pub(super) fn secrets(&mut self) -> Vec<(String, &mut At<Secret>)> {
         let mut found = vec![];
-        if let Some(At { value: own, .. }) = &mut self.prometheus {
-            found.push(("prometheus.url".to_string(), &mut own.url));
-            found.extend(own.proxy.iter_mut().map(|own| ("prometheus.proxy".to_string(), own)));
-            found.extend(own.auth.iter_mut().flat_map(|auth| auth.value.secrets("prometheus")));
-            let headers = own.headers.iter_mut();
-            found.extend(headers.map(|(name, own)| (format!("prometheus.headers.{name}"), own)));
+        if let Some(At { value: probe, .. }) = &mut self.prometheus {
+            found.push(("prometheus.url".to_string(), &mut probe.url));
+            found.extend(
+                probe.proxy.iter_mut().map(|secret| ("prometheus.proxy".to_string(), secret)),
+            );
+            found.extend(probe.auth.iter_mut().flat_map(|auth| auth.value.secrets("prometheus")));
+            let headers = probe.headers.iter_mut();
+            found.extend(
+                headers.map(|(name, secret)| (format!("prometheus.headers.{name}"), secret)),
+            );
         }
-        if let Some(At { value: own, .. }) = &mut self.http {
-            found.push(("http.url".to_string(), &mut own.url));
-            found.extend(own.proxy.iter_mut().map(|own| ("http.proxy".to_string(), own)));
-            found.extend(own.auth.iter_mut().flat_map(|auth| auth.value.secrets("http")));
-            let headers = own.headers.iter_mut();
-            found.extend(headers.map(|(name, own)| (format!("http.headers.{name}"), own)));
+        if let Some(At { value: probe, .. }) = &mut self.http {
+            found.push(("http.url".to_string(), &mut probe.url));
+            found.extend(probe.proxy.iter_mut().map(|secret| ("http.proxy".to_string(), secret)));
+            found.extend(probe.auth.iter_mut().flat_map(|auth| auth.value.secrets("http")));
+            let headers = probe.headers.iter_mut();
+            found.extend(headers.map(|(name, secret)| (format!("http.headers.{name}"), secret)));
         }
         found
     }
 }
 
 impl Auth {
-    pub(super) fn secrets(&mut self, of: &str) -> Vec<(String, &mut At<Secret>)> {
-        let token = self.token.iter_mut().map(|own| (format!("{of}.auth.token"), own));
-        let password = self.password.iter_mut().map(|own| (format!("{of}.auth.password"), own));
+    pub(super) fn secrets(&mut self, parent: &str) -> Vec<(String, &mut At<Secret>)> {
+        let token = self.token.iter_mut().map(|secret| (format!("{parent}.auth.token"), secret));
+        let password =
+            self.password.iter_mut().map(|secret| (format!("{parent}.auth.password"), secret));
         token.chain(password).collect()
     }
 
-    /// Explains which fields do not fit together.
-    pub fn conflict(&self) -> Option<&'static str> {
+    /// Checks that the fields fit together.
+    pub fn validate(&self) -> Result<(), RuleError> {
         match (&self.token, &self.username, &self.password) {
-            (Some(_), None, None) | (None, Some(_), Some(_)) => None,
-            _ => Some("expected either `token`, or `username` and `password`"),
+            (Some(_), None, None) | (None, Some(_), Some(_)) => Ok(()),
+            _ => Err(RuleError::IncompleteAuth),
         }
     }
 }

@@ -19,52 +19,52 @@ pub fn decode<T: DeserializeOwned>(
     mut root: Node,
     sources: &Sources,
 ) -> Result<T, Vec<Diagnostic>> {
-    let mut found: Vec<(Place, Diagnostic)> = vec![];
+    let mut errors: Vec<(Place, Diagnostic)> = vec![];
     let mut damaged: HashSet<Id> = HashSet::new();
     loop {
         let error = match T::deserialize(Decoder(&root)) {
-            Ok(value) if found.is_empty() => return Ok(value),
+            Ok(value) if errors.is_empty() => return Ok(value),
             Ok(_) => break,
             Err(error) => error,
         };
-        let culprit = error.culprit.unwrap_or(root.id);
-        if !damaged.contains(&culprit) {
+        let node_id = error.node_id.unwrap_or(root.id);
+        if !damaged.contains(&node_id) {
             let place = error.place.unwrap_or(root.place);
-            found.push((place, sources.diagnose(place, error.message, error.help)));
+            errors.push((place, sources.diagnose(place, error.message, error.help)));
         }
         // Every iteration drops a node or ends the loop, so the loop terminates.
-        match drop_node(&mut root, culprit) {
+        match drop_node(&mut root, node_id) {
             Some(parent) => damaged.insert(parent),
             None => break,
         };
-        if found.len() >= DIAGNOSTICS_MAX {
+        if errors.len() >= DIAGNOSTICS_MAX {
             break;
         }
     }
-    found.sort_by_key(|(place, _)| *place);
-    Err(found.into_iter().map(|(_, diagnostic)| diagnostic).collect())
+    errors.sort_by_key(|(place, _)| *place);
+    Err(errors.into_iter().map(|(_, diagnostic)| diagnostic).collect())
 }
 
 /// Drops a node and returns the ID of its parent. `None`: it is the root, or does not exist.
-fn drop_node(node: &mut Node, culprit: Id) -> Option<Id> {
+fn drop_node(node: &mut Node, node_id: Id) -> Option<Id> {
     let id = node.id;
     match &mut node.value {
         Value::Scalar { .. } => None,
         Value::List(items) => {
             let before = items.len();
-            items.retain(|item| item.id != culprit);
+            items.retain(|item| item.id != node_id);
             if items.len() < before {
                 return Some(id);
             }
-            items.iter_mut().find_map(|item| drop_node(item, culprit))
+            items.iter_mut().find_map(|item| drop_node(item, node_id))
         }
         Value::Map(entries) => {
             let before = entries.len();
-            entries.retain(|entry| entry.value.id != culprit);
+            entries.retain(|entry| entry.value.id != node_id);
             if entries.len() < before {
                 return Some(id);
             }
-            entries.iter_mut().find_map(|entry| drop_node(&mut entry.value, culprit))
+            entries.iter_mut().find_map(|entry| drop_node(&mut entry.value, node_id))
         }
     }
 }

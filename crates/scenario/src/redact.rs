@@ -13,18 +13,18 @@ use firedrill_core::secret::{self, REDACTED, is_secret};
 
 /// The secrets in one source text.
 #[derive(Debug, Default)]
-pub struct Hidden {
+pub struct Redactions {
     /// Their byte ranges, sorted and without overlaps.
     pub spans: Vec<Range<usize>>,
     /// Secrets that references could replace.
-    pub clear: Vec<Clear>,
+    pub clear_text: Vec<ClearTextSecret>,
     /// List items, such as command arguments, that contain a secret.
-    pub lost: Vec<Clear>,
+    pub arguments: Vec<ClearTextSecret>,
 }
 
 /// A secret in clear text that a reference could replace.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Clear {
+pub struct ClearTextSecret {
     /// Its path for `--set`: keys separated by dots.
     pub path: String,
     /// Its position.
@@ -42,32 +42,32 @@ const HTTP_PATHS: &[&str] = &["path", "get", "head", "post", "put", "patch", "de
 
 /// Finds the secrets in a tree. `text` is its source, and `path` the path to it. In an override (`--set`), all
 /// environment variables of a node are secret.
-pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Hidden {
+pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Redactions {
     let mut search = Search { text, is_override, ..Search::default() };
     let (parents, name) = path.rsplit_once('.').unwrap_or(("", path));
     search.value(parents, name, root);
     secret::exempt(search.ordinary);
     search.values.iter().for_each(|value| secret::remember(value));
     let spans = with_copies(search.spans, text);
-    let holds = |bytes: &Range<usize>| {
+    let contains_secret = |bytes: &Range<usize>| {
         spans.iter().any(|span| span.start < bytes.end && bytes.start < span.end)
     };
-    let lost = search
+    let arguments = search
         .items
         .into_iter()
-        .filter(|(bytes, item)| item.is_redacted || holds(bytes))
+        .filter(|(bytes, item)| item.is_redacted || contains_secret(bytes))
         .map(|(_, item)| item);
-    Hidden { lost: lost.collect(), clear: search.clear, spans }
+    Redactions { arguments: arguments.collect(), clear_text: search.clear_text, spans }
 }
 
 /// Finds secrets in text that is not valid YAML. Hides the rest of every line that contains a secret's name.
-pub fn guess(text: &str) -> Hidden {
+pub fn guess(text: &str) -> Redactions {
     let (mut spans, mut at) = (vec![], 0);
     for line in text.split_inclusive(['\n', '\r']) {
-        let words = |c: char| !c.is_alphanumeric() && c != '_' && c != '-';
+        let is_separator = |c: char| !c.is_alphanumeric() && c != '_' && c != '-';
         let named = line.match_indices([':', '=']).find(|(colon, _)| {
             let name = line[..*colon].trim_end_matches(['"', '\'', ' ']);
-            is_secret(name.rsplit(words).next().unwrap_or_default())
+            is_secret(name.rsplit(is_separator).next().unwrap_or_default())
         });
         for span in url::secrets(line, Tokens::Likely) {
             url::values(&line[span.clone()]).for_each(|value| secret::remember(&value));
@@ -78,13 +78,13 @@ pub fn guess(text: &str) -> Hidden {
         spans.extend(found.map(|span| {
             let value = &line[span.clone()];
             let ends = ['"', '\'', ',', '}', ']', '#'];
-            let own = value.trim_start().trim_start_matches(['"', '\'']).split(ends).next();
-            secret::remember(own.unwrap_or_default().trim());
+            let unquoted = value.trim_start().trim_start_matches(['"', '\'']).split(ends).next();
+            secret::remember(unquoted.unwrap_or_default().trim());
             at + span.start + value.len() - value.trim_start().len()..at + span.end
         }));
         at += line.len();
     }
-    Hidden { spans: with_copies(spans, text), ..Hidden::default() }
+    Redactions { spans: with_copies(spans, text), ..Redactions::default() }
 }
 
 /// Adds other occurrences of known secrets, for example in comments.
@@ -112,8 +112,8 @@ struct Search<'a> {
     text: &'a str,
     is_override: bool,
     spans: Vec<Range<usize>>,
-    clear: Vec<Clear>,
-    items: Vec<(Range<usize>, Clear)>,
+    clear_text: Vec<ClearTextSecret>,
+    items: Vec<(Range<usize>, ClearTextSecret)>,
     values: Vec<String>,
     ordinary: BTreeSet<String>,
 }
@@ -121,26 +121,26 @@ struct Search<'a> {
 impl<'a> Search<'a> {
     fn value(&mut self, parents: &str, name: &str, node: &'a Node) {
         let path = if parents.is_empty() { name.into() } else { format!("{parents}.{name}") };
-        let of_node = self.is_override && (parents == "env" || parents.ends_with(".env"));
+        let is_node_env = self.is_override && (parents == "env" || parents.ends_with(".env"));
         // The URL of a Slack webhook is its only protection.
         let named = is_secret(name) || name == "url" && parents.ends_with("slack");
-        let hides = of_node || named;
+        let is_sensitive = is_node_env || named;
         match &node.value {
             _ if node.is_null() => {}
-            Value::Map(entries) if hides && is_reference(entries) => {}
+            Value::Map(entries) if is_sensitive && is_reference(entries) => {}
             Value::Map(entries) => {
                 for entry in entries {
                     self.ordinary.insert(entry.key.clone());
                     self.value(&path, &entry.key, &entry.value);
                 }
             }
-            Value::List(items) => self.list(&path, hides, items),
+            Value::List(items) => self.list(&path, is_sensitive, items),
             Value::Scalar { text, .. }
-                if hides && !PLACEHOLDERS.contains(&text.as_str())
-                    || name == "body" && names_secret(text) =>
+                if is_sensitive && !PLACEHOLDERS.contains(&text.as_str())
+                    || name == "body" && has_secret_field(text) =>
             {
                 let is_redacted = text == REDACTED;
-                self.clear.push(Clear { path, place: node.place, is_redacted });
+                self.clear_text.push(ClearTextSecret { path, place: node.place, is_redacted });
                 // A short value such as in `--set MODE=fast` is probably an ordinary word, which must stay readable
                 // in the output.
                 if named || text.len() >= 8 {
@@ -155,8 +155,8 @@ impl<'a> Search<'a> {
                     self.ordinary.insert(text.clone());
                 }
                 if name == "name" {
-                    let words = text.split(|c: char| !c.is_alphanumeric());
-                    self.ordinary.extend(words.map(String::from));
+                    let name_parts = text.split(|c: char| !c.is_alphanumeric());
+                    self.ordinary.extend(name_parts.map(String::from));
                 }
                 let is_address = ADDRESSES.contains(&name)
                     || HTTP_PATHS.contains(&name) && parents.contains("client.http");
@@ -164,30 +164,31 @@ impl<'a> Search<'a> {
                 let takes_references = matches!(name, "url" | "proxy") || parents.ends_with("env");
                 if self.url(node, text, tokens) && takes_references {
                     let is_redacted = text.contains(REDACTED);
-                    self.clear.push(Clear { path, place: node.place, is_redacted });
+                    self.clear_text.push(ClearTextSecret { path, place: node.place, is_redacted });
                 }
             }
         }
     }
 
     /// A list may be a command, in which a password follows `--password`.
-    fn list(&mut self, path: &str, hides: bool, items: &'a [Node]) {
-        let mut follows = false;
+    fn list(&mut self, path: &str, is_sensitive: bool, items: &'a [Node]) {
+        let mut expects_secret = false;
         for (i, item) in items.iter().enumerate() {
             let Value::Scalar { text, .. } = &item.value else {
                 self.value(path, &i.to_string(), item);
                 continue;
             };
             let path = format!("{path}.{i}");
-            let own = Clear { path, place: item.place, is_redacted: text.contains(REDACTED) };
-            self.items.push((item.bytes.clone(), own));
-            if hides || follows && is_written_out(text) {
+            let argument =
+                ClearTextSecret { path, place: item.place, is_redacted: text.contains(REDACTED) };
+            self.items.push((item.bytes.clone(), argument));
+            if is_sensitive || expects_secret && is_literal(text) {
                 self.values.push(text.clone());
                 self.hide(item, 0..item.bytes.len());
-                follows = false;
+                expects_secret = false;
             } else {
                 self.url(item, text, Tokens::Named);
-                follows = self.arguments(item);
+                expects_secret = self.arguments(item);
             }
         }
     }
@@ -196,25 +197,25 @@ impl<'a> Search<'a> {
     /// password.
     fn arguments(&mut self, node: &Node) -> bool {
         let raw = self.text.get(node.bytes.clone()).unwrap_or_default();
-        let (mut follows, mut at) = (false, 0);
+        let (mut expects_secret, mut at) = (false, 0);
         for word in raw.split_inclusive(char::is_whitespace) {
-            let own = word.trim_end().trim_matches(['"', '\'']);
-            let begin = at + word.find(own).unwrap_or_default();
+            let token = word.trim_end().trim_matches(['"', '\'']);
+            let start = at + word.find(token).unwrap_or_default();
             at += word.len();
-            let found = match own.split_once('=') {
-                _ if own.is_empty() => continue,
-                _ if follows => Some((begin, own)),
-                _ if own.contains("://") && own.find("://") < own.find('=') => None,
-                Some((name, value)) if is_secret(name) => Some((begin + name.len() + 1, value)),
+            let found = match token.split_once('=') {
+                _ if token.is_empty() => continue,
+                _ if expects_secret => Some((start, token)),
+                _ if token.contains("://") && token.find("://") < token.find('=') => None,
+                Some((name, value)) if is_secret(name) => Some((start + name.len() + 1, value)),
                 _ => None,
             };
-            follows = own.starts_with('-') && !own.contains('=') && is_secret(own);
-            if let Some((begin, value)) = found.filter(|(_, value)| is_written_out(value)) {
+            expects_secret = token.starts_with('-') && !token.contains('=') && is_secret(token);
+            if let Some((start, value)) = found.filter(|(_, value)| is_literal(value)) {
                 self.values.push(value.trim_matches(['"', '\'']).to_string());
-                self.hide(node, begin..begin + value.len());
+                self.hide(node, start..start + value.len());
             }
         }
-        follows
+        expects_secret
     }
 
     /// Hides the credentials and tokens in the URLs of a text. Returns whether there are any.
@@ -249,7 +250,7 @@ impl<'a> Search<'a> {
 }
 
 /// Whether the text of a request contains a secret after its name: `user=drill&password=...`.
-fn names_secret(text: &str) -> bool {
+fn has_secret_field(text: &str) -> bool {
     text.match_indices([':', '=']).any(|(at, _)| {
         let name = text[..at].trim_end_matches(['"', '\'', ' ']);
         let other = |c: char| !c.is_alphanumeric() && c != '_' && c != '-';
@@ -263,7 +264,7 @@ fn is_reference(entries: &[Entry]) -> bool {
 }
 
 /// Whether an argument is a literal value, not an option, a variable or a placeholder.
-fn is_written_out(argument: &str) -> bool {
+fn is_literal(argument: &str) -> bool {
     let argument = argument.trim_start_matches(['"', '\'']);
     !argument.is_empty() && !argument.starts_with(['-', '$', '{'])
 }

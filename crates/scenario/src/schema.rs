@@ -9,15 +9,15 @@ use super::{Config, Scenario};
 
 /// The schema of a scenario file.
 pub fn schema() -> Value {
-    of::<Scenario>("A firedrill scenario")
+    generate::<Scenario>("A firedrill scenario")
 }
 
 /// The schema of a configuration file.
 pub fn config_schema() -> Value {
-    of::<Config>("A firedrill configuration")
+    generate::<Config>("A firedrill configuration")
 }
 
-fn of<T: JsonSchema>(title: &str) -> Value {
+fn generate<T: JsonSchema>(title: &str) -> Value {
     let generator = SchemaSettings::draft07().into_generator();
     let mut schema = generator.into_root_schema_for::<T>().to_value();
     let definitions = schema.get("definitions").cloned().unwrap_or_default();

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::bounds::no_url;
-use super::http::{HttpClient, HttpRequest, no_header};
+use super::bounds::validate_url;
+use super::http::{HttpClient, HttpRequest, validate_header_value};
 use super::{ClientSpec, EnvValue, Scenario, Target};
+use crate::error::SecretError;
 use crate::fault::{At, Place};
 use firedrill_check::check::Spec;
 use firedrill_core::secret::Secret;
@@ -16,7 +17,7 @@ const HTTP: &str = "workload.client.http";
 
 /// A secret that a drill needs.
 #[derive(Debug)]
-pub struct Held<'a> {
+pub struct SecretField<'a> {
     /// Its path for `--set`: keys separated by dots.
     pub path: String,
     /// Its position in the scenario.
@@ -25,59 +26,78 @@ pub struct Held<'a> {
     pub secret: &'a mut Secret,
 }
 
-impl Held<'_> {
-    /// Explains why the value cannot be used, without quoting it.
-    pub fn wrong(&self) -> Option<&'static str> {
-        let (value, path) = (self.secret.reveal()?, &self.path);
-        if path.ends_with(".url") || path.ends_with(".proxy") {
-            return no_url(value).map(|_| "is not a URL: expected http://HOST[:PORT]/PATH");
+impl SecretField<'_> {
+    /// Checks that the value fits its field. Accepts a reference that is not resolved yet.
+    pub fn validate(&self) -> Result<(), SecretError> {
+        let Some(value) = self.secret.reveal() else { return Ok(()) };
+        if self.path.ends_with(".url") || self.path.ends_with(".proxy") {
+            validate_url(value).map_err(|_| SecretError::InvalidUrl)?;
+        } else if self.path.contains(".headers.") {
+            validate_header_value(value)?;
         }
-        if path.contains(".headers.") { no_header(value) } else { None }
+        Ok(())
     }
 }
 
 impl Scenario {
     /// The secrets that a drill with the current target needs.
-    pub fn secrets(&mut self) -> Vec<Held<'_>> {
+    pub fn secrets(&mut self) -> Vec<SecretField<'_>> {
         let mut found: Vec<(String, &mut At<Secret>)> = vec![];
         let client = |field: &str| format!("workload.client.{field}");
         match self.workload.as_mut().map(|workload| &mut workload.client.value) {
             None | Some(ClientSpec::Store) => {}
-            Some(ClientSpec::Etcd(own)) => {
-                found.extend(own.password.iter_mut().map(|own| (client("etcd.password"), own)));
+            Some(ClientSpec::Etcd(etcd)) => {
+                found.extend(
+                    etcd.password.iter_mut().map(|secret| (client("etcd.password"), secret)),
+                );
             }
             Some(ClientSpec::Redis(redis)) => {
-                found.extend(redis.password.iter_mut().map(|own| (client("redis.password"), own)));
-                let sentinel = redis.sentinel.iter_mut().map(|own| &mut own.password);
-                found.extend(sentinel.map(|own| (client("redis.sentinel.password"), own)));
+                found.extend(
+                    redis.password.iter_mut().map(|secret| (client("redis.password"), secret)),
+                );
+                let sentinel = redis.sentinel.iter_mut().map(|login| &mut login.password);
+                found.extend(sentinel.map(|secret| (client("redis.sentinel.password"), secret)));
             }
-            Some(ClientSpec::Postgres(own)) => {
-                found.extend(own.password.iter_mut().map(|own| (client("postgres.password"), own)));
+            Some(ClientSpec::Postgres(postgres)) => {
+                found.extend(
+                    postgres
+                        .password
+                        .iter_mut()
+                        .map(|secret| (client("postgres.password"), secret)),
+                );
             }
             Some(ClientSpec::Http(http)) => {
-                of_http(http, &mut found);
+                collect_http(http, &mut found);
             }
             Some(ClientSpec::Exec(exec)) => {
                 let env = exec.env.iter_mut();
-                found.extend(env.map(|(name, own)| (client(&format!("exec.env.{name}")), own)));
+                found.extend(
+                    env.map(|(name, secret)| (client(&format!("exec.env.{name}")), secret)),
+                );
             }
         }
         if let Target::Local(local) = &mut self.target.value {
             found.extend(local.env.iter_mut().filter_map(|(name, value)| match value {
-                EnvValue::Secret(own) => Some((format!("target.local.env.{name}"), own)),
+                EnvValue::Secret(secret) => Some((format!("target.local.env.{name}"), secret)),
                 EnvValue::Text(_) => None,
             }));
         }
         for (n, probe) in self.probes.iter_mut().enumerate() {
-            let own = probe.value.secrets().into_iter();
-            found.extend(own.map(|(path, own)| (format!("probes.{n}.{path}"), own)));
+            let secrets = probe.value.secrets().into_iter();
+            found.extend(secrets.map(|(path, secret)| (format!("probes.{n}.{path}"), secret)));
         }
         for (n, receiver) in self.notify.iter_mut().enumerate() {
-            let own = receiver.value.secrets().into_iter();
-            found.extend(own.map(|(path, own)| (format!("notify.{n}.{path}"), own)));
+            let secrets = receiver.value.secrets().into_iter();
+            found.extend(secrets.map(|(path, secret)| (format!("notify.{n}.{path}"), secret)));
         }
-        let held = found.into_iter();
-        held.map(|(path, own)| Held { path, place: own.place, secret: &mut own.value }).collect()
+        let fields = found.into_iter();
+        fields
+            .map(|(path, secret)| SecretField {
+                path,
+                place: secret.place,
+                secret: &mut secret.value,
+            })
+            .collect()
     }
 
     /// The URLs and paths that contain a secret, but that no reference can replace. Each has its path for `--set`.
@@ -107,7 +127,7 @@ impl Scenario {
             }
         }
         for (i, check) in self.checks.iter().enumerate() {
-            if let Spec::Alert(alert) = &check.value
+            if let Some(Spec::Alert(alert)) = check.as_record()
                 && let Some(url) = &alert.prometheus
             {
                 found.push((format!("checks.{i}.alert.prometheus"), url, check.place));
@@ -118,31 +138,35 @@ impl Scenario {
     }
 }
 
-type Found<'a> = Vec<(String, &'a mut At<Secret>)>;
+type NamedSecrets<'a> = Vec<(String, &'a mut At<Secret>)>;
 
-fn of_http<'a>(client: &'a mut HttpClient, found: &mut Found<'a>) {
-    found.extend(client.url.iter_mut().map(|own| (format!("{HTTP}.url"), own)));
-    of_fields(&mut client.headers, &format!("{HTTP}.headers"), found);
+fn collect_http<'a>(client: &'a mut HttpClient, found: &mut NamedSecrets<'a>) {
+    found.extend(client.url.iter_mut().map(|secret| (format!("{HTTP}.url"), secret)));
+    collect_fields(&mut client.headers, &format!("{HTTP}.headers"), found);
     if let Some(login) = &mut client.login {
-        of_request(login, &format!("{HTTP}.login"), found);
+        collect_request(login, &format!("{HTTP}.login"), found);
     }
     for (i, request) in client.requests.iter_mut().enumerate() {
-        of_request(request, &format!("{HTTP}.requests.{i}"), found);
+        collect_request(request, &format!("{HTTP}.requests.{i}"), found);
     }
 }
 
-fn of_request<'a>(request: &'a mut At<HttpRequest>, path: &str, found: &mut Found<'a>) {
+fn collect_request<'a>(request: &'a mut At<HttpRequest>, path: &str, found: &mut NamedSecrets<'a>) {
     let HttpRequest { headers, json, form, body, .. } = &mut request.value;
-    of_fields(headers, &format!("{path}.headers"), found);
+    collect_fields(headers, &format!("{path}.headers"), found);
     if let Some(json) = json {
         json.value.secrets(format!("{path}.json"), found);
     }
     if let Some(form) = form {
-        of_fields(&mut form.value, &format!("{path}.form"), found);
+        collect_fields(&mut form.value, &format!("{path}.form"), found);
     }
-    found.extend(body.iter_mut().map(|own| (format!("{path}.body"), own)));
+    found.extend(body.iter_mut().map(|secret| (format!("{path}.body"), secret)));
 }
 
-fn of_fields<'a>(fields: &'a mut BTreeMap<String, At<Secret>>, path: &str, found: &mut Found<'a>) {
-    found.extend(fields.iter_mut().map(|(name, own)| (format!("{path}.{name}"), own)));
+fn collect_fields<'a>(
+    fields: &'a mut BTreeMap<String, At<Secret>>,
+    path: &str,
+    found: &mut NamedSecrets<'a>,
+) {
+    found.extend(fields.iter_mut().map(|(name, secret)| (format!("{path}.{name}"), secret)));
 }

@@ -38,7 +38,8 @@ fn range(text: &str) -> Option<RangeInclusive<u16>> {
 
 impl Serialize for StatusCodes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.iter().map(|own| format!("{}-{}", own.start(), own.end())))
+        serializer
+            .collect_seq(self.0.iter().map(|range| format!("{}-{}", range.start(), range.end())))
     }
 }
 
@@ -60,13 +61,13 @@ impl<'de> Visitor<'de> for StatusVisitor {
         self.visit_str(&status.to_string())
     }
     fn visit_str<E: Error>(self, text: &str) -> Result<StatusCodes, E> {
-        let wrong = || E::custom(format!("invalid HTTP status `{text}`: expected {EXPECTED}"));
-        range(text).map(|range| StatusCodes(vec![range])).ok_or_else(wrong)
+        let invalid = || E::custom(format!("invalid HTTP status `{text}`: expected {EXPECTED}"));
+        range(text).map(|range| StatusCodes(vec![range])).ok_or_else(invalid)
     }
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<StatusCodes, A::Error> {
         let mut all = vec![];
-        while let Some(StatusCodes(own)) = items.next_element()? {
-            all.extend(own);
+        while let Some(StatusCodes(ranges)) = items.next_element()? {
+            all.extend(ranges);
         }
         match all.is_empty() {
             true => Err(A::Error::custom(format!("expected {EXPECTED}, found an empty list"))),
@@ -110,9 +111,9 @@ mod tests {
         assert_eq!(read("200 - 399").unwrap(), [200..=399]);
         assert_eq!(read("2xx").unwrap(), [200..=299]);
         assert_eq!(read("[201, 3XX, 404-410]").unwrap(), [201..=201, 300..=399, 404..=410]);
-        for wrong in ["399-200", "99", "6xx", "xx", "200-", "600", "[200, no]", "[]", "{a: 1}"] {
-            let why = read(wrong).unwrap_err().to_string();
-            assert!(why.contains("a status, such as `200`"), "{wrong}: {why}");
+        for invalid in ["399-200", "99", "6xx", "xx", "200-", "600", "[200, no]", "[]", "{a: 1}"] {
+            let error = read(invalid).unwrap_err().to_string();
+            assert!(error.contains("a status, such as `200`"), "{invalid}: {error}");
         }
     }
 }

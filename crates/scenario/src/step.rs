@@ -3,6 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use crate::error::ValueError;
 use crate::fault::{At, Spec};
 use firedrill_check::quantity::{Span, SpanRange};
 
@@ -66,45 +67,35 @@ struct RawStep {
 }
 
 impl TryFrom<RawStep> for Step {
-    type Error = String;
-    fn try_from(raw: RawStep) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawStep) -> Result<Self, ValueError> {
         let RawStep { at, every, until, from, length, inject, choose } = raw;
         let when = match (at, every, until, from) {
             (Some(at), None, None, None) => When::At(at),
-            (Some(_), None, ..) => {
-                return Err("`until` and `from` require `every`, not `at`".into());
-            }
+            (Some(_), None, ..) => return Err(ValueError::PeriodWithoutEvery),
             (None, Some(every), Some(until), from) => {
                 let from = from.unwrap_or_default();
                 if from >= until {
-                    return Err(format!(
-                        "expected `until` after `from`, found `until` {until} and `from` {from}"
-                    ));
+                    return Err(ValueError::EmptyPeriod { from, until });
                 }
                 When::Every { every, from, until }
             }
-            (None, Some(_), None, _) => {
-                return Err("missing field `until`, required by `every`".into());
-            }
-            (Some(_), Some(_), ..) => {
-                return Err("expected either `at` or `every`, found both".into());
-            }
-            (None, None, ..) => return Err("missing field `at` (or `every` and `until`)".into()),
+            (None, Some(_), None, _) => return Err(ValueError::MissingUntil),
+            (Some(_), Some(_), ..) => return Err(ValueError::BothAtAndEvery),
+            (None, None, ..) => return Err(ValueError::MissingTime),
         };
         let faults = match (inject, choose) {
             (Some(fault), None) => vec![fault],
             (None, Some(faults)) if !faults.is_empty() => faults,
-            (None, Some(_)) => return Err("expected at least one fault in `choose`".into()),
-            (Some(_), Some(_)) => {
-                return Err("expected either `inject` or `choose`, found both".into());
-            }
-            (None, None) => return Err("missing field `inject` (or `choose`)".into()),
+            (None, Some(_)) => return Err(ValueError::EmptyChoice),
+            (Some(_), Some(_)) => return Err(ValueError::BothInjectAndChoose),
+            (None, None) => return Err(ValueError::MissingFault),
         };
         if length.low.0.is_zero() {
-            return Err(format!("expected `for` above 0s, found `{length}`"));
+            return Err(ValueError::ZeroLength(length));
         }
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {
-            return Err("expected `every` of at least 10ms".into());
+            return Err(ValueError::IntervalTooShort);
         }
         Ok(Step { when, length, faults })
     }

@@ -4,12 +4,12 @@
 const LIST_MAX: usize = 200;
 
 /// A hint for an unknown name: the most similar valid name, if there is one, and the list of valid names.
-pub fn remedy<S: AsRef<str>>(found: &str, known: &[S]) -> Option<String> {
+pub fn name_hint<S: AsRef<str>>(unknown: &str, known: &[S]) -> Option<String> {
     if known.is_empty() {
         return None;
     }
     let list = known.iter().map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    Some(match nearest(found, known) {
+    Some(match nearest(unknown, known) {
         // Omit a long list, because it would distract from the suggestion.
         Some(near) if list.len() > LIST_MAX => {
             format!("did you mean `{near}`?")
@@ -19,16 +19,16 @@ pub fn remedy<S: AsRef<str>>(found: &str, known: &[S]) -> Option<String> {
     })
 }
 
-fn nearest<'a, S: AsRef<str>>(found: &str, known: &'a [S]) -> Option<&'a str> {
+fn nearest<'a, S: AsRef<str>>(unknown: &str, known: &'a [S]) -> Option<&'a str> {
     // Skip the comparison, which takes quadratic time, for names longer than any valid one.
-    if found.len() > 64 {
+    if unknown.len() > 64 {
         return None;
     }
-    let found = found.to_lowercase().replace('_', "-");
+    let unknown = unknown.to_lowercase().replace('_', "-");
     known
         .iter()
-        .map(|name| (strsim::damerau_levenshtein(&found, name.as_ref()), name.as_ref()))
-        .filter(|(distance, name)| *distance <= 1.max(name.len().max(found.len()) / 3))
+        .map(|name| (strsim::damerau_levenshtein(&unknown, name.as_ref()), name.as_ref()))
+        .filter(|(distance, name)| *distance <= 1.max(name.len().max(unknown.len()) / 3))
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, name)| name)
 }
@@ -43,6 +43,6 @@ mod tests {
         assert_eq!(nearest("jiter", &known), Some("jitter"));
         assert_eq!(nearest("Latancy", &known), Some("latency"));
         assert_eq!(nearest("colour", &known), None);
-        assert_eq!(remedy("x", &[] as &[&str]), None);
+        assert_eq!(name_hint("x", &[] as &[&str]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The `target` section of a scenario: the system under test. `target/` implements the targets.
+//! The `target` section of a scenario: the system under test. Each target has its own crate.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -85,7 +85,7 @@ pub struct Local {
     /// When a node counts as ready.
     pub ready: Ready,
     /// How long a node may take to stop before it is killed. Default: 5s.
-    #[serde(deserialize_with = "bounds::some_time")]
+    #[serde(deserialize_with = "bounds::positive_duration")]
     pub stop_timeout: Span,
 }
 
@@ -137,7 +137,7 @@ impl JsonSchema for EnvValue {
 #[serde(deny_unknown_fields, default)]
 pub struct Ready {
     /// Maximum time for a node to become ready. Default: 20s.
-    #[serde(deserialize_with = "bounds::some_time")]
+    #[serde(deserialize_with = "bounds::positive_duration")]
     pub timeout: Span,
     /// The port that must accept connections. Default: client.
     pub port: At<String>,
@@ -145,22 +145,22 @@ pub struct Ready {
 
 impl Default for Ready {
     fn default() -> Self {
-        Ready { timeout: Span::secs(20), port: At::nowhere("client".into()) }
+        Ready { timeout: Span::secs(20), port: At::without_place("client".into()) }
     }
 }
 
 impl Default for Local {
     fn default() -> Self {
         let address = Variable::Address { port: "peer".into(), part: Part::Whole };
-        let peers = Template::of(Variable::Name, "=", address);
+        let peers = Template::pair(Variable::Name, "=", address);
         Local {
             zones: None,
             nodes: None,
             command: None,
-            ports: At::nowhere(vec!["client".into(), "peer".into()]),
-            peers: At::nowhere(peers),
+            ports: At::without_place(vec!["client".into(), "peer".into()]),
+            peers: At::without_place(peers),
             env: BTreeMap::new(),
-            bugs: At::nowhere(vec![]),
+            bugs: At::without_place(vec![]),
             ready: Ready::default(),
             stop_timeout: Span::secs(5),
         }
@@ -186,12 +186,12 @@ impl Local {
             Some(zones) => zones.iter().map(|(name, count)| (name.as_str(), *count)).collect(),
             None => default.to_vec(),
         };
-        let places = zones
+        let node_zones = zones
             .into_iter()
             .flat_map(|(zone, count)| (0..count).map(move |_| zone))
             .take(LOCAL_NODES_MAX);
         Inventory::new(
-            places
+            node_zones
                 .enumerate()
                 .map(|(place, zone)| node(&format!("n{}", place + 1), zone))
                 .collect(),
@@ -227,7 +227,7 @@ pub struct Docker {
     /// When a node counts as ready.
     pub ready: Ready,
     /// How long a node may take to stop before it is killed. Default: its `stop_grace_period`, or else 10s.
-    #[serde(deserialize_with = "some_stop_timeout")]
+    #[serde(deserialize_with = "optional_stop_timeout")]
     pub stop_timeout: Option<Span>,
     /// The address of the engine, such as unix:///run/docker.sock, tcp://host:2376 or ssh://user@host. Default: the
     /// engine that the docker command uses.
@@ -238,8 +238,8 @@ pub struct Docker {
     pub pinned_ports: BTreeMap<u16, u16>,
 }
 
-fn some_stop_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
-    bounds::some_time(d).map(Some)
+fn optional_stop_timeout<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
+    bounds::positive_duration(d).map(Some)
 }
 
 /// Compose files, in the order in which they are merged. Never empty.
@@ -288,7 +288,7 @@ pub enum ContainerPort {
     /// The same for all nodes.
     Same(u16),
     /// By service or node.
-    Of(BTreeMap<String, u16>),
+    ByService(BTreeMap<String, u16>),
 }
 
 impl<'de> Deserialize<'de> for ContainerPort {
@@ -300,16 +300,16 @@ impl<'de> Deserialize<'de> for ContainerPort {
                 f.write_str("a port from 0 to 65535, or a port for each service: {db: 5432}")
             }
             fn visit_u64<E: de::Error>(self, n: u64) -> Result<ContainerPort, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Unsigned(n), &self);
-                u16::try_from(n).map(ContainerPort::Same).map_err(|_| wrong())
+                let invalid = || E::invalid_value(de::Unexpected::Unsigned(n), &self);
+                u16::try_from(n).map(ContainerPort::Same).map_err(|_| invalid())
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<ContainerPort, E> {
-                let wrong = || E::invalid_value(de::Unexpected::Str(text), &self);
-                text.trim().parse().map(ContainerPort::Same).map_err(|_| wrong())
+                let invalid = || E::invalid_value(de::Unexpected::Str(text), &self);
+                text.trim().parse().map(ContainerPort::Same).map_err(|_| invalid())
             }
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<ContainerPort, A::Error> {
                 let ports = BTreeMap::deserialize(MapAccessDeserializer::new(map));
-                ports.map(ContainerPort::Of)
+                ports.map(ContainerPort::ByService)
             }
         }
         d.deserialize_any(Ports)
@@ -320,7 +320,7 @@ impl Default for Docker {
     fn default() -> Self {
         Docker {
             compose: None,
-            profiles: At::nowhere(vec![]),
+            profiles: At::without_place(vec![]),
             keep: false,
             project: None,
             selector: None,
@@ -360,7 +360,8 @@ pub struct Kubernetes {
     /// The container that runs the node's process. Default: the pod's annotated default container, else the one that
     /// declares a port of `ports`, else the first.
     pub container: Option<String>,
-    /// The label that contains the zone, on the pod or else on its machine. Default: topology.kubernetes.io/zone.
+    /// The label that contains the zone, on the pod or else on its Kubernetes node. Default:
+    /// topology.kubernetes.io/zone.
     #[serde(default = "zone_label_default")]
     pub zone_label: String,
     /// The zones of nodes without such a label, such as {etcd-0: dc1, etcd-1: dc2}.
@@ -376,7 +377,7 @@ pub struct Kubernetes {
     /// connections.
     #[serde(default = "ready_default")]
     pub ready: Ready,
-    /// The agent's image, as the cluster's machines pull it. Build it with `firedrill image`. Required for network
+    /// The agent's image, as the Kubernetes nodes pull it. Build it with `firedrill image`. Required for network
     /// faults, crashes and pauses.
     pub agent_image: Option<String>,
     /// Commands for faults that the Kubernetes API does not support: `machine-off`, `machine-cut`, and
@@ -407,10 +408,10 @@ pub enum PodClients {
 pub enum PullPolicy {
     /// Always pull the image.
     Always,
-    /// Pull the image only if the machine does not have it.
+    /// Pull the image only if the Kubernetes node does not have it.
     #[default]
     IfNotPresent,
-    /// Never pull the image. The machine must have it already.
+    /// Never pull the image. The Kubernetes node must have it already.
     Never,
 }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const DESIGN: &str = r#"# yaml-language-server: $schema=scenario.schema.json
+const EXAMPLE: &str = r#"# yaml-language-server: $schema=scenario.schema.json
 name: leader-datacenter-loss
 description: Losing the datacenter of the leader costs no acknowledged write.
 labels: {tier: nightly}
@@ -44,17 +44,17 @@ guards:
 blast_radius: {nodes: 2, zones: 1}
 "#;
 
-fn mistakes(text: &str) -> String {
+fn render_errors(text: &str) -> String {
     match Scenario::parse("drill.yaml", text, &[]) {
         Ok(_) => "no mistake".into(),
-        Err(found) => found.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n"),
+        Err(errors) => errors.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n"),
     }
 }
 
 #[test]
 fn documented_example_parses() {
-    let scenario = Scenario::parse("drill.yaml", DESIGN, &[]).unwrap_or_else(|found| {
-        panic!("{}", found.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n"))
+    let scenario = Scenario::parse("drill.yaml", EXAMPLE, &[]).unwrap_or_else(|errors| {
+        panic!("{}", errors.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n"))
     });
     assert_eq!(scenario.target.kind(), TargetKind::Docker);
     let lines: Vec<u32> = scenario.faults.iter().map(|step| step.place.line).collect();
@@ -68,12 +68,12 @@ fn documented_example_parses() {
 fn documented_example_can_be_planned_locally() {
     // The etcd client does not work with the embedded store, the default of the local target.
     let store = [("workload.client".to_string(), "store".to_string())];
-    let mut scenario = Scenario::parse("drill.yaml", DESIGN, &store).unwrap();
+    let mut scenario = Scenario::parse("drill.yaml", EXAMPLE, &store).unwrap();
     scenario.retarget(TargetKind::Local).unwrap();
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
     let plan = crate::plan::build(&scenario, &local.inventory(), 1, &|_, _| None);
-    let plan = plan.unwrap_or_else(|found| {
-        panic!("{}", found.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n"))
+    let plan = plan.unwrap_or_else(|errors| {
+        panic!("{}", errors.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n"))
     });
     assert!(plan.faults.len() > 5, "{plan:#?}");
 }
@@ -91,15 +91,17 @@ fn target_option_selects_a_target() {
     scenario.retarget(TargetKind::Kubernetes).unwrap();
     let Target::Kubernetes(pods) = &scenario.target.value else { panic!("not kubernetes") };
     assert_eq!((pods.namespace.as_str(), scenario.target.place.line), ("im", 4));
-    let lonely = SEVERAL.replace("  - {kubernetes: {namespace: im, selector: app=etcd}}", "  []");
-    let mut scenario = Scenario::parse("drill.yaml", &lonely, &[]).unwrap();
+    let single_target =
+        SEVERAL.replace("  - {kubernetes: {namespace: im, selector: app=etcd}}", "  []");
+    let mut scenario = Scenario::parse("drill.yaml", &single_target, &[]).unwrap();
     let refused = scenario.retarget(TargetKind::Kubernetes).unwrap_err()[0].render();
     assert!(refused.contains("drill.yaml:2:9") && refused.contains("`targets`"), "{refused}");
-    let twice = mistakes(&SEVERAL.replace("kubernetes: {namespace: im", "docker: {project: im"));
+    let twice =
+        render_errors(&SEVERAL.replace("kubernetes: {namespace: im", "docker: {project: im"));
     assert!(twice.contains("drill.yaml:4"), "{twice}");
 }
 
-const WRONG: &str = r#"name: wrong one
+const INVALID: &str = r#"name: wrong one
 target:
   local: {zones: {dc1: 2}, prots: [a]}
 workload:
@@ -119,7 +121,7 @@ guard: []
 
 #[test]
 fn errors_are_reported_together_in_order() {
-    insta::assert_snapshot!(mistakes(WRONG), @r#"
+    insta::assert_snapshot!(render_errors(INVALID), @r#"
 drill.yaml:1:7: expected a name of letters, digits, `-`, `_` and `.`, at most 100, not beginning with a dot; found `wrong one`
   |
 1 | name: wrong one
@@ -129,12 +131,14 @@ drill.yaml:3:28: unknown field `prots`
   |
 3 |   local: {zones: {dc1: 2}, prots: [a]}
   |                            ^^^^^
+  |
   = did you mean `ports`? known: zones, nodes, command, ports, peers, env, bugs, ready, stop_timeout
 
 drill.yaml:5:11: unknown name `stor`
   |
 5 |   client: stor
   |           ^^^^
+  |
   = did you mean `store`? known: store, etcd, redis, postgres, http, exec
 
 drill.yaml:7:9: expected a rate above 0 and at most 1000000/s, such as 500/s or 30/m, found `fast`
@@ -151,6 +155,7 @@ drill.yaml:11:14: unknown name `kil`
    |
 11 |     inject: {kil: {nodes: one}}
    |              ^^^
+   |
    = did you mean `kill`?
 
 drill.yaml:12:5: missing field `for`
@@ -162,42 +167,46 @@ drill.yaml:13:51: unknown field `jiter`
    |
 13 |     inject: {latency: {nodes: one, latency: 10ms, jiter: 5ms}}
    |                                                   ^^^^^
+   |
    = did you mean `jitter`? known: nodes, between, latency, jitter, direction
 
 drill.yaml:15:5: unknown name `linearisable`
    |
 15 |   - linearisable
    |     ^^^^^^^^^^^^
+   |
    = did you mean `linearizable`? known: linearizable, counter, set, queue, log, bank, sessions, list-append, convergence, lost-writes, recovery, redundancy, availability, latency, probe, alert, exec, node-deaths
 
 drill.yaml:16:1: unknown field `guard`
    |
 16 | guard: []
    | ^^^^^
+   |
    = did you mean `guards`? known: name, description, labels, requires, target, targets, workload, probes, notify, setup, teardown, faults, checks, guards, fail_fast, blast_radius, steady_state, duration, recover, lease, seed
 "#);
 }
 
 #[test]
 fn invalid_yaml_is_reported_with_its_position() {
-    insta::assert_snapshot!(mistakes("name: x\nname: y\n"), @r#"
+    insta::assert_snapshot!(render_errors("name: x\nname: y\n"), @r#"
 drill.yaml:2:1: duplicate key `name`, first on line 1
   |
 2 | name: y
   | ^^^^
 "#);
-    insta::assert_snapshot!(mistakes("name: [x\nfoo: }\n"), @r#"
+    insta::assert_snapshot!(render_errors("name: [x\nfoo: }\n"), @r#"
 drill.yaml:2:4: invalid YAML: illegal placement of ':' indicator
   |
 2 | foo: }
   |    ^
 "#);
-    insta::assert_snapshot!(mistakes(""), @r#"drill.yaml:1:1: expected a scenario, found nothing"#);
-    insta::assert_snapshot!(mistakes("- a\n- b\n"), @r#"
+    insta::assert_snapshot!(render_errors(""), @r#"drill.yaml:1:1: expected a scenario, found nothing"#);
+    insta::assert_snapshot!(render_errors("- a\n- b\n"), @r#"
 drill.yaml:1:1: expected a mapping, found a list
   |
 1 | - a
   | ^
+  |
   = its fields are name, description, labels, requires, target, targets, workload, probes, notify, setup, teardown, faults, checks, guards, fail_fast, blast_radius, steady_state, duration, recover, lease, seed
 "#);
 }
@@ -213,7 +222,7 @@ checks: [linearizable]
 fn set(overrides: &[(&str, &str)]) -> Result<Scenario, String> {
     let pairs: Vec<_> = overrides.iter().map(|(p, v)| (p.to_string(), v.to_string())).collect();
     Scenario::parse("small.yaml", SMALL, &pairs)
-        .map_err(|found| found.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n"))
+        .map_err(|errors| errors.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n"))
 }
 
 #[test]
@@ -236,12 +245,13 @@ fn overrides_replace_and_add_values() {
 
 #[test]
 fn override_errors_point_to_the_override() {
-    let found = set(&[("workload.rte", "1/s"), ("workload.keys", "many"), ("faults.3.at", "1s")]);
-    insta::assert_snapshot!(found.unwrap_err(), @r#"
+    let errors = set(&[("workload.rte", "1/s"), ("workload.keys", "many"), ("faults.3.at", "1s")]);
+    insta::assert_snapshot!(errors.unwrap_err(), @r#"
 --set:1:10: unknown field `rte`
   |
 1 | workload.rte=1/s
   |          ^^^
+  |
   = did you mean `rate`? known: client, model, workers, rate, keys, clients_in, timeout, keep
 
 --set:1:15: expected a whole number, found `many`
@@ -253,6 +263,7 @@ fn override_errors_point_to_the_override() {
   |
 1 | faults.3.at=1s
   |        ^
+  |
   = did you mean `0`? known: 0
 "#);
 }
@@ -261,11 +272,12 @@ fn override_errors_point_to_the_override() {
 fn consequential_errors_are_not_reported() {
     // The missing `for` results from the unknown field, which is already reported.
     let text = SMALL.replace("for: 2s", "fro: 2s");
-    insta::assert_snapshot!(mistakes(&text), @r#"
+    insta::assert_snapshot!(render_errors(&text), @r#"
 drill.yaml:5:14: unknown field `fro`
   |
 5 |   - {at: 1s, fro: 2s, inject: {kill: {nodes: n1}}}
   |              ^^^
+  |
   = did you mean `from`? known: at, every, until, from, for, inject, choose
 "#);
 }
@@ -283,7 +295,7 @@ fn conflicting_fields_are_reported_at_their_position() {
     ready: {port: http}
     bugs: [stale-reads]"#,
     );
-    insta::assert_snapshot!(mistakes(&text), @r#"
+    insta::assert_snapshot!(render_errors(&text), @r#"
 drill.yaml:4:12: expected 1 to 50 nodes in all, found 99
   |
 4 |     zones: {dc1: 99}
@@ -293,18 +305,21 @@ drill.yaml:6:23: unknown port `clint` in `--listen={listen.clint}`
   |
 6 |     command: [server, "--listen={listen.clint}"]
   |                       ^^^^^^^^^^^^^^^^^^^^^^^^^
+  |
   = did you mean `client`? known: client
 
 drill.yaml:7:12: `{data}` is not allowed in `peers`
   |
 7 |     peers: "{name}:{data}"
   |            ^^^^^^^^^^^^^^^
+  |
   = `peers` supports name, zone, index, address.PORT
 
 drill.yaml:8:19: unknown port `http`
   |
 8 |     ready: {port: http}
   |                   ^^^^
+  |
   = known: client
 
 drill.yaml:9:11: `bugs` apply only to the embedded store: leave out `bugs` or `command`
@@ -318,7 +333,7 @@ drill.yaml:9:11: `bugs` apply only to the embedded store: leave out `bugs` or `c
 fn step_requires_exactly_one_time_and_fault() {
     let with = |step: &str| {
         let text = SMALL.replace("{at: 1s, for: 2s, inject: {kill: {nodes: n1}}}", step);
-        mistakes(&text).lines().next().unwrap_or_default().to_string()
+        render_errors(&text).lines().next().unwrap_or_default().to_string()
     };
     let steps = [
         "{at: 1s, inject: {kill: {nodes: n1}}}",
@@ -338,8 +353,8 @@ fn step_requires_exactly_one_time_and_fault() {
         "{at: 1s, for: 1s, inject: {partition: {halves: [n1]}}}",
         "{at: 1s, for: 1s, inject: kill}",
     ];
-    let told: Vec<String> = steps.iter().map(|step| with(step)).collect();
-    insta::assert_snapshot!(told.join("\n"), @r#"
+    let messages: Vec<String> = steps.iter().map(|step| with(step)).collect();
+    insta::assert_snapshot!(messages.join("\n"), @r#"
 drill.yaml:5:5: missing field `for`
 drill.yaml:5:5: missing field `at` (or `every` and `until`)
 drill.yaml:5:5: expected either `at` or `every`, found both
@@ -372,37 +387,64 @@ fn yaml_anchors_are_expanded_within_limits() {
         let before = format!("*a{}, ", n - 1).repeat(10);
         bomb += &format!("a{n}: &a{n} [{}]\n", before.trim_end_matches(", "));
     }
-    assert!(mistakes(&bomb).contains("more than 50000 values"), "{}", mistakes(&bomb));
+    assert!(render_errors(&bomb).contains("more than 50000 values"), "{}", render_errors(&bomb));
     let deep = format!("name: {}{}", "[".repeat(200), "]".repeat(200));
-    assert!(mistakes(&deep).contains("nested deeper"), "{}", mistakes(&deep));
+    assert!(render_errors(&deep).contains("nested deeper"), "{}", render_errors(&deep));
     let long = "#".repeat(super::tree::SOURCE_BYTES_MAX + 1);
-    assert!(mistakes(&long).contains("expected at most"), "{}", mistakes(&long));
+    assert!(render_errors(&long).contains("expected at most"), "{}", render_errors(&long));
 }
 
 #[test]
 fn caret_is_aligned_after_tabs_and_wide_characters() {
     let text = "name: \"d\u{fc}r\u{fc}m\"\nworkload:\n  rate: fast # \u{1f525}\n";
-    for line in mistakes(text).lines().filter(|line| line.contains('^')) {
+    for line in render_errors(text).lines().filter(|line| line.contains('^')) {
         assert!(line.trim_end().ends_with('^'), "{line}");
     }
-    let sources = Sources::new("f", "\tx: y", redact::Hidden::default());
-    let place = crate::fault::Place { source: 0, line: 1, column: 2, width: 1 };
-    let shown = sources.diagnose(place, "m", None).render();
-    assert_eq!(shown, "f:1:2: m\n  |\n1 | \tx: y\n  | \t^");
+    assert_eq!(render_line("\tx: y", 2, 1), "f:1:2: m\n  |\n1 |     x: y\n  |     ^");
+    let wide = render_line("\u{1f525}: y", 4, 1);
+    assert_eq!(wide, "f:1:4: m\n  |\n1 | \u{1f525}: y\n  |     ^");
 }
 
+/// Renders an error in a file with this single line.
+fn render_line(line: &str, column: u32, width: u32) -> String {
+    let sources = Sources::new("f", line, redact::Redactions::default());
+    sources.diagnose(crate::fault::Place { source: 0, line: 1, column, width }, "m", None).render()
+}
+
+#[test]
+fn long_line_is_cut_with_the_caret_in_view() {
+    let (line, visible) = ("x".repeat(5_000), "x".repeat(160));
+    for (column, indent, carets) in [(1, 0, 10), (159, 158, 2), (4_000, 160, 1)] {
+        let underline = " ".repeat(indent) + &"^".repeat(carets);
+        let expected = format!("f:1:{column}: m\n  |\n1 | {visible}\n  | {underline}");
+        assert_eq!(render_line(&line, column, 10), expected);
+    }
+}
+
+#[test]
+fn excerpt_contains_no_terminal_commands() {
+    let text = render_line("a: \u{1b}[2J\u{7}\u{202e}b", 4, 1);
+    assert!(!text.contains(['\u{1b}', '\u{7}', '\u{202e}']), "{text:?}");
+}
+
+#[test]
+fn blank_line_has_a_hint_but_no_excerpt() {
+    let error = Sources::default().diagnose(crate::fault::Place::default(), "m", Some("h".into()));
+    assert_eq!(error.render(), ":1:1: m\n = h");
+}
+
+mod arbitrary_input;
 mod clients;
 mod config;
 mod messages;
 mod secrets;
 mod spellings;
-mod whatever_the_bytes;
 
 #[test]
 fn pods_are_selected_in_exactly_one_way() {
     let with = |target: &str| {
         let text = SMALL.replace("{local: {}}", &format!("{{kubernetes: {target}}}"));
-        mistakes(&text).lines().next().unwrap_or_default().to_string()
+        render_errors(&text).lines().next().unwrap_or_default().to_string()
     };
     let four = "`selector`, `statefulset`, `deployment` and `pods`";
     for chosen in [
@@ -416,8 +458,8 @@ fn pods_are_selected_in_exactly_one_way() {
     assert!(with("{namespace: x}").ends_with(&format!("expected one of {four}, found none")));
     let twice = with("{selector: app=x, pods: [x-0]}");
     assert!(twice.ends_with(&format!("expected one of {four}, found several")), "{twice}");
-    for nobody in ["{selector: ''}", "{deployment: ' '}", "{pods: []}"] {
-        assert!(with(nobody).contains("found nothing"), "{}", with(nobody));
+    for empty in ["{selector: ''}", "{deployment: ' '}", "{pods: []}"] {
+        assert!(with(empty).contains("found nothing"), "{}", with(empty));
     }
     assert!(with("{selector: a, ready: {port: p}}").contains("unknown port `p`"));
 }

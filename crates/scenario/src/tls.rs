@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::error::RuleError;
 use firedrill_http::tls::Tls;
 
 /// TLS of a client. Relative paths start at the current folder, or else at the folder of the scenario.
@@ -31,12 +32,12 @@ impl TlsOptions {
         [&mut self.ca, &mut self.cert, &mut self.key].into_iter().flatten()
     }
 
-    /// Returns an error message if the fields do not fit together.
-    pub fn wrong(&self) -> Option<String> {
+    /// Checks that the fields fit together.
+    pub fn validate(&self) -> Result<(), RuleError> {
         match (&self.cert, &self.key) {
-            (Some(_), None) => Some("`tls` has a `cert` without its `key`".into()),
-            (None, Some(_)) => Some("`tls` has a `key` without its `cert`".into()),
-            _ => None,
+            (Some(_), None) => Err(RuleError::CertWithoutKey),
+            (None, Some(_)) => Err(RuleError::KeyWithoutCert),
+            _ => Ok(()),
         }
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: the size is limited for any input: at most [`SOURCE_BYTES_MAX`] bytes, [`DEPTH_MAX`] levels, and
 //! [`NODES_MAX`] nodes after expanding all aliases. Duplicate keys, multiple documents and tags are rejected.
+//!
+//! The dependency `serde_yaml` is serde-saphyr, because the original is archived and has no position for each value.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -11,6 +13,7 @@ use serde_yaml::granit_parser::{
 };
 
 use super::lines;
+use crate::error::YamlError;
 use crate::fault::Place;
 
 /// Maximum size of a source text, in bytes.
@@ -68,8 +71,8 @@ pub struct Entry {
 pub struct SyntaxError {
     /// The position of the error.
     pub place: Place,
-    /// The error message.
-    pub message: String,
+    /// The error.
+    pub kind: YamlError,
 }
 
 impl Node {
@@ -79,7 +82,7 @@ impl Node {
             if matches!(text.as_str(), "" | "~" | "null"))
     }
     /// Describes the value for messages such as `expected ..., found ...`.
-    pub fn words(&self) -> String {
+    pub fn describe(&self) -> String {
         match &self.value {
             _ if self.is_null() => "nothing".into(),
             Value::Scalar { text, .. } if text.chars().count() > 60 => {
@@ -110,8 +113,8 @@ impl Ids {
 pub fn read(text: &str, source: u32, ids: &mut Ids) -> Result<Node, SyntaxError> {
     let start = Place { source, line: 1, column: 1, width: 1 };
     if text.len() > SOURCE_BYTES_MAX {
-        let message = format!("expected at most {SOURCE_BYTES_MAX} bytes, found {}", text.len());
-        return Err(SyntaxError { place: start, message });
+        let kind = YamlError::TooLong { max: SOURCE_BYTES_MAX, found: text.len() };
+        return Err(SyntaxError { place: start, kind });
     }
     let lines = lines::lines(text).count() as u32;
     let mut reader = Reader { source, text, lines, ids, anchors: HashMap::new(), nodes: 0 };
@@ -138,8 +141,7 @@ impl<'a> Reader<'a> {
             match event {
                 Event::StreamEnd => break,
                 Event::DocumentStart(..) if root.is_some() => {
-                    return self
-                        .refuse(&span, "expected a single YAML document, found a second one");
+                    return self.refuse(&span, YamlError::SecondDocument);
                 }
                 event if event.is_node() => root = Some(self.node(event, span, events, 0)?),
                 _ => {}
@@ -147,10 +149,7 @@ impl<'a> Reader<'a> {
         }
         match root {
             Some(root) if !root.is_null() => Ok(root),
-            _ => Err(SyntaxError {
-                place: start,
-                message: "expected a scenario, found nothing".into(),
-            }),
+            _ => Err(SyntaxError { place: start, kind: YamlError::Empty }),
         }
     }
 
@@ -162,10 +161,10 @@ impl<'a> Reader<'a> {
         depth: usize,
     ) -> Result<Node, SyntaxError> {
         if depth >= DEPTH_MAX {
-            return self.refuse(&span, &format!("nested deeper than {DEPTH_MAX} levels"));
+            return self.refuse(&span, YamlError::TooDeep { max: DEPTH_MAX });
         }
         if event.tag().is_some() {
-            return self.refuse(&span, "YAML tags (`!...`) are not supported");
+            return self.refuse(&span, YamlError::Tag);
         }
         self.count(1, &span)?;
         let place = self.place(&span);
@@ -178,7 +177,7 @@ impl<'a> Reader<'a> {
             Event::SequenceStart(_, anchor, _) => (self.list(events, depth)?, anchor),
             Event::MappingStart(_, anchor, _) => (self.map(events, depth)?, anchor),
             Event::Alias(anchor) => return self.alias(anchor, &span, depth),
-            _ => return self.refuse(&span, "expected a value"),
+            _ => return self.refuse(&span, YamlError::MissingValue),
         };
         let bytes = span.byte_range().unwrap_or_default();
         let node = Node { id, place, bytes, value };
@@ -210,13 +209,13 @@ impl<'a> Reader<'a> {
                 Event::MappingEnd => return Ok(Value::Map(entries)),
                 Event::Scalar(text, ..) => text.into_owned(),
                 event if event.is_node() => {
-                    return self.refuse(&span, "expected a name as the key");
+                    return self.refuse(&span, YamlError::ComplexKey);
                 }
                 _ => continue,
             };
             let place = self.place(&span);
             if let Some(line) = known.insert(key.clone(), place.line) {
-                return self.refuse(&span, &format!("duplicate key `{key}`, first on line {line}"));
+                return self.refuse(&span, YamlError::DuplicateKey { key, line });
             }
             let (event, span) = loop {
                 let (event, span) = self.next(events)?;
@@ -232,12 +231,12 @@ impl<'a> Reader<'a> {
     /// Expands an alias into a copy of its anchor's node, with the same positions but new IDs.
     fn alias(&mut self, anchor: usize, span: &Span, depth: usize) -> Result<Node, SyntaxError> {
         let Some(node) = self.anchors.get(&anchor).cloned() else {
-            return self.refuse(span, "an alias cannot refer to its own anchor");
+            return self.refuse(span, YamlError::RecursiveAlias);
         };
         let (nodes, levels) = size(&node);
         self.count(nodes, span)?;
         if depth + levels > DEPTH_MAX {
-            return self.refuse(span, &format!("nested deeper than {DEPTH_MAX} levels"));
+            return self.refuse(span, YamlError::TooDeep { max: DEPTH_MAX });
         }
         let mut copy = node;
         renumber(&mut copy, self.ids);
@@ -251,7 +250,7 @@ impl<'a> Reader<'a> {
             None => {
                 let line = self.lines;
                 let place = Place { source: self.source, line, column: 1, width: 1 };
-                Err(SyntaxError { place, message: "unexpected end".into() })
+                Err(SyntaxError { place, kind: YamlError::UnexpectedEnd })
             }
         }
     }
@@ -259,30 +258,30 @@ impl<'a> Reader<'a> {
     fn count(&mut self, nodes: usize, span: &Span) -> Result<(), SyntaxError> {
         self.nodes += nodes;
         match self.nodes > NODES_MAX {
-            true => self.refuse(span, &format!("more than {NODES_MAX} values")),
+            true => self.refuse(span, YamlError::TooManyValues { max: NODES_MAX }),
             false => Ok(()),
         }
     }
 
-    fn refuse<T>(&self, span: &Span, message: &str) -> Result<T, SyntaxError> {
-        Err(SyntaxError { place: self.place(span), message: message.to_string() })
+    fn refuse<T>(&self, span: &Span, kind: YamlError) -> Result<T, SyntaxError> {
+        Err(SyntaxError { place: self.place(span), kind })
     }
 
     fn scan_error(&self, error: &ScanError) -> SyntaxError {
-        let place = self.inside(error.marker(), 1);
+        let place = self.clamp_to_text(error.marker(), 1);
         let info = error.info();
         let message = info.split(" at byte").next().unwrap_or(&info).trim();
-        SyntaxError { place, message: format!("invalid YAML: {message}") }
+        SyntaxError { place, kind: YamlError::Invalid(message.into()) }
     }
 
     fn place(&self, span: &Span) -> Place {
         let raw = span.slice(self.text).unwrap_or_default();
         let first = raw.split(['\n', '\r']).next().unwrap_or_default();
-        self.inside(&span.start, first.trim_end().chars().count().max(1) as u32)
+        self.clamp_to_text(&span.start, first.trim_end().chars().count().max(1) as u32)
     }
 
     /// The parser may report a position after the end of the text. It is moved to the beginning of the last line.
-    fn inside(&self, mark: &Marker, width: u32) -> Place {
+    fn clamp_to_text(&self, mark: &Marker, width: u32) -> Place {
         let (source, line) = (self.source, mark.line() as u32);
         match line > self.lines {
             true => Place { source, line: self.lines, column: 1, width: 1 },

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::bounds;
 use super::http::HttpClient;
 use super::tls::TlsOptions;
+use crate::error::RuleError;
 use crate::fault::{Argv, At};
 use firedrill_check::quantity::{Rate, Span};
 use firedrill_core::model::Model;
@@ -25,7 +26,7 @@ pub struct Workload {
     /// Maximum number of concurrent operations. Each worker is a client with its own identity. 1 to 10000. Default:
     /// the number of operations that start within `timeout`, so that a worker is free for every operation even if
     /// none returns.
-    #[serde(default, deserialize_with = "bounds::some_whole::<_, 1, 10000>")]
+    #[serde(default, deserialize_with = "bounds::optional_integer::<_, 1, 10000>")]
     #[schemars(range(min = 1, max = 10000))]
     pub workers: Option<u32>,
     /// Rate at which operations start, regardless of how fast the system responds.
@@ -48,14 +49,15 @@ pub struct Workload {
 }
 
 fn keys_default() -> At<u32> {
-    At::nowhere(10)
+    At::without_place(10)
 }
 fn timeout_default() -> Span {
     Span::secs(1)
 }
 
 impl Workload {
-    /// Maximum number of concurrent operations: the configured value, or else the default.
+    /// Maximum number of concurrent operations: the configured value, or else `rate` × `timeout`, so that an outage
+    /// does not look like a lack of clients.
     pub fn workers(&self) -> u32 {
         let enough = (self.rate.per_second() * self.timeout.0.as_secs_f64()).ceil();
         self.workers.unwrap_or(enough.clamp(1.0, 10_000.0) as u32)
@@ -190,14 +192,14 @@ impl PostgresClient {
         self.sslmode.unwrap_or(default)
     }
 
-    /// Explains why `sslmode` and `tls` cannot be combined.
-    pub fn wrong(&self) -> Option<String> {
+    /// Checks that `sslmode` and `tls` fit together.
+    pub fn validate(&self) -> Result<(), RuleError> {
         match (self.mode(), &self.tls) {
-            (SslMode::Disable, Some(_)) => Some("`sslmode: disable` excludes `tls`".into()),
+            (SslMode::Disable, Some(_)) => Err(RuleError::TlsDisabled),
             (SslMode::VerifyCa, tls) if tls.as_ref().is_none_or(|tls| tls.ca.is_none()) => {
-                Some("`sslmode: verify-ca` needs `tls: {ca: FILE}`".into())
+                Err(RuleError::VerifyWithoutCa)
             }
-            _ => None,
+            _ => Ok(()),
         }
     }
 }

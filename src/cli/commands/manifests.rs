@@ -90,7 +90,7 @@ pub fn drill_in_cluster(
     for (path, value) in set.chain(&references) {
         arguments.extend(["--set".to_string(), format!("{path}={value}")]);
     }
-    let faults = plan::conceivable(&prepared.scenario, &prepared.plan.inventory);
+    let faults = plan::possible_faults(&prepared.scenario, &prepared.plan.inventory);
     Ok(DrillManifest {
         name: provider::object_name(&prepared.scenario.name),
         namespace: spec.namespace.clone(),

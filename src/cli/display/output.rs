@@ -57,7 +57,7 @@ pub fn print_errors(invalid: &InvalidScenario) {
 pub fn invalid(invalid: &InvalidScenario) -> RunReport {
     print_errors(invalid);
     let name = Path::new(&invalid.file).file_stem().unwrap_or_default().to_string_lossy();
-    RunReport::broke_off(&name, &invalid.file, &invalid.to_string())
+    RunReport::aborted(&name, &invalid.file, &invalid.to_string())
 }
 
 /// The reports with all known secrets redacted.

@@ -23,10 +23,10 @@ fn at(place: Place, subject: &str) -> impl Fn(AddressError) -> Located {
 pub(super) fn has_addresses(prepared: &Prepared) -> bool {
     let scenario = &prepared.scenario;
     let client = scenario.client().map(|client| &client.value);
-    matches!(client, Some(ClientSpec::Http(http)) if http.to_nodes().is_none())
+    matches!(client, Some(ClientSpec::Http(http)) if http.node_access().is_none())
         || runs_programs(prepared)
         || !scenario.probes.is_empty()
-        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Alert(_)))
+        || scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)))
 }
 
 /// Whether the scenario has programs of the user that may connect to the system.
@@ -34,7 +34,7 @@ fn runs_programs(prepared: &Prepared) -> bool {
     let scenario = &prepared.scenario;
     matches!(scenario.client().map(|client| &client.value), Some(ClientSpec::Exec(_)))
         || scenario.probes.iter().any(|probe| probe.command.is_some())
-        || scenario.checks.iter().any(|check| matches!(check.value, Spec::Exec(_)))
+        || scenario.record_checks().any(|check| matches!(check.value, Spec::Exec(_)))
         || prepared.plan.faults.iter().any(|fault| fault.fault == "command")
 }
 
@@ -67,7 +67,7 @@ fn check_monitoring(scenario: &Scenario, changes: &AddressChanges) -> Result<(),
     let steady = scenario.steady_state.probes.iter().map(|steady| &steady.probe);
     let mut used: Vec<&String> = guards.chain(steady).map(|name| &name.value).collect();
     let mut servers = vec![];
-    for check in &scenario.checks {
+    for check in scenario.record_checks() {
         match &check.value {
             Spec::Probe(probe) => used.push(&probe.name),
             Spec::Alert(alert) => servers
@@ -122,12 +122,12 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
     }
     for check in &mut scenario.checks {
         // This program runs after the copy is removed, so its addresses cannot follow.
-        if let Spec::Exec(exec) = &check.value {
+        if let Some(Spec::Exec(exec)) = check.as_record() {
             let line = exec.command.join(" ");
             let checked = changes.check_docker_command(&line).and_then(|()| changes.check(&line));
             checked.map_err(at(check.place, "this check"))?;
         }
-        if let Spec::Alert(alert) = &mut check.value
+        if let Some(Spec::Alert(alert)) = check.value.as_record_mut()
             && let Some(url) = &mut alert.prometheus
         {
             *url = changes.follow(url).map_err(at(check.place, "this check"))?;

@@ -13,8 +13,8 @@ fn client_port_name<'a>(client: &'a ClientSpec, spec: &'a scenario::Kubernetes) 
     let first = || spec.ports.keys().next().map(String::as_str);
     match client {
         ClientSpec::Exec(_) => None,
-        ClientSpec::Http(http) if http.to_nodes().is_none_or(|to| to.port.is_some()) => {
-            http.to_nodes()?.port
+        ClientSpec::Http(http) if http.node_access().is_none_or(|to| to.port.is_some()) => {
+            http.node_access()?.port
         }
         ClientSpec::Http(_) | ClientSpec::Store if !spec.ports.contains_key("client") => {
             first().or(Some("client"))
@@ -53,7 +53,7 @@ fn unresolved_host(prepared: &Prepared) -> Option<UnresolvedHost> {
     else {
         return None;
     };
-    let url = client.url.as_ref().filter(|_| client.to_nodes().is_none())?.reveal()?;
+    let url = client.url.as_ref().filter(|_| client.node_access().is_none())?.reveal()?;
     let authority = url.split_once("://")?.1.split(['/', '?', '#']).next()?;
     let host = authority.rsplit('@').next()?;
     let host = host.split_once(':').map_or(host, |(name, _)| name);

@@ -1,9 +1,10 @@
 //! Delivers requests in order, one queue for each receiver.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use backon::Retryable;
 use jiff::Timestamp;
+use parking_lot::Mutex;
 use reqwest::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, Url};
@@ -14,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::{Method, Notice, Receiver, Request};
+use crate::error::DeliveryError;
 use firedrill_core::runtime;
 use firedrill_core::secret::{Secret, scrub};
 use firedrill_http::client::Access;
@@ -21,7 +23,7 @@ use firedrill_http::client::Access;
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the deliveries after a drill, unless a receiver asks for a pause.
-const LIMIT: Duration = Duration::from_secs(20);
+const FINISH_TIMEOUT: Duration = Duration::from_secs(20);
 /// The pauses between the attempts to deliver a request.
 const PAUSES: [Duration; 4] = [
     Duration::from_millis(500),
@@ -34,7 +36,7 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of redirects of a request.
 const REDIRECTS_MAX: usize = 10;
 /// How many bytes of a refusal are read, and how many of its characters are quoted.
-const ANSWER_MAX: usize = 16 << 10;
+const BODY_MAX: usize = 16 << 10;
 const QUOTE_MAX: usize = 200;
 
 /// A receiver, and how to reach it.
@@ -107,21 +109,21 @@ impl Outbox {
     }
 
     /// Waits a limited time until all notifications are delivered or given up, and returns the failed ones. After
-    /// `hurry`, a `Retry-After` no longer extends the limit.
-    pub async fn finish(&self, hurry: &CancellationToken) -> Vec<String> {
+    /// `interrupt`, a `Retry-After` no longer extends the limit.
+    pub async fn finish(&self, interrupt: &CancellationToken) -> Vec<String> {
         for (_, queue) in &self.queues {
             let _ = queue.send(None); // fails only after an earlier `finish`
         }
-        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
-        let deadline = Instant::now() + LIMIT;
+        let tasks = std::mem::take(&mut *self.tasks.lock());
+        let deadline = Instant::now() + FINISH_TIMEOUT;
         let mut failed = vec![];
         for Task { name, mut failures, resume_at } in tasks {
             tokio::select! {
                 biased;
                 ended = &mut failures => failed.extend(ended.unwrap_or_default()),
-                () = expire(deadline, &resume_at, hurry) => {
+                () = wait_for_deadline(deadline, &resume_at, interrupt) => {
                     failures.abort();
-                    failed.push(format!("{name}: not all notifications were delivered in time"));
+                    failed.push(format!("{name}: {}", DeliveryError::DeadlineExceeded));
                 }
             }
         }
@@ -130,15 +132,15 @@ impl Outbox {
 }
 
 /// Returns at the deadline, or later if a receiver's pause leaves no time for another attempt.
-async fn expire(
+async fn wait_for_deadline(
     deadline: Instant,
     resume_at: &watch::Receiver<Instant>,
-    hurry: &CancellationToken,
+    interrupt: &CancellationToken,
 ) {
     sleep_until(deadline).await;
     let extended = || (*resume_at.borrow() + TIMEOUT).min(deadline + RETRY_AFTER_MAX);
-    while Instant::now() < extended() && !hurry.is_cancelled() {
-        hurry.run_until_cancelled(sleep_until(extended())).await;
+    while Instant::now() < extended() && !interrupt.is_cancelled() {
+        interrupt.run_until_cancelled(sleep_until(extended())).await;
     }
 }
 
@@ -149,93 +151,74 @@ async fn deliver(
 ) -> Vec<String> {
     let mut failed = vec![];
     while let Some(Some(request)) = queue.recv().await {
-        if let Err(why) = persist(|| attempt(&delivery, &request), &resume_at).await {
-            tracing::warn!("notification to {}: {why}", delivery.name);
-            failed.push(format!("{}: {why}", delivery.name));
+        if let Err(error) = send_with_retries(|| attempt(&delivery, &request), &resume_at).await {
+            tracing::warn!("notification to {}: {error}", delivery.name);
+            failed.push(format!("{}: {error}", delivery.name));
         }
     }
     failed
 }
 
-/// A failed attempt.
-#[derive(Debug, Default)]
-struct Failure {
-    why: String,
-    /// Whether another attempt would fail as well.
-    is_final: bool,
-    retry_after: Option<Duration>,
-}
-
-/// Tries again after a lost connection, and after a status that says that the server may accept the request later.
-/// Sends nothing before `resume_at`.
-async fn persist<F: Future<Output = Result<(), Failure>>>(
+/// Repeats an attempt after transient errors. Sends nothing before `resume_at`, which a `Retry-After` postpones.
+async fn send_with_retries<F: Future<Output = Result<(), DeliveryError>>>(
     attempt: impl Fn() -> F,
     resume_at: &watch::Sender<Instant>,
-) -> Result<(), String> {
-    let mut pauses = PAUSES.iter();
-    loop {
-        let wait = resume_at.borrow().saturating_duration_since(Instant::now());
-        if wait > RETRY_AFTER_MAX {
-            let (wait, limit) = (wait.as_secs_f64().ceil(), RETRY_AFTER_MAX.as_secs());
-            return Err(format!(
-                "it accepts no request for {wait} s (Retry-After), limit {limit} s"
-            ));
+) -> Result<(), DeliveryError> {
+    let attempt_after_pause = || async {
+        let pause = resume_at.borrow().saturating_duration_since(Instant::now());
+        if pause > RETRY_AFTER_MAX {
+            return Err(DeliveryError::PauseTooLong { pause, limit: RETRY_AFTER_MAX });
         }
-        sleep(wait).await;
-        let Err(failure) = attempt().await else { return Ok(()) };
-        let retry_after = failure.retry_after.filter(|_| !failure.is_final);
-        if let Some(retry_after) = retry_after {
-            resume_at.send_replace(Instant::now() + retry_after);
-        }
-        match pauses.next().filter(|_| !failure.is_final) {
-            Some(pause) => sleep(*pause).await,
-            None => return Err(failure.why),
-        }
-    }
+        sleep(pause).await;
+        // The pause also applies to the next request, if this was the last attempt.
+        attempt().await.inspect_err(|error| {
+            if let Some(pause) = error.retry_after() {
+                resume_at.send_replace(Instant::now() + pause);
+            }
+        })
+    };
+    attempt_after_pause.retry(PAUSES.into_iter()).when(DeliveryError::is_transient).await
 }
 
-async fn attempt(delivery: &Delivery, request: &Request) -> Result<(), Failure> {
-    let invalid = |why| Failure { why, is_final: true, retry_after: None };
+async fn attempt(delivery: &Delivery, request: &Request) -> Result<(), DeliveryError> {
     let url = Url::parse(delivery.url.reveal().unwrap_or_default());
-    let mut url = url.map_err(|e| invalid(format!("its URL is invalid: {e}")))?;
+    let mut url = url.map_err(|e| DeliveryError::InvalidUrl(e.to_string()))?;
     if !request.path.is_empty() {
         url.set_path(&format!("{}{}", url.path().trim_end_matches('/'), request.path));
     }
-    let sent = match request.method {
+    let builder = match request.method {
         Method::Post => delivery.client.post(url),
         Method::Put => delivery.client.put(url),
     };
-    let answer = sent.header(CONTENT_TYPE, request.content_type).body(request.body.clone());
-    let answer =
-        answer.send().await.map_err(|e| Failure { why: cause(&e), ..Failure::default() })?;
-    let status = answer.status();
+    let builder = builder.header(CONTENT_TYPE, request.content_type).body(request.body.clone());
+    let response = builder.send().await.map_err(|error| match error.is_timeout() {
+        true => DeliveryError::Timeout,
+        false => DeliveryError::Connection(firedrill_http::root_cause(&error)),
+    })?;
+    let status = response.status();
     if status.is_success() {
         return Ok(());
     }
-    let header = |name| answer.headers().get(name).and_then(|value| value.to_str().ok());
+    let header = |name| response.headers().get(name).and_then(|value| value.to_str().ok());
     if let Some(location) = header(LOCATION).filter(|_| status.is_redirection()) {
         // The query of a login page repeats the original URL.
         let location = quoted(location.split('?').next().unwrap_or_default());
-        return Err(invalid(format!(
-            "status {}: redirect to {location}; check `url` and the login",
-            status.as_u16()
-        )));
+        return Err(DeliveryError::Redirect { status: status.as_u16(), location });
     }
     let retry_after = header(RETRY_AFTER).and_then(|value| retry_after(value, Timestamp::now()));
-    let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
-    let why = format!("status {}: {}", status.as_u16(), quoted(&beginning(answer).await));
-    Err(Failure { why, is_final, retry_after })
+    let body = quoted(&read_body_prefix(response).await);
+    Err(DeliveryError::Status { status: status.as_u16(), body, retry_after })
 }
 
 /// Reads the beginning of an answer's body.
-async fn beginning(mut answer: Response) -> String {
+async fn read_body_prefix(mut response: Response) -> String {
     let mut body = vec![];
-    while body.len() < ANSWER_MAX
-        && let Ok(Some(chunk)) = answer.chunk().await
+    while body.len() < BODY_MAX
+        && let Ok(Some(chunk)) = response.chunk().await
     {
         body.extend(chunk);
     }
-    body.truncate(ANSWER_MAX);
+    body.truncate(BODY_MAX);
     String::from_utf8_lossy(&body).into_owned()
 }
 
@@ -253,18 +236,6 @@ fn retry_after(value: &str, now: Timestamp) -> Option<Duration> {
     date.duration_since(now).try_into().ok()
 }
 
-/// Returns the innermost cause of an error: the message of the operating system or of the peer.
-fn cause(error: &reqwest::Error) -> String {
-    if error.is_timeout() {
-        return "time-out".into();
-    }
-    let mut error: &dyn std::error::Error = error;
-    while let Some(source) = error.source() {
-        error = source;
-    }
-    error.to_string()
-}
-
 #[cfg(test)]
 mod tests {
     use std::cell::RefCell;
@@ -280,10 +251,17 @@ mod tests {
             attempts.borrow_mut().push(start.elapsed().as_secs());
             let retry_after = Some(Duration::from_secs(seconds));
             let is_first = attempts.borrow().len() == 1;
-            let failure = is_first.then(|| Failure { retry_after, ..Failure::default() });
+            let failure = is_first.then(|| DeliveryError::Status {
+                status: 429,
+                body: String::new(),
+                retry_after,
+            });
             std::future::ready(failure.map_or(Ok(()), Err))
         };
-        let delivered = [persist(attempt, &resume_at).await, persist(attempt, &resume_at).await];
+        let delivered = [
+            send_with_retries(attempt, &resume_at).await,
+            send_with_retries(attempt, &resume_at).await,
+        ];
         (attempts.take(), delivered.map(|result| result.is_ok()))
     }
 
@@ -294,16 +272,34 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn only_transient_errors_are_retried() {
+        for (status, expected) in [(503, &[0, 500, 1_500, 3_500, 7_500][..]), (404, &[0])] {
+            let (start, attempts) = (Instant::now(), RefCell::new(vec![]));
+            let attempt = || {
+                attempts.borrow_mut().push(start.elapsed().as_millis());
+                std::future::ready(Err(DeliveryError::Status {
+                    status,
+                    body: "no".into(),
+                    retry_after: None,
+                }))
+            };
+            let error = send_with_retries(attempt, &watch::channel(start).0).await.unwrap_err();
+            assert_eq!(error.to_string(), format!("status {status}: no"));
+            assert_eq!(attempts.take(), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn requested_pause_extends_the_final_wait() {
-        for (pause, hurries, waited) in
+        for (pause, is_interrupted, waited) in
             [(0, false, 20), (30, false, 40), (900, false, 80), (30, true, 20)]
         {
-            let (start, hurry) = (Instant::now(), CancellationToken::new());
-            if hurries {
-                hurry.cancel();
+            let (start, interrupt) = (Instant::now(), CancellationToken::new());
+            if is_interrupted {
+                interrupt.cancel();
             }
             let (_, resume_at) = watch::channel(start + Duration::from_secs(pause));
-            expire(start + LIMIT, &resume_at, &hurry).await;
+            wait_for_deadline(start + FINISH_TIMEOUT, &resume_at, &interrupt).await;
             assert_eq!(start.elapsed().as_secs(), waited);
         }
     }

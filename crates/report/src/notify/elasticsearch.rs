@@ -28,7 +28,7 @@ impl Elasticsearch {
         let figures = notice.figures.iter();
         let figures = figures.map(|(name, value)| json!({ "name": name, "value": value }));
         let figures: Vec<_> = figures.collect();
-        let own = json!({
+        let custom_fields = json!({
             "run": notice.about.run,
             "scenario": notice.about.scenario,
             "target": notice.about.target,
@@ -49,7 +49,7 @@ impl Elasticsearch {
                 "outcome": outcome,
             },
             "labels": notice.about.labels,
-            "firedrill": own,
+            "firedrill": custom_fields,
         });
         if let Some(seconds) = notice.seconds {
             // ECS counts durations in nanoseconds.

@@ -6,7 +6,8 @@
 mod deliver;
 mod elasticsearch;
 mod grafana;
-mod plain;
+mod pushgateway;
+mod webhook;
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ pub use deliver::{Delivery, Outbox};
 pub use elasticsearch::Elasticsearch;
 pub use firedrill_core::notification::Kind;
 pub use grafana::Grafana;
-pub use plain::{Slack, Webhook};
+pub use webhook::{Slack, Webhook};
 
 use firedrill_core::secret::scrub;
 
@@ -113,7 +114,7 @@ impl Notice {
     }
 
     /// Whether a receiver that selected these events wants the notification.
-    fn is_wanted(&self, on: &[Kind]) -> bool {
+    fn is_selected(&self, on: &[Kind]) -> bool {
         let has_failed =
             matches!(self.verdict, Some("fail" | "inconclusive")) || !self.left_behind.is_empty();
         on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
@@ -171,7 +172,7 @@ impl Receiver {
             Receiver::Slack(slack) => Vec::from_iter(slack.request(notice)),
             Receiver::Grafana(grafana) => Vec::from_iter(grafana.request(notice)),
             Receiver::Elasticsearch(elasticsearch) => vec![elasticsearch.request(notice)],
-            Receiver::Pushgateway => plain::push(notice),
+            Receiver::Pushgateway => pushgateway::requests(notice),
         }
     }
 }

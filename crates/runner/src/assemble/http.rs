@@ -17,7 +17,7 @@ const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.')
 
 /// The options of the client. Fails if a secret was not resolved.
 pub(super) fn options(client: &HttpClient, timeout: Duration) -> Result<Options, ClientError> {
-    let to_nodes = client.to_nodes();
+    let to_nodes = client.node_access();
     let prefix = to_nodes.map_or("", |to| to.prefix).trim_end_matches('/');
     let routing = match (&client.url, to_nodes) {
         (Some(url), None) if client.requests.is_empty() => Routing::Url(url.value.clone()),

@@ -131,13 +131,14 @@ pub(super) fn tls_error(client: &ClientSpec) -> Option<String> {
         ClientSpec::Http(http) => (http.tls.as_ref(), tls(http)),
         ClientSpec::Etcd(etcd) => (etcd.tls.as_ref(), etcd.tls.clone().map(tls_config)),
         ClientSpec::Redis(redis) => (redis.tls.as_ref(), redis.tls.clone().map(tls_config)),
-        ClientSpec::Postgres(postgres) => match postgres.wrong() {
-            Some(why) => return Some(why),
-            None => (postgres.tls.as_ref(), postgres.tls.clone().map(tls_config)),
+        ClientSpec::Postgres(postgres) => match postgres.validate() {
+            Err(error) => return Some(error.to_string()),
+            Ok(()) => (postgres.tls.as_ref(), postgres.tls.clone().map(tls_config)),
         },
         _ => return None,
     };
-    options.and_then(scenario::TlsOptions::wrong).or_else(|| Some(tls?.config().err()?.to_string()))
+    let conflict = options.and_then(|options| options.validate().err());
+    conflict.map(|error| error.to_string()).or_else(|| Some(tls?.config().err()?.to_string()))
 }
 
 fn tls_config(options: scenario::TlsOptions) -> Tls {
@@ -232,7 +233,7 @@ impl LiveChecker for StreamingChecker {
 
 /// How long members may take to rejoin after a heal: the maximum of all `redundancy` checks.
 fn redundancy(scenario: &Scenario) -> Option<Duration> {
-    let checks = scenario.checks.iter();
+    let checks = scenario.record_checks();
     let within = checks.filter_map(|check| match &check.value {
         Spec::Redundancy(spec) => Some(spec.within.0),
         _ => None,
@@ -242,7 +243,7 @@ fn redundancy(scenario: &Scenario) -> Option<Duration> {
 
 /// The `recovery` checks that may extend the load. An explicit `duration` is not extended.
 fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
-    let checks = scenario.checks.iter().filter(|_| scenario.duration.is_none());
+    let checks = scenario.record_checks().filter(|_| scenario.duration.is_none());
     let recovery = checks.filter_map(|check| match &check.value {
         Spec::Recovery(spec) => Some(spec.clone()),
         _ => None,
@@ -259,7 +260,7 @@ pub fn checks(scenario: &Scenario) -> Vec<(Spec, Option<u32>)> {
     let line = |place: firedrill_scenario::fault::Place| {
         (place.is_known() && place.source == 0).then_some(place.line)
     };
-    scenario.checks.iter().map(|check| (check.value.clone(), line(check.place))).collect()
+    scenario.record_checks().map(|check| (check.value.clone(), line(check.place))).collect()
 }
 
 /// Whether this build of firedrill contains the client.

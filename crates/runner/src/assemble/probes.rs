@@ -49,7 +49,7 @@ pub(super) fn create(
 /// Chooses the time between two samples: a quarter of the outage that `holds` allows, so that the limit is not within
 /// the resolution. Prometheus has no newer figures if it is asked more often.
 fn interval(probe: &ProbeSpec, scenario: &Scenario, plan: &Plan) -> Duration {
-    let allowed = scenario.checks.iter().filter_map(|check| match &check.value {
+    let allowed = scenario.record_checks().filter_map(|check| match &check.value {
         Spec::Probe(spec) if spec.name == *probe.name && probe.prometheus.is_none() => {
             let phase = match spec.when.unwrap_or_default() {
                 When::All => plan.load,
@@ -129,7 +129,7 @@ pub(super) fn steady(scenario: &Scenario) -> Vec<spec::Probe> {
 
 /// The checks of probes and alerts that may extend the load. An explicit `duration` is not extended.
 pub(super) fn awaited(scenario: &Scenario) -> Vec<Awaited> {
-    let checks = scenario.checks.iter().filter(|_| scenario.duration.is_none());
+    let checks = scenario.record_checks().filter(|_| scenario.duration.is_none());
     let awaited = checks.flat_map(|check| match &check.value {
         Spec::Probe(spec) => vec![Awaited::Probe(spec.clone())],
         Spec::Alert(spec) => super::alerts::awaited(scenario, spec),

@@ -148,7 +148,7 @@ impl Notifier {
 pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
     let (of_run, last_pass) = metrics::for_pushgateway(report);
     Notice {
-        verdict: Some(report.verdict.word()),
+        verdict: Some(report.verdict.name()),
         seconds: Some(report.seconds),
         figures: report.figures.clone(),
         left_behind: report.left_behind.clone(),
@@ -160,7 +160,7 @@ pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
 
 /// Describes a result, the most urgent part first: changes that remain, the verdict, its cause.
 fn result(report: &RunReport) -> String {
-    let mut text = report.verdict.word().to_string();
+    let mut text = report.verdict.name().to_string();
     // These cases only follow from an abort or from the remaining changes.
     let consequences = [Code::SteadyStateNotMeasured, Code::NotRestored];
     let mut cases = report.cases.iter().filter(|case| !consequences.contains(&case.code));
@@ -247,7 +247,7 @@ mod tests {
         let case = |name: &str, code, summary: &str| {
             CaseReport::new(name, Status::Inconclusive, summary).with_code(code)
         };
-        let mut report = RunReport::broke_off("s", "s.yaml", "");
+        let mut report = RunReport::aborted("s", "s.yaml", "");
         report.aborted = Some("invalid query".into());
         report.cases = vec![
             case("steady state", Code::SteadyStateNotMeasured, "not measured"),

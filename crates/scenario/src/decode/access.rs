@@ -11,7 +11,7 @@ use crate::fault::Place;
 use crate::tree::{Entry, Node, Value};
 
 pub(super) struct Items<'a> {
-    pub(super) left: std::slice::Iter<'a, Node>,
+    pub(super) remaining: std::slice::Iter<'a, Node>,
 }
 
 impl<'de> SeqAccess<'de> for Items<'de> {
@@ -20,17 +20,17 @@ impl<'de> SeqAccess<'de> for Items<'de> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, DecodeError> {
-        let Some(node) = self.left.next() else { return Ok(None) };
+        let Some(node) = self.remaining.next() else { return Ok(None) };
         let decoder = Decoder(node);
-        decoder.placed(seed.deserialize(decoder)).map(Some)
+        decoder.locate(seed.deserialize(decoder)).map(Some)
     }
     fn size_hint(&self) -> Option<usize> {
-        Some(self.left.len())
+        Some(self.remaining.len())
     }
 }
 
 pub(super) struct Fields<'a> {
-    pub(super) left: std::slice::Iter<'a, Entry>,
+    pub(super) remaining: std::slice::Iter<'a, Entry>,
     pub(super) value: Option<&'a Node>,
 }
 
@@ -40,7 +40,7 @@ impl<'de> MapAccess<'de> for Fields<'de> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, DecodeError> {
-        let Some(entry) = self.left.next() else { return Ok(None) };
+        let Some(entry) = self.remaining.next() else { return Ok(None) };
         self.value = Some(&entry.value);
         let at_key = |error: DecodeError| error.at(entry.place, entry.value.id);
         seed.deserialize(KeyDecoder(entry)).map(Some).map_err(at_key)
@@ -51,7 +51,7 @@ impl<'de> MapAccess<'de> for Fields<'de> {
     ) -> Result<V::Value, DecodeError> {
         let value = self.value.take().ok_or_else(|| DecodeError::new("a value without a key"))?;
         let decoder = Decoder(value);
-        decoder.placed(seed.deserialize(decoder))
+        decoder.locate(seed.deserialize(decoder))
     }
 }
 
@@ -77,12 +77,12 @@ impl<'de> Deserializer<'de> for KeyDecoder<'de> {
 }
 
 /// The sequence that [`crate::fault::At`] expects: source, line, column, width, value.
-pub(super) struct Placed<'a> {
+pub(super) struct PlaceAndValue<'a> {
     pub(super) node: &'a Node,
     pub(super) next: usize,
 }
 
-impl<'de> SeqAccess<'de> for Placed<'de> {
+impl<'de> SeqAccess<'de> for PlaceAndValue<'de> {
     type Error = DecodeError;
     fn next_element_seed<T: DeserializeSeed<'de>>(
         &mut self,
@@ -117,8 +117,8 @@ impl<'de> EnumAccess<'de> for Variant<'de> {
     ) -> Result<(V::Value, Self), DecodeError> {
         let name: de::value::BorrowedStrDeserializer<DecodeError> =
             de::value::BorrowedStrDeserializer::new(self.name);
-        let culprit = self.content.unwrap_or(self.owner).id;
-        let chosen = seed.deserialize(name).map_err(|error| error.at(self.place, culprit))?;
+        let node_id = self.content.unwrap_or(self.owner).id;
+        let chosen = seed.deserialize(name).map_err(|error| error.at(self.place, node_id))?;
         Ok((chosen, self))
     }
 }
@@ -129,7 +129,7 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
         let name = self.name;
         match self.content {
             Some(node) if !node.is_null() && node.value != Value::Map(vec![]) => {
-                let message = format!("`{name}` takes no parameters, found {}", node.words());
+                let message = format!("`{name}` takes no parameters, found {}", node.describe());
                 Err(DecodeError::new(message).at(node.place, node.id))
             }
             _ => Ok(()),
@@ -142,7 +142,7 @@ impl<'de> VariantAccess<'de> for Variant<'de> {
         match self.content {
             Some(node) if !node.is_null() => {
                 let decoder = Decoder(node);
-                decoder.placed(seed.deserialize(decoder))
+                decoder.locate(seed.deserialize(decoder))
             }
             _ => {
                 let (place, id) = (self.place, self.owner.id);

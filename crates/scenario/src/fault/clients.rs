@@ -7,21 +7,21 @@ use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::{Condition, Peer};
 
 /// Adds the clients' link faults to an effect.
-pub(super) fn suffer_with(zone: &str, inventory: &Inventory, effect: &mut Effect) {
+pub(super) fn add_client_faults(zone: &str, inventory: &Inventory, effect: &mut Effect) {
     let hosts: Vec<&NodeId> = inventory.in_zone(zone).collect();
     for node in inventory.nodes().iter().filter(|node| node.zone != zone) {
         // Links from peers and to peers are handled separately.
         let Some(links) = effect.conditions.get(&node.id).map(|c| &c.links) else { continue };
         let links = links.common_toward(&hosts, &Peer::Clients);
         let add = Condition { links, ..Condition::default() };
-        let held = effect.conditions.remove(&node.id).unwrap_or_default();
-        effect.conditions.insert(node.id.clone(), held.join(add));
+        let existing = effect.conditions.remove(&node.id).unwrap_or_default();
+        effect.conditions.insert(node.id.clone(), existing.join(add));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Draw, Scene, Spec};
+    use super::super::{SeededRng, Selector, Spec};
     use super::*;
     use firedrill_check::inventory::Node;
     use firedrill_core::condition::{Link, Links};
@@ -35,8 +35,8 @@ mod tests {
         };
         let nodes = [("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc3")].map(node);
         let inventory = Inventory::new(nodes.into());
-        let draw = Draw::new(1, "test");
-        let mut scene = Scene {
+        let draw = SeededRng::new(1, "test");
+        let mut selector = Selector {
             inventory: &inventory,
             leader: None,
             members: None,
@@ -44,7 +44,7 @@ mod tests {
             draw,
         };
         let spec: Spec = serde_json::from_str(fault).unwrap();
-        let effect = spec.effect(&mut scene).unwrap();
+        let effect = spec.effect(&mut selector).unwrap();
         let cut = effect.conditions.iter().filter(|(_, condition)| {
             let Links { from, to, .. } = &condition.links;
             let cut = [from, to].map(|way| way.get(&Peer::Clients) == Some(&Link::CUT));

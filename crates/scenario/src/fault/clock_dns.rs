@@ -7,7 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::nodes::Nodes;
-use super::resources::Toward;
+use super::resources::PerNodeFault;
+use crate::error::ValueError;
 use firedrill_core::condition::{ClockSkew, Condition, Dns, NamePattern, Resolution};
 
 /// Shift the clock that a node's processes read. Monotonic clocks are not affected, as with Chaos Mesh's `TimeChaos`.
@@ -31,10 +32,10 @@ struct RawClockFault {
 }
 
 impl TryFrom<RawClockFault> for ClockFault {
-    type Error = String;
-    fn try_from(raw: RawClockFault) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawClockFault) -> Result<Self, ValueError> {
         match raw.offset.is_none() {
-            true => Err("expected an offset other than 0s".into()),
+            true => Err(ValueError::ZeroOffset),
             false => Ok(ClockFault { nodes: raw.nodes, offset: raw.offset }),
         }
     }
@@ -66,7 +67,7 @@ struct RawDnsFault {
     nodes: Nodes,
     /// The affected host names: all (`*`), all subdomains of one (`*.example.com`), or one (`db.example.com`). Other
     /// names resolve normally. Default: ['*'].
-    #[serde(default = "every_name")]
+    #[serde(default = "all_names")]
     names: Vec<NamePattern>,
     /// The result of a lookup.
     answer: Answer,
@@ -88,24 +89,24 @@ enum Answer {
     Wrong,
 }
 
-fn every_name() -> Vec<NamePattern> {
+fn all_names() -> Vec<NamePattern> {
     vec![NamePattern::all()]
 }
 
-const NOBODYS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
+const DOCUMENTATION_ADDRESS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
 
 impl TryFrom<RawDnsFault> for DnsFault {
-    type Error = String;
-    fn try_from(raw: RawDnsFault) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawDnsFault) -> Result<Self, ValueError> {
         let RawDnsFault { nodes, names, answer, address } = raw;
         if names.is_empty() {
-            return Err("expected at least one name in `names`".into());
+            return Err(ValueError::NoDnsNames);
         }
         let resolution = match (answer, address) {
             (Answer::Error, None) => Resolution::Error,
             (Answer::Silence, None) => Resolution::Silence,
-            (Answer::Wrong, address) => Resolution::Wrong(address.unwrap_or(NOBODYS)),
-            (_, Some(_)) => return Err("`address` requires `answer: wrong`".into()),
+            (Answer::Wrong, address) => Resolution::Wrong(address.unwrap_or(DOCUMENTATION_ADDRESS)),
+            (_, Some(_)) => return Err(ValueError::UnusedDnsAddress),
         };
         Ok(DnsFault { nodes, names, resolution })
     }
@@ -122,11 +123,11 @@ impl From<DnsFault> for RawDnsFault {
     }
 }
 
-impl Toward for ClockFault {
+impl PerNodeFault for ClockFault {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         format!("skew the clock of {nodes} by {}", self.offset)
     }
     fn condition(&self) -> Condition {
@@ -134,20 +135,20 @@ impl Toward for ClockFault {
     }
 }
 
-impl Toward for DnsFault {
+impl PerNodeFault for DnsFault {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
-        let how = match self.resolution {
+    fn describe(&self, nodes: &str) -> String {
+        let outcome = match self.resolution {
             Resolution::Error => "fail".to_string(),
             Resolution::Silence => "time out".to_string(),
             Resolution::Wrong(address) => format!("resolve to {address}"),
         };
         let names: Vec<&str> = self.names.iter().map(NamePattern::as_str).collect();
         match names[..] {
-            ["*"] => format!("make all DNS lookups of {nodes} {how}"),
-            _ => format!("make DNS lookups of {} by {nodes} {how}", names.join(", ")),
+            ["*"] => format!("make all DNS lookups of {nodes} {outcome}"),
+            _ => format!("make DNS lookups of {} by {nodes} {outcome}", names.join(", ")),
         }
     }
     fn condition(&self) -> Condition {

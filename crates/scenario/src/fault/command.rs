@@ -1,13 +1,16 @@
 //! Custom faults: the user's commands that inject, prove and heal. Each is an argument list, not a shell line.
+//!
+//! The reconciler runs them, not the target, because they are the same on every target.
 
 use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::choice::{FaultError, Scene};
 use super::nodes::Nodes;
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::{FaultError, ValueError};
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_core::secret::scrub;
 
@@ -33,11 +36,11 @@ pub struct Command {
 pub struct Argv(Vec<String>);
 
 impl TryFrom<Vec<String>> for Argv {
-    type Error = &'static str;
-    fn try_from(words: Vec<String>) -> Result<Self, Self::Error> {
-        match words.first() {
-            Some(program) if !program.is_empty() => Ok(Argv(words)),
-            _ => Err("expected a program and its arguments, such as [systemctl, stop, app]"),
+    type Error = ValueError;
+    fn try_from(args: Vec<String>) -> Result<Self, Self::Error> {
+        match args.first() {
+            Some(program) if !program.is_empty() => Ok(Argv(args)),
+            _ => Err(ValueError::MissingProgram),
         }
     }
 }
@@ -68,37 +71,37 @@ impl JsonSchema for Argv {
 }
 
 impl Command {
-    pub(super) fn words(&self, nodes: Option<String>) -> String {
+    pub(super) fn describe(&self, nodes: Option<String>) -> String {
         let line = self.inject.join(" ");
         let line = scrub(&line);
         nodes.map_or_else(|| format!("run {line}"), |nodes| format!("run {line} for {nodes}"))
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let Some(nodes) = &self.nodes else {
             // The condition is stored with the first node, but no node counts as affected.
-            let first = scene.inventory.nodes().first();
-            let node = first.ok_or_else(|| FaultError::new("the target has no nodes"))?;
+            let first = selector.inventory.nodes().first();
+            let node = first.ok_or(FaultError::NoNodes)?;
             let conditions = [(node.id.clone(), self.condition("", ""))].into();
-            return Ok(Effect { what: self.words(None), victims: vec![], conditions });
+            return Ok(Effect { what: self.describe(None), victims: vec![], conditions });
         };
-        let victims = scene.choose(nodes)?;
-        let zone = |name: &str| scene.inventory.get(name).map_or("", |node| node.zone.as_str());
+        let victims = selector.choose(nodes)?;
+        let zone = |name: &str| selector.inventory.get(name).map_or("", |node| node.zone.as_str());
         let conditions = victims
             .iter()
             .map(|node| (node.clone(), self.condition(node.as_str(), zone(node.as_str()))))
             .collect();
-        let what = self.words(Some(names(scene.inventory, &victims)));
+        let what = self.describe(Some(names(selector.inventory, &victims)));
         Ok(Effect { what, victims, conditions })
     }
 
     fn condition(&self, name: &str, zone: &str) -> Condition {
         let fill = |argv: &[String]| -> Vec<String> {
-            let one = |word: &String| match name.is_empty() {
-                true => word.clone(),
-                false => word.replace("{name}", name).replace("{zone}", zone),
+            let expand = |arg: &String| match name.is_empty() {
+                true => arg.clone(),
+                false => arg.replace("{name}", name).replace("{zone}", zone),
             };
-            argv.iter().map(one).collect()
+            argv.iter().map(expand).collect()
         };
         let command = UserCommand {
             inject: fill(&self.inject),

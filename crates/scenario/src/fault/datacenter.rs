@@ -4,11 +4,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Effect;
-use super::choice::{FaultError, Scene};
+use super::link_faults::{Direction, LinkFaults};
 use super::nodes::Zone;
 use super::partition::without;
-use super::process::end;
-use super::wiring::{Direction, Wiring};
+use super::process::life_effect;
+use super::selection::Selector;
+use crate::error::FaultError;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Closed, Life, Link, Machine, Power};
 
@@ -28,20 +29,20 @@ pub struct DatacenterLoss {
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
     /// Kill its nodes, and prevent restarts in the datacenter until the heal. On Kubernetes, this cordons all
-    /// machines of the datacenter.
+    /// Kubernetes nodes of the datacenter.
     #[default]
     Kill,
     /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients. On
-    /// Kubernetes, they reach only each other and their machines.
+    /// Kubernetes, they reach only each other and their Kubernetes nodes.
     Cut,
     /// Freeze its nodes.
     Pause,
-    /// Like `kill`, and also switch off the machines of its nodes if the target has `node_commands`.
+    /// Like `kill`, and also switch off the Kubernetes nodes of its pods if the target has `node_commands`.
     Nodes,
 }
 
 impl DatacenterLoss {
-    pub(super) fn words(&self, zone: &str) -> String {
+    pub(super) fn describe(&self, zone: &str) -> String {
         match self.how {
             Loss::Kill => format!("lose {zone}"),
             Loss::Cut => format!("cut off {zone}, also from the clients"),
@@ -50,14 +51,14 @@ impl DatacenterLoss {
         }
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let (zone, victims) = scene.zone(&self.zone)?;
-        let what = self.words(&in_words(&zone, &victims));
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let (zone, victims) = selector.zone(&self.zone)?;
+        let what = self.describe(&describe_zone(&zone, &victims));
         Ok(match self.how {
-            Loss::Pause => end(what, victims, Life::Paused),
+            Loss::Pause => life_effect(what, victims, Life::Paused),
             Loss::Kill | Loss::Nodes => {
                 let power = if self.how == Loss::Nodes { Power::Off } else { Power::On };
-                let mut effect = end(what, victims, Life::Killed);
+                let mut effect = life_effect(what, victims, Life::Killed);
                 for condition in effect.conditions.values_mut() {
                     condition.machine =
                         Machine { closed: Closed::Zone, power, ..Machine::default() };
@@ -65,13 +66,13 @@ impl DatacenterLoss {
                 effect
             }
             Loss::Cut => {
-                let mut wiring = Wiring::default();
-                let rest = others(scene, &victims);
-                wiring.between(&victims, &rest, Direction::Both, Link::CUT);
-                if scene.clients_in != Some(zone.as_str()) {
-                    wiring.with_clients(&victims, Direction::Both, Link::CUT);
+                let mut link_faults = LinkFaults::default();
+                let rest = others(selector, &victims);
+                link_faults.between(&victims, &rest, Direction::Both, Link::CUT);
+                if selector.clients_in != Some(zone.as_str()) {
+                    link_faults.with_clients(&victims, Direction::Both, Link::CUT);
                 }
-                let mut conditions = wiring.conditions();
+                let mut conditions = link_faults.conditions();
                 for (node, condition) in &mut conditions {
                     condition.links.confined = victims.contains(node);
                 }
@@ -106,7 +107,7 @@ pub enum Clients {
 }
 
 impl DatacenterPartition {
-    pub(super) fn words(&self, zone: &str) -> String {
+    pub(super) fn describe(&self, zone: &str) -> String {
         match self.clients {
             Clients::Everywhere => format!("partition {zone} | the others"),
             Clients::Inside => format!("partition {zone} and the clients | the others"),
@@ -114,30 +115,29 @@ impl DatacenterPartition {
         }
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let (zone, victims) = scene.zone(&self.zone)?;
-        let rest = others(scene, &victims);
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let (zone, victims) = selector.zone(&self.zone)?;
+        let rest = others(selector, &victims);
         if rest.is_empty() {
-            return Err(FaultError::new(format!("zone `{zone}` is the only zone"))
-                .with_help("a partition needs at least two zones"));
+            return Err(FaultError::OnlyZone(zone));
         }
-        let mut wiring = Wiring::default();
-        wiring.between(&victims, &rest, Direction::Both, Link::CUT);
+        let mut link_faults = LinkFaults::default();
+        link_faults.between(&victims, &rest, Direction::Both, Link::CUT);
         match self.clients {
             Clients::Everywhere => {}
-            Clients::Inside => wiring.with_clients(&rest, Direction::Both, Link::CUT),
-            Clients::Outside => wiring.with_clients(&victims, Direction::Both, Link::CUT),
+            Clients::Inside => link_faults.with_clients(&rest, Direction::Both, Link::CUT),
+            Clients::Outside => link_faults.with_clients(&victims, Direction::Both, Link::CUT),
         }
-        let what = self.words(&in_words(&zone, &victims));
-        Ok(Effect { what, victims, conditions: wiring.conditions() })
+        let what = self.describe(&describe_zone(&zone, &victims));
+        Ok(Effect { what, victims, conditions: link_faults.conditions() })
     }
 }
 
-fn in_words(zone: &str, nodes: &[NodeId]) -> String {
+fn describe_zone(zone: &str, nodes: &[NodeId]) -> String {
     let nodes = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(", ");
     format!("{zone} ({nodes})")
 }
 
-fn others(scene: &Scene, nodes: &[NodeId]) -> Vec<NodeId> {
-    without(&scene.inventory.ids().cloned().collect::<Vec<_>>(), nodes)
+fn others(selector: &Selector, nodes: &[NodeId]) -> Vec<NodeId> {
+    without(&selector.inventory.ids().cloned().collect::<Vec<_>>(), nodes)
 }

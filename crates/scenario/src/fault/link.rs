@@ -3,10 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::choice::{FaultError, Scene};
+use super::link_faults::{Direction, LinkFaults};
 use super::nodes::Nodes;
-use super::wiring::{Direction, Wiring};
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::{FaultError, ValueError};
 use firedrill_check::inventory::NodeId;
 use firedrill_check::quantity::{Bandwidth, Span};
 use firedrill_core::condition::{Delivery, Link};
@@ -30,7 +31,7 @@ pub struct Latency {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkEnds {
     /// All links of these nodes, to other nodes and to clients.
-    Of(Nodes),
+    AllOf(Nodes),
     /// The links between two sides.
     Between([Nodes; 2]),
 }
@@ -52,20 +53,20 @@ struct RawLatency {
     #[serde(default)]
     jitter: Span,
     /// The affected direction. Default: to, so that `latency` is added once per round trip.
-    #[serde(default = "sent")]
+    #[serde(default = "default_direction")]
     direction: Direction,
 }
 
-pub(super) fn sent() -> Direction {
+pub(super) fn default_direction() -> Direction {
     Direction::To
 }
 
 impl TryFrom<RawLatency> for Latency {
-    type Error = String;
-    fn try_from(raw: RawLatency) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawLatency) -> Result<Self, ValueError> {
         let links = (raw.nodes, raw.between).try_into()?;
         if raw.latency.0.is_zero() && raw.jitter.0.is_zero() {
-            return Err("expected a latency above 0s".into());
+            return Err(ValueError::ZeroLatency);
         }
         let (latency, jitter, direction) = (raw.latency, raw.jitter, raw.direction);
         Ok(Latency { links, latency, jitter, direction })
@@ -85,30 +86,30 @@ impl Latency {
         self.links.needs_leader()
     }
 
-    fn amount(&self) -> String {
+    fn describe_action(&self) -> String {
         match self.jitter.0.is_zero() {
             true => format!("add {} of latency to", self.latency),
             false => format!("add {} ± {} of latency to", self.latency, self.jitter),
         }
     }
 
-    pub(super) fn words(&self) -> String {
-        self.links.words(&self.amount(), self.direction)
+    pub(super) fn describe(&self) -> String {
+        self.links.describe(&self.describe_action(), self.direction)
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let link = Link { latency: self.latency, jitter: self.jitter, ..Link::default() };
-        self.links.effect(scene, &self.amount(), self.direction, link)
+        self.links.effect(selector, &self.describe_action(), self.direction, link)
     }
 }
 
 impl TryFrom<(Option<Nodes>, Option<[Nodes; 2]>)> for LinkEnds {
-    type Error = String;
-    fn try_from(given: (Option<Nodes>, Option<[Nodes; 2]>)) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(given: (Option<Nodes>, Option<[Nodes; 2]>)) -> Result<Self, ValueError> {
         match given {
-            (Some(nodes), None) => Ok(LinkEnds::Of(nodes)),
+            (Some(nodes), None) => Ok(LinkEnds::AllOf(nodes)),
             (None, Some(sides)) => Ok(LinkEnds::Between(sides)),
-            _ => Err("expected either `nodes` or `between`".into()),
+            _ => Err(ValueError::NodesOrBetween),
         }
     }
 }
@@ -116,7 +117,7 @@ impl TryFrom<(Option<Nodes>, Option<[Nodes; 2]>)> for LinkEnds {
 impl From<LinkEnds> for (Option<Nodes>, Option<[Nodes; 2]>) {
     fn from(ends: LinkEnds) -> Self {
         match ends {
-            LinkEnds::Of(nodes) => (Some(nodes), None),
+            LinkEnds::AllOf(nodes) => (Some(nodes), None),
             LinkEnds::Between(sides) => (None, Some(sides)),
         }
     }
@@ -125,40 +126,40 @@ impl From<LinkEnds> for (Option<Nodes>, Option<[Nodes; 2]>) {
 impl LinkEnds {
     pub(super) fn needs_leader(&self) -> bool {
         match self {
-            LinkEnds::Of(nodes) => nodes.needs_leader(),
+            LinkEnds::AllOf(nodes) => nodes.needs_leader(),
             LinkEnds::Between(sides) => sides.iter().any(Nodes::needs_leader),
         }
     }
 
     /// Describes the fault. `what`: its effect on the links.
-    pub(super) fn words(&self, what: &str, direction: Direction) -> String {
+    pub(super) fn describe(&self, what: &str, direction: Direction) -> String {
         let links = match self {
-            LinkEnds::Of(nodes) => nodes.to_string(),
+            LinkEnds::AllOf(nodes) => nodes.to_string(),
             LinkEnds::Between([a, b]) => format!("{a} | {b}"),
         };
-        format!("{what} {links}{}", direction.words())
+        format!("{what} {links}{}", direction.describe())
     }
 
     pub(super) fn effect(
         &self,
-        scene: &mut Scene,
+        selector: &mut Selector,
         what: &str,
         direction: Direction,
         link: Link,
     ) -> Result<Effect, FaultError> {
-        let way = direction.words();
+        let suffix = direction.describe();
         match self {
-            LinkEnds::Of(nodes) => {
-                all_links(scene, nodes, direction, link, |nodes| format!("{what} {nodes}{way}"))
-            }
+            LinkEnds::AllOf(nodes) => all_links(selector, nodes, direction, link, |nodes| {
+                format!("{what} {nodes}{suffix}")
+            }),
             LinkEnds::Between(sides) => {
-                let [a, b] = scene.choose_sides(sides)?;
-                let mut wiring = Wiring::default();
-                wiring.between(&a, &b, direction, link);
-                let (one, other) = (names(scene.inventory, &a), names(scene.inventory, &b));
-                let what = format!("{what} {one} | {other}{way}");
+                let [a, b] = selector.choose_sides(sides)?;
+                let mut link_faults = LinkFaults::default();
+                link_faults.between(&a, &b, direction, link);
+                let (one, other) = (names(selector.inventory, &a), names(selector.inventory, &b));
+                let what = format!("{what} {one} | {other}{suffix}");
                 let victims = if b.len() < a.len() { b } else { a };
-                Ok(Effect { what, victims, conditions: wiring.conditions() })
+                Ok(Effect { what, victims, conditions: link_faults.conditions() })
             }
         }
     }
@@ -178,12 +179,12 @@ pub struct BandwidthLimit {
 }
 
 impl BandwidthLimit {
-    pub(super) fn words(&self, nodes: &str) -> String {
-        format!("limit {nodes} to {}{}", self.rate, self.direction.words())
+    pub(super) fn describe(&self, nodes: &str) -> String {
+        format!("limit {nodes} to {}{}", self.rate, self.direction.describe())
     }
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let link = Link { bandwidth: Some(self.rate), ..Link::default() };
-        all_links(scene, &self.nodes, self.direction, link, |nodes| self.words(nodes))
+        all_links(selector, &self.nodes, self.direction, link, |nodes| self.describe(nodes))
     }
 }
 
@@ -196,7 +197,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    pub(super) fn words(&self, delivery: Delivery, nodes: &str) -> String {
+    pub(super) fn describe(&self, delivery: Delivery, nodes: &str) -> String {
         match delivery {
             Delivery::Reset => format!("reset the connections of {nodes}"),
             _ => format!("reject the traffic of {nodes}"),
@@ -205,27 +206,27 @@ impl Refusal {
 
     pub(super) fn effect(
         &self,
-        scene: &mut Scene,
+        selector: &mut Selector,
         delivery: Delivery,
     ) -> Result<Effect, FaultError> {
         let link = Link { delivery, ..Link::default() };
-        let what = |nodes: &str| self.words(delivery, nodes);
-        all_links(scene, &self.nodes, Direction::Both, link, what)
+        let what = |nodes: &str| self.describe(delivery, nodes);
+        all_links(selector, &self.nodes, Direction::Both, link, what)
     }
 }
 
 fn all_links(
-    scene: &mut Scene,
+    selector: &mut Selector,
     nodes: &Nodes,
     direction: Direction,
     link: Link,
     what: impl Fn(&str) -> String,
 ) -> Result<Effect, FaultError> {
-    let victims = scene.choose(nodes)?;
-    let everyone: Vec<NodeId> = scene.inventory.ids().cloned().collect();
-    let mut wiring = Wiring::default();
-    wiring.between(&victims, &everyone, direction, link);
-    wiring.with_clients(&victims, direction, link);
-    let what = what(&names(scene.inventory, &victims));
-    Ok(Effect { what, victims, conditions: wiring.conditions() })
+    let victims = selector.choose(nodes)?;
+    let all_nodes: Vec<NodeId> = selector.inventory.ids().cloned().collect();
+    let mut link_faults = LinkFaults::default();
+    link_faults.between(&victims, &all_nodes, direction, link);
+    link_faults.with_clients(&victims, direction, link);
+    let what = what(&names(selector.inventory, &victims));
+    Ok(Effect { what, victims, conditions: link_faults.conditions() })
 }

@@ -1,30 +1,31 @@
-//! Faults of the machines on which nodes run, and of the controller that manages the nodes.
+//! Faults of the Kubernetes nodes on which pods run, and of the controller that manages the pods.
 
 use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::choice::{FaultError, Scene};
 use super::nodes::Nodes;
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::FaultError;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{
     Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
 };
 
-/// Add a taint to machines, which repels nodes that do not tolerate it.
+/// Add a taint to Kubernetes nodes, which repels pods that do not tolerate it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename = "TaintFault", deny_unknown_fields)]
 pub struct TaintFault {
-    /// The nodes whose machines get the taint.
+    /// The pods whose Kubernetes nodes get the taint.
     pub nodes: Nodes,
     /// Key of the taint, such as `maintenance` or `example.com/maintenance`.
     pub key: String,
     /// Value of the taint. Default: none.
     #[serde(default)]
     pub value: String,
-    /// Effect on nodes that do not tolerate the taint. Default: NoSchedule.
+    /// Effect on pods that do not tolerate the taint. Default: NoSchedule.
     #[serde(default = "no_schedule")]
     pub effect: TaintEffect,
 }
@@ -46,22 +47,22 @@ pub struct Scale {
 #[serde(deny_unknown_fields)]
 pub struct RolloutRestart {}
 
-/// The effect on a machine.
+/// The effect on a Kubernetes node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Of {
+pub(super) enum MachineAction {
     Cordon,
     Drain,
     Off,
     Cut,
 }
 
-impl Of {
-    pub(super) fn words(self, nodes: &str) -> String {
+impl MachineAction {
+    pub(super) fn describe(self, nodes: &str) -> String {
         match self {
-            Of::Cordon => format!("cordon the machines of {nodes}"),
-            Of::Drain => format!("drain the machines of {nodes}"),
-            Of::Off => format!("switch off the machines of {nodes}"),
-            Of::Cut => format!("cut off the machines of {nodes}"),
+            MachineAction::Cordon => format!("cordon the machines of {nodes}"),
+            MachineAction::Drain => format!("drain the machines of {nodes}"),
+            MachineAction::Off => format!("switch off the machines of {nodes}"),
+            MachineAction::Cut => format!("cut off the machines of {nodes}"),
         }
     }
 
@@ -69,25 +70,34 @@ impl Of {
         let mut machine = Machine::default();
         let mut life = Life::Running;
         match self {
-            Of::Cordon => machine.closed = Closed::Machine,
-            Of::Drain => (machine.closed, life) = (Closed::Machine, Life::Evicted),
-            Of::Off => machine.power = Power::Off,
-            Of::Cut => machine.power = Power::Cut,
+            MachineAction::Cordon => machine.closed = Closed::Machine,
+            MachineAction::Drain => (machine.closed, life) = (Closed::Machine, Life::Evicted),
+            MachineAction::Off => machine.power = Power::Off,
+            MachineAction::Cut => machine.power = Power::Cut,
         }
         Condition { life, machine, ..Condition::default() }
     }
 
-    pub(super) fn effect(self, nodes: &Nodes, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let chosen = scene.choose(nodes)?;
-        let what = self.words(&names(scene.inventory, &chosen));
+    pub(super) fn effect(
+        self,
+        nodes: &Nodes,
+        selector: &mut Selector,
+    ) -> Result<Effect, FaultError> {
+        let chosen = selector.choose(nodes)?;
+        let what = self.describe(&names(selector.inventory, &chosen));
         // A cordon does not stop the node, so the node does not count as affected.
-        Ok(on(what, chosen, &self.condition(), self != Of::Cordon))
+        Ok(uniform_effect(what, chosen, &self.condition(), self != MachineAction::Cordon))
     }
 }
 
-fn on(what: String, nodes: Vec<NodeId>, condition: &Condition, lost: bool) -> Effect {
+fn uniform_effect(
+    what: String,
+    nodes: Vec<NodeId>,
+    condition: &Condition,
+    affected: bool,
+) -> Effect {
     let conditions = nodes.iter().map(|node| (node.clone(), condition.clone())).collect();
-    Effect { what, victims: if lost { nodes } else { vec![] }, conditions }
+    Effect { what, victims: if affected { nodes } else { vec![] }, conditions }
 }
 
 impl TaintFault {
@@ -95,52 +105,60 @@ impl TaintFault {
         Taint { key: self.key.clone(), value: self.value.clone(), effect: self.effect }
     }
 
-    pub(super) fn words(&self, nodes: &str) -> String {
+    pub(super) fn describe(&self, nodes: &str) -> String {
         format!("taint the machines of {nodes} with {}", self.taint())
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let chosen = scene.choose(&self.nodes)?;
-        let what = self.words(&names(scene.inventory, &chosen));
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let chosen = selector.choose(&self.nodes)?;
+        let what = self.describe(&names(selector.inventory, &chosen));
         let machine = Machine { taints: BTreeSet::from([self.taint()]), ..Machine::default() };
-        let lost = machine.evicts();
-        Ok(on(what, chosen, &Condition { machine, ..Condition::default() }, lost))
+        let affected = machine.evicts();
+        Ok(uniform_effect(what, chosen, &Condition { machine, ..Condition::default() }, affected))
     }
 }
 
 impl Scale {
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!("scale to {}", self.to)
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let mut nodes: Vec<NodeId> = scene.inventory.ids().cloned().collect();
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let mut nodes: Vec<NodeId> = selector.inventory.ids().cloned().collect();
         // A StatefulSet removes the nodes with the highest numbers, but a Deployment may remove any. So these nodes
         // only count for the blast radius. The drill names the nodes after the injection.
-        nodes.sort_by_key(|node| number(node.as_str()));
-        let keeps = usize::try_from(self.to).unwrap_or(usize::MAX);
-        let lost: Vec<NodeId> = nodes.iter().skip(keeps).cloned().collect();
+        nodes.sort_by_key(|node| trailing_number(node.as_str()));
+        let replicas = usize::try_from(self.to).unwrap_or(usize::MAX);
+        let affected: Vec<NodeId> = nodes.iter().skip(replicas).cloned().collect();
         let controller = Controller { replicas: Some(self.to), ..Controller::default() };
         let condition = Condition { controller, ..Condition::default() };
-        Ok(Effect { victims: lost, ..on(self.words(), nodes, &condition, false) })
+        Ok(Effect {
+            victims: affected,
+            ..uniform_effect(self.describe(), nodes, &condition, false)
+        })
     }
 }
 
 /// The number at the end of a name. 0 if there is none.
-fn number(name: &str) -> u64 {
+fn trailing_number(name: &str) -> u64 {
     let digits = name.rsplit(|c: char| !c.is_ascii_digit()).next();
     digits.and_then(|digits| digits.parse().ok()).unwrap_or_default()
 }
 
 impl RolloutRestart {
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         "restart all nodes with a rollout".into()
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Effect {
+    pub(super) fn effect(&self, selector: &mut Selector) -> Effect {
         let controller = Controller { rollout: true, ..Controller::default() };
         let condition = Condition { controller, ..Condition::default() };
         // No node counts as affected, because the controller decides when it restarts which nodes.
-        on(self.words(), scene.inventory.ids().cloned().collect(), &condition, false)
+        uniform_effect(
+            self.describe(),
+            selector.inventory.ids().cloned().collect(),
+            &condition,
+            false,
+        )
     }
 }

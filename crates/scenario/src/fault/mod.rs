@@ -3,50 +3,60 @@
 //!
 //! Pure: the same fault, inventory, leader and seed always give the same [`Effect`]. The plan decides when a fault is
 //! injected, and the targets apply its condition.
+//!
+//! Conditions replace faults with an undo: overlapping faults combine, a retry is safe, and a heal applies the default
+//! condition.
+//!
+//! The description of a fault enters the digest of a plan and the record, so its wording must not change. That is why
+//! descriptions say "machine" for a Kubernetes node.
+//!
+//! To add a fault, put a struct with its parameters into the file of its family. Implement `PerNodeFault` if it affects
+//! each node separately, otherwise `effect` and `describe`. Then add a variant to [`Spec`], and its name to
+//! `Spec::parts`.
 
-mod at;
-mod choice;
 mod clients;
 mod clock_dns;
 mod command;
 mod datacenter;
-mod draw;
 mod link;
+mod link_faults;
 mod machine;
 mod nodes;
 mod packets;
 mod partition;
 mod process;
 mod resources;
-mod wiring;
+mod rng;
+mod selection;
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use at::{At, PLACE, Place};
-pub use choice::{FaultError, Scene};
+pub use crate::error::FaultError;
+pub use crate::place::{At, Place};
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::{Argv, Command};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
-pub use draw::Draw;
 pub use link::{BandwidthLimit, Latency, LinkEnds, Refusal};
+pub use link_faults::Direction;
 pub use machine::{RolloutRestart, Scale, TaintFault};
-pub use nodes::{Nodes, WORDS as NODE_WORDS, ZONE_WORDS, Zone};
+pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
 pub use partition::{Partition, Shape};
-pub use process::{Eviction, Process, RollingRestart, Turn};
+pub use process::{Eviction, NodeRestart, Process, RollingRestart};
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
 };
-pub use wiring::Direction;
+pub use rng::SeededRng;
+pub use selection::Selector;
 
 use firedrill_check::catalogue::{Entry, entries};
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::{Condition, Delivery, Life};
-use machine::Of;
-use resources::Toward;
+use machine::MachineAction;
+use resources::PerNodeFault;
 
 /// The effect of a fault on specific nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,17 +125,17 @@ pub enum Spec {
     DatacenterLoss(DatacenterLoss),
     /// Isolate a datacenter from the others. Its nodes keep running.
     DatacenterPartition(DatacenterPartition),
-    /// Evict nodes from their machines, as Kubernetes does with its eviction API. Their controller may replace them.
+    /// Evict pods from their Kubernetes nodes with the eviction API. Their controller may replace them.
     Evict(Eviction),
-    /// Cordon the machines of these nodes, so that nothing new is scheduled on them.
+    /// Cordon the Kubernetes nodes of these pods, so that nothing new is scheduled on them.
     Cordon(Process),
-    /// Cordon the machines of these nodes, and evict these nodes from them.
+    /// Cordon the Kubernetes nodes of these pods, and evict these pods from them.
     Drain(Eviction),
-    /// Add a taint to the machines of these nodes.
+    /// Add a taint to the Kubernetes nodes of these pods.
     Taint(TaintFault),
-    /// Switch off the machines of these nodes, with the target's `node_commands`.
+    /// Switch off the Kubernetes nodes of these pods, with the target's `node_commands`.
     MachineOff(Process),
-    /// Isolate the machines of these nodes from the network, with the target's `node_commands`.
+    /// Isolate the Kubernetes nodes of these pods from the network, with the target's `node_commands`.
     MachineCut(Process),
     /// Change the controller's number of nodes, and restore the original number on heal.
     Scale(Scale),
@@ -140,55 +150,63 @@ pub enum Spec {
 struct Parts<'a> {
     name: &'static str,
     needs_leader: bool,
-    words: String,
+    description: String,
     effect: Box<Select<'a>>,
 }
 
 /// Selects the nodes of a fault, and returns the effect on them.
-type Select<'a> = dyn Fn(&mut Scene) -> Result<Effect, FaultError> + 'a;
+type Select<'a> = dyn Fn(&mut Selector) -> Result<Effect, FaultError> + 'a;
 
 impl<'a> Parts<'a> {
     fn new(
         name: &'static str,
         needs_leader: bool,
-        words: String,
-        effect: impl Fn(&mut Scene) -> Result<Effect, FaultError> + 'a,
+        description: String,
+        effect: impl Fn(&mut Selector) -> Result<Effect, FaultError> + 'a,
     ) -> Parts<'a> {
-        Parts { name, needs_leader, words, effect: Box::new(effect) }
+        Parts { name, needs_leader, description, effect: Box::new(effect) }
     }
 
     /// A fault that affects each selected node separately.
-    fn each(name: &'static str, fault: &'a dyn Toward) -> Parts<'a> {
-        let effect = |scene: &mut Scene| fault.effect(scene);
-        Parts::new(name, fault.nodes().needs_leader(), fault.words(), effect)
+    fn per_node(name: &'static str, fault: &'a dyn PerNodeFault) -> Parts<'a> {
+        let effect = |selector: &mut Selector| fault.effect(selector);
+        Parts::new(
+            name,
+            fault.nodes().needs_leader(),
+            fault.describe(&fault.nodes().to_string()),
+            effect,
+        )
     }
 
     fn process(name: &'static str, process: &'a Process, life: Life) -> Parts<'a> {
-        let (nodes, words) = (&process.nodes, format!("{name} {}", process.nodes));
-        let effect = move |scene: &mut Scene| process.effect(scene, name, life);
-        Parts::new(name, nodes.needs_leader(), words, effect)
+        let (nodes, description) = (&process.nodes, format!("{name} {}", process.nodes));
+        let effect = move |selector: &mut Selector| process.effect(selector, name, life);
+        Parts::new(name, nodes.needs_leader(), description, effect)
     }
 
-    fn machine(name: &'static str, of: Of, nodes: &'a Nodes) -> Parts<'a> {
-        let effect = move |scene: &mut Scene| of.effect(nodes, scene);
-        Parts::new(name, nodes.needs_leader(), of.words(&nodes.to_string()), effect)
+    fn machine(name: &'static str, action: MachineAction, nodes: &'a Nodes) -> Parts<'a> {
+        let effect = move |selector: &mut Selector| action.effect(nodes, selector);
+        Parts::new(name, nodes.needs_leader(), action.describe(&nodes.to_string()), effect)
     }
 
     fn packets(name: &'static str, packets: &'a Packets) -> Parts<'a> {
-        let effect = |scene: &mut Scene| packets.effect(scene);
-        Parts::new(name, packets.needs_leader(), packets.words(), effect)
+        let effect = |selector: &mut Selector| packets.effect(selector);
+        Parts::new(name, packets.needs_leader(), packets.describe(), effect)
     }
 
     fn refusal(name: &'static str, refusal: &'a Refusal, delivery: Delivery) -> Parts<'a> {
-        let words = refusal.words(delivery, &refusal.nodes.to_string());
-        let effect = move |scene: &mut Scene| refusal.effect(scene, delivery);
-        Parts::new(name, refusal.nodes.needs_leader(), words, effect)
+        let description = refusal.describe(delivery, &refusal.nodes.to_string());
+        let effect = move |selector: &mut Selector| refusal.effect(selector, delivery);
+        Parts::new(name, refusal.nodes.needs_leader(), description, effect)
     }
 
     /// Changes what the effect expects of the orchestrator.
     fn expecting(self, eviction: &'a Eviction) -> Parts<'a> {
         let effect = self.effect;
-        Parts { effect: Box::new(move |scene| Ok(eviction.expecting(effect(scene)?))), ..self }
+        Parts {
+            effect: Box::new(move |selector| Ok(eviction.expecting(effect(selector)?))),
+            ..self
+        }
     }
 }
 
@@ -202,16 +220,18 @@ impl Spec {
             Spec::Pause(p) => Parts::process("pause", p, Life::Paused),
             Spec::Restart(p) => Parts::process("restart", p, Life::Stopped),
             Spec::RollingRestart(r) => {
-                let words = format!("restart {} one by one", r.nodes);
-                Parts::new("rolling-restart", r.nodes.needs_leader(), words, |s| r.effect(s))
+                let description = format!("restart {} one by one", r.nodes);
+                Parts::new("rolling-restart", r.nodes.needs_leader(), description, |s| r.effect(s))
             }
             Spec::Partition(p) => {
-                Parts::new("partition", p.needs_leader(), p.words(), |s| p.effect(s))
+                Parts::new("partition", p.needs_leader(), p.describe(), |s| p.effect(s))
             }
-            Spec::Latency(l) => Parts::new("latency", l.needs_leader(), l.words(), |s| l.effect(s)),
+            Spec::Latency(l) => {
+                Parts::new("latency", l.needs_leader(), l.describe(), |s| l.effect(s))
+            }
             Spec::Bandwidth(b) => {
-                let words = b.words(&b.nodes.to_string());
-                Parts::new("bandwidth", b.nodes.needs_leader(), words, |s| b.effect(s))
+                let description = b.describe(&b.nodes.to_string());
+                Parts::new("bandwidth", b.nodes.needs_leader(), description, |s| b.effect(s))
             }
             Spec::Loss(packets::Loss(p)) => Parts::packets("loss", p),
             Spec::Duplicate(packets::Duplicate(p)) => Parts::packets("duplicate", p),
@@ -219,46 +239,50 @@ impl Spec {
             Spec::Reorder(packets::Reorder(p)) => Parts::packets("reorder", p),
             Spec::Reset(r) => Parts::refusal("reset", r, Delivery::Reset),
             Spec::Reject(r) => Parts::refusal("reject", r, Delivery::Reject),
-            Spec::CpuStress(s) => Parts::each("cpu-stress", s),
-            Spec::MemoryStress(s) => Parts::each("memory-stress", s),
-            Spec::CpuLimit(s) => Parts::each("cpu-limit", s),
-            Spec::MemoryLimit(s) => Parts::each("memory-limit", s),
-            Spec::ProcessLimit(s) => Parts::each("process-limit", s),
-            Spec::IoThrottle(s) => Parts::each("io-throttle", s),
-            Spec::DiskFull(s) => Parts::each("disk-full", s),
-            Spec::ClockSkew(s) => Parts::each("clock-skew", s),
-            Spec::Dns(s) => Parts::each("dns", s),
+            Spec::CpuStress(s) => Parts::per_node("cpu-stress", s),
+            Spec::MemoryStress(s) => Parts::per_node("memory-stress", s),
+            Spec::CpuLimit(s) => Parts::per_node("cpu-limit", s),
+            Spec::MemoryLimit(s) => Parts::per_node("memory-limit", s),
+            Spec::ProcessLimit(s) => Parts::per_node("process-limit", s),
+            Spec::IoThrottle(s) => Parts::per_node("io-throttle", s),
+            Spec::DiskFull(s) => Parts::per_node("disk-full", s),
+            Spec::ClockSkew(s) => Parts::per_node("clock-skew", s),
+            Spec::Dns(s) => Parts::per_node("dns", s),
             Spec::DatacenterLoss(d) => {
-                let (leader, words) = (d.zone == Zone::Leader, d.words(&d.zone.to_string()));
-                Parts::new("datacenter-loss", leader, words, |s| d.effect(s))
+                let (leader, description) =
+                    (d.zone == Zone::Leader, d.describe(&d.zone.to_string()));
+                Parts::new("datacenter-loss", leader, description, |s| d.effect(s))
             }
             Spec::DatacenterPartition(d) => {
-                let (leader, words) = (d.zone == Zone::Leader, d.words(&d.zone.to_string()));
-                Parts::new("datacenter-partition", leader, words, |s| d.effect(s))
+                let (leader, description) =
+                    (d.zone == Zone::Leader, d.describe(&d.zone.to_string()));
+                Parts::new("datacenter-partition", leader, description, |s| d.effect(s))
             }
             Spec::Evict(e) => {
-                let words = format!("evict {}", e.nodes);
-                let effect = |scene: &mut Scene| {
-                    Process { nodes: e.nodes.clone() }.effect(scene, "evict", Life::Evicted)
+                let description = format!("evict {}", e.nodes);
+                let effect = |selector: &mut Selector| {
+                    Process { nodes: e.nodes.clone() }.effect(selector, "evict", Life::Evicted)
                 };
-                Parts::new("evict", e.nodes.needs_leader(), words, effect).expecting(e)
+                Parts::new("evict", e.nodes.needs_leader(), description, effect).expecting(e)
             }
-            Spec::Cordon(p) => Parts::machine("cordon", Of::Cordon, &p.nodes),
-            Spec::Drain(e) => Parts::machine("drain", Of::Drain, &e.nodes).expecting(e),
-            Spec::MachineOff(p) => Parts::machine("machine-off", Of::Off, &p.nodes),
-            Spec::MachineCut(p) => Parts::machine("machine-cut", Of::Cut, &p.nodes),
+            Spec::Cordon(p) => Parts::machine("cordon", MachineAction::Cordon, &p.nodes),
+            Spec::Drain(e) => Parts::machine("drain", MachineAction::Drain, &e.nodes).expecting(e),
+            Spec::MachineOff(p) => Parts::machine("machine-off", MachineAction::Off, &p.nodes),
+            Spec::MachineCut(p) => Parts::machine("machine-cut", MachineAction::Cut, &p.nodes),
             Spec::Taint(t) => {
-                let words = t.words(&t.nodes.to_string());
-                Parts::new("taint", t.nodes.needs_leader(), words, |s| t.effect(s))
+                let description = t.describe(&t.nodes.to_string());
+                Parts::new("taint", t.nodes.needs_leader(), description, |s| t.effect(s))
             }
-            Spec::Scale(s) => Parts::new("scale", false, s.words(), |scene| s.effect(scene)),
+            Spec::Scale(s) => {
+                Parts::new("scale", false, s.describe(), |selector| s.effect(selector))
+            }
             Spec::RolloutRestart(r) => {
-                Parts::new("rollout-restart", false, r.words(), |s| Ok(r.effect(s)))
+                Parts::new("rollout-restart", false, r.describe(), |s| Ok(r.effect(s)))
             }
             Spec::Command(c) => {
                 let leader = c.nodes.as_ref().is_some_and(Nodes::needs_leader);
-                let words = c.words(c.nodes.as_ref().map(Nodes::to_string));
-                Parts::new("command", leader, words, |s| c.effect(s))
+                let description = c.describe(c.nodes.as_ref().map(Nodes::to_string));
+                Parts::new("command", leader, description, |s| c.effect(s))
             }
         }
     }
@@ -275,17 +299,17 @@ impl Spec {
 
     /// Selects the nodes and returns the effect on them. Fails if a node or zone does not exist, or if there are not
     /// enough nodes.
-    pub fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let mut effect = (self.parts().effect)(scene)?;
-        if let Some(zone) = scene.clients_in {
-            clients::suffer_with(zone, scene.inventory, &mut effect);
+    pub fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let mut effect = (self.parts().effect)(selector)?;
+        if let Some(zone) = selector.clients_in {
+            clients::add_client_faults(zone, selector.inventory, &mut effect);
         }
         Ok(effect)
     }
 
     /// Describes the fault before its nodes are selected.
-    pub fn words(&self) -> String {
-        self.parts().words
+    pub fn describe(&self) -> String {
+        self.parts().description
     }
 }
 

@@ -10,7 +10,7 @@ use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::at::{At, Place};
+use crate::place::{At, Place};
 use firedrill_check::quantity::Ratio;
 
 /// The nodes that a fault affects.
@@ -52,10 +52,10 @@ pub enum Zone {
 }
 
 /// The words that select nodes.
-pub const WORDS: &[&str] =
+pub const KEYWORDS: &[&str] =
     &["one", "minority", "majority", "all", "leader", "follower", "followers"];
 /// The words that select a zone.
-pub const ZONE_WORDS: &[&str] = &["leader", "one"];
+pub const ZONE_KEYWORDS: &[&str] = &["leader", "one"];
 const KEYS: &[&str] = &["zone", "count", "percent"];
 const EXPECTED: &str = "nodes: a name, a list of names, one, minority, majority, all, leader, \
     follower, followers, {zone: NAME}, {count: 2} or {percent: 40%}";
@@ -72,7 +72,7 @@ impl Nodes {
     pub fn is_fixed(&self) -> bool {
         matches!(self, Nodes::Names(_) | Nodes::Zone(_) | Nodes::Leader | Nodes::Followers)
     }
-    fn of_word(word: &str) -> Option<Nodes> {
+    fn from_keyword(word: &str) -> Option<Nodes> {
         Some(match word {
             "one" => Nodes::One,
             "minority" => Nodes::Minority,
@@ -84,7 +84,7 @@ impl Nodes {
             _ => return None,
         })
     }
-    fn settled(mut self, place: Place) -> Nodes {
+    fn with_default_place(mut self, place: Place) -> Nodes {
         match &mut self {
             Nodes::Names(names) => {
                 for name in names {
@@ -99,7 +99,7 @@ impl Nodes {
 }
 
 impl Zone {
-    fn of_word(name: At<String>) -> Zone {
+    fn from_keyword(name: At<String>) -> Zone {
         match name.value.as_str() {
             "leader" => Zone::Leader,
             "one" => Zone::One,
@@ -151,7 +151,7 @@ impl Serialize for Zone {
 
 impl<'de> Deserialize<'de> for Zone {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        At::<String>::deserialize(d).map(Zone::of_word)
+        At::<String>::deserialize(d).map(Zone::from_keyword)
     }
 }
 
@@ -185,7 +185,7 @@ impl Serialize for Nodes {
 impl<'de> Deserialize<'de> for Nodes {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
         let raw = At::<Unplaced>::deserialize(d)?;
-        Ok(raw.value.0.settled(raw.place))
+        Ok(raw.value.0.with_default_place(raw.place))
     }
 }
 
@@ -206,23 +206,23 @@ impl<'de> Visitor<'de> for NodesVisitor {
         f.write_str(EXPECTED)
     }
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Nodes, E> {
-        if let Some(nodes) = Nodes::of_word(text) {
+        if let Some(nodes) = Nodes::from_keyword(text) {
             return Ok(nodes);
         }
         if let Some(zone) = text.strip_prefix("zone:") {
-            return Ok(Nodes::Zone(Zone::of_word(At::nowhere(zone.trim().to_string()))));
+            return Ok(Nodes::Zone(Zone::from_keyword(At::without_place(zone.trim().to_string()))));
         }
         if text.trim().is_empty() {
             return Err(E::custom(format!("expected {EXPECTED}; found an empty name")));
         }
-        Ok(Nodes::Names(vec![At::nowhere(text.to_string())]))
+        Ok(Nodes::Names(vec![At::without_place(text.to_string())]))
     }
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Nodes, A::Error> {
         let mut names: Vec<At<String>> = vec![];
         while let Some(name) = seq.next_element::<At<String>>()? {
-            if WORDS.contains(&name.as_str()) {
-                let why = format!("`{name}` is not allowed in a list of names: write it alone");
-                return Err(de::Error::custom(why));
+            if KEYWORDS.contains(&name.as_str()) {
+                let message = format!("`{name}` is not allowed in a list of names: write it alone");
+                return Err(de::Error::custom(message));
             }
             if !names.contains(&name) {
                 names.push(name);
@@ -306,7 +306,7 @@ impl JsonSchema for Nodes {
         schemars::json_schema!({
             "description": EXPECTED,
             "anyOf": [
-                { "enum": WORDS },
+                { "enum": KEYWORDS },
                 { "type": "string", "minLength": 1, "description": "the name of a node" },
                 { "type": "array", "minItems": 1, "items": { "type": "string", "minLength": 1 } },
                 only(KEYS[0], zone.to_value()),

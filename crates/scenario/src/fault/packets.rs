@@ -6,10 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Effect;
-use super::choice::{FaultError, Scene};
-use super::link::{LinkEnds, sent};
+use super::link::{LinkEnds, default_direction};
+use super::link_faults::Direction;
 use super::nodes::Nodes;
-use super::wiring::Direction;
+use super::selection::Selector;
+use crate::error::{FaultError, ValueError};
 use firedrill_check::quantity::{Ratio, Span};
 use firedrill_core::condition::Link;
 
@@ -29,15 +30,15 @@ impl Packets {
         self.links.needs_leader()
     }
 
-    pub(super) fn words(&self) -> String {
-        self.links.words(&self.amount(), self.direction)
+    pub(super) fn describe(&self) -> String {
+        self.links.describe(&self.describe_action(), self.direction)
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        self.links.effect(scene, &self.amount(), self.direction, self.link)
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        self.links.effect(selector, &self.describe_action(), self.direction, self.link)
     }
 
-    fn amount(&self) -> String {
+    fn describe_action(&self) -> String {
         let Link { loss, duplicate, corrupt, reorder, .. } = self.link;
         let shares =
             [("lose", loss), ("duplicate", duplicate), ("corrupt", corrupt), ("reorder", reorder)];
@@ -46,9 +47,9 @@ impl Packets {
         format!("{} of the packets of", shares.join(", "))
     }
 
-    fn new(ends: Ends, link: Link, direction: Direction) -> Result<Packets, String> {
+    fn new(ends: Ends, link: Link, direction: Direction) -> Result<Packets, ValueError> {
         if !link.has_random_faults() {
-            return Err("expected a probability above 0%".into());
+            return Err(ValueError::ZeroProbability);
         }
         Ok(Packets { links: ends.try_into()?, link, direction })
     }
@@ -80,13 +81,13 @@ struct RawLoss {
     #[serde(default)]
     correlation: Ratio,
     /// The affected direction. Default: to.
-    #[serde(default = "sent")]
+    #[serde(default = "default_direction")]
     direction: Direction,
 }
 
 impl TryFrom<RawLoss> for Loss {
-    type Error = String;
-    fn try_from(raw: RawLoss) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawLoss) -> Result<Self, ValueError> {
         let link = Link { loss: raw.loss, correlation: raw.correlation, ..Link::default() };
         Packets::new((raw.nodes, raw.between), link, raw.direction).map(Loss)
     }
@@ -123,13 +124,13 @@ struct RawDuplicate {
     #[serde(default)]
     correlation: Ratio,
     /// The affected direction. Default: to.
-    #[serde(default = "sent")]
+    #[serde(default = "default_direction")]
     direction: Direction,
 }
 
 impl TryFrom<RawDuplicate> for Duplicate {
-    type Error = String;
-    fn try_from(raw: RawDuplicate) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawDuplicate) -> Result<Self, ValueError> {
         let link =
             Link { duplicate: raw.duplicate, correlation: raw.correlation, ..Link::default() };
         Packets::new((raw.nodes, raw.between), link, raw.direction).map(Duplicate)
@@ -173,13 +174,13 @@ struct RawCorrupt {
     #[serde(default)]
     correlation: Ratio,
     /// The affected direction. Default: to.
-    #[serde(default = "sent")]
+    #[serde(default = "default_direction")]
     direction: Direction,
 }
 
 impl TryFrom<RawCorrupt> for Corrupt {
-    type Error = String;
-    fn try_from(raw: RawCorrupt) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawCorrupt) -> Result<Self, ValueError> {
         let link = Link { corrupt: raw.corrupt, correlation: raw.correlation, ..Link::default() };
         Packets::new((raw.nodes, raw.between), link, raw.direction).map(Corrupt)
     }
@@ -227,18 +228,15 @@ struct RawReorder {
     #[serde(default)]
     correlation: Ratio,
     /// The affected direction. Default: to.
-    #[serde(default = "sent")]
+    #[serde(default = "default_direction")]
     direction: Direction,
 }
 
 impl TryFrom<RawReorder> for Reorder {
-    type Error = String;
-    fn try_from(raw: RawReorder) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawReorder) -> Result<Self, ValueError> {
         if raw.latency.0.is_zero() {
-            return Err(
-                "expected a latency above 0s: without latency, no packet can overtake another"
-                    .into(),
-            );
+            return Err(ValueError::ReorderWithoutLatency);
         }
         let link = Link {
             reorder: raw.reorder,

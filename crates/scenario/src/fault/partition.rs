@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::at::At;
-use super::choice::{FaultError, Scene};
+use super::link_faults::{Direction, LinkFault, LinkFaults};
 use super::nodes::{Nodes, Zone};
-use super::wiring::{Direction, Suffering, Wiring};
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::{FaultError, ValueError};
+use crate::place::At;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Link, Peer, Port};
 
@@ -90,14 +91,14 @@ enum RingOf {
 }
 
 impl TryFrom<RawPartition> for Partition {
-    type Error = String;
-    fn try_from(raw: RawPartition) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawPartition) -> Result<Self, ValueError> {
         let RawPartition { halves, isolate, outside, bridge, majorities_ring, zones, .. } = raw;
         let RawPartition { direction, clients, ports, .. } = raw;
         if !outside.is_empty() && isolate.is_none() {
-            return Err("`outside` requires `isolate`, which selects the nodes".into());
+            return Err(ValueError::OutsideWithoutIsolate);
         }
-        outside.iter().try_for_each(|host| is_host(host))?;
+        outside.iter().try_for_each(|host| validate_host(host))?;
         let isolated = |nodes| match outside.is_empty() {
             true => Shape::Isolate(nodes),
             false => Shape::Outside(nodes, outside),
@@ -112,22 +113,17 @@ impl TryFrom<RawPartition> for Partition {
         .into_iter()
         .flatten();
         let (Some(shape), None) = (shapes.next(), shapes.next()) else {
-            let shapes = "`halves`, `isolate`, `bridge`, `majorities-ring` or `zones`";
-            return Err(format!("expected exactly one of {shapes}"));
+            return Err(ValueError::NotOneShape);
         };
-        let whole = matches!(shape, Shape::Bridge(_) | Shape::MajoritiesRing);
-        if whole && direction != Direction::Both {
-            return Err("a bridge or ring has no direction: leave out `direction`".into());
+        let is_symmetric = matches!(shape, Shape::Bridge(_) | Shape::MajoritiesRing);
+        if is_symmetric && direction != Direction::Both {
+            return Err(ValueError::DirectionOfSymmetricShape);
         }
         if clients && shape == Shape::MajoritiesRing {
-            return Err(
-                "a ring does not isolate any node, so it cannot cut off clients: leave out \
-                 `clients`"
-                    .into(),
-            );
+            return Err(ValueError::RingWithClients);
         }
         if clients && matches!(shape, Shape::Outside(..)) {
-            return Err("`outside` already names the hosts to cut off: leave out `clients`".into());
+            return Err(ValueError::OutsideWithClients);
         }
         Ok(Partition { shape, direction, clients, ports })
     }
@@ -135,7 +131,7 @@ impl TryFrom<RawPartition> for Partition {
 
 /// Checks that the text is a valid host name (RFC 1123) or address. The host is only resolved when the fault is
 /// injected.
-fn is_host(text: &str) -> Result<(), String> {
+fn validate_host(text: &str) -> Result<(), ValueError> {
     let label = |label: &str| {
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
         (1..=63).contains(&label.len()) && label.chars().all(plain)
@@ -143,10 +139,7 @@ fn is_host(text: &str) -> Result<(), String> {
     let name = text.len() <= 253 && text.trim_end_matches('.').split('.').all(label);
     match name || text.parse::<std::net::IpAddr>().is_ok() {
         true => Ok(()),
-        false => Err(format!(
-            "expected a host name or an address in `outside`, found `{text}`; put ports into \
-             `ports`"
-        )),
+        false => Err(ValueError::InvalidHost(text.into())),
     }
 }
 
@@ -183,7 +176,7 @@ impl Partition {
         }
     }
 
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         let shape = match &self.shape {
             Shape::Halves([a, b]) => format!("partition {a} | {b}"),
             Shape::Isolate(nodes) => format!("isolate {nodes}"),
@@ -192,11 +185,11 @@ impl Partition {
             Shape::MajoritiesRing => "partition into a majorities ring".to_string(),
             Shape::Zones([a, b]) => format!("partition zone {a} | zone {b}"),
         };
-        format!("{shape}{}", self.manner())
+        format!("{shape}{}", self.describe_options())
     }
 
     /// Describes the direction, the ports, and whether clients are affected.
-    fn manner(&self) -> String {
+    fn describe_options(&self) -> String {
         let ports: Vec<String> = self.ports.iter().map(Port::to_string).collect();
         let ports = match &ports[..] {
             [] => String::new(),
@@ -204,111 +197,108 @@ impl Partition {
             _ => format!(" (only ports {})", ports.join(", ")),
         };
         let clients = if self.clients { ", also from the clients" } else { "" };
-        format!("{}{ports}{clients}", self.direction.words())
+        format!("{}{ports}{clients}", self.direction.describe())
     }
 
-    fn suffering(&self) -> Suffering {
+    fn link_fault(&self) -> LinkFault {
         match self.ports.is_empty() {
             true => Link::CUT.into(),
-            false => Suffering::Ports(self.ports.clone()),
+            false => LinkFault::Ports(self.ports.clone()),
         }
     }
 
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let everyone: Vec<NodeId> = scene.inventory.ids().cloned().collect();
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let all_nodes: Vec<NodeId> = selector.inventory.ids().cloned().collect();
         match &self.shape {
             Shape::Halves(sides) => {
-                let sides = scene.choose_sides(sides)?;
-                Ok(self.sides(scene, "partition", sides, None))
+                let sides = selector.choose_sides(sides)?;
+                Ok(self.sides(selector, "partition", sides, None))
             }
             Shape::Zones(zones) => {
                 let [a, b] = zones.clone().map(|zone| Nodes::Zone(Zone::Named(zone)));
-                let sides = scene.choose_sides(&[a, b])?;
-                Ok(self.sides(scene, "partition", sides, None))
+                let sides = selector.choose_sides(&[a, b])?;
+                Ok(self.sides(selector, "partition", sides, None))
             }
             Shape::Isolate(nodes) => {
-                let inside = scene.choose(nodes)?;
-                let rest = without(&everyone, &inside);
+                let inside = selector.choose(nodes)?;
+                let rest = without(&all_nodes, &inside);
                 if rest.is_empty() {
-                    return Err(FaultError::new(format!("isolate {nodes}: no other node is left")));
+                    return Err(FaultError::IsolatesAll { selection: nodes.to_string() });
                 }
                 let victims = inside.clone();
-                Ok(self.sides(scene, "isolate", [inside, rest], Some(victims)))
+                Ok(self.sides(selector, "isolate", [inside, rest], Some(victims)))
             }
             Shape::Outside(nodes, hosts) => {
-                let victims = scene.choose(nodes)?;
-                let mut wiring = Wiring::default();
+                let victims = selector.choose(nodes)?;
+                let mut link_faults = LinkFaults::default();
                 for host in hosts {
                     let peer = Peer::Outside(host.clone());
-                    wiring.with(&peer, &victims, self.direction, self.suffering());
+                    link_faults.with_peer(&peer, &victims, self.direction, self.link_fault());
                 }
-                let (nodes, hosts) = (names(scene.inventory, &victims), hosts.join(", "));
-                let what = format!("isolate {nodes} from {hosts}{}", self.manner());
-                Ok(Effect { what, victims, conditions: wiring.conditions() })
+                let (nodes, hosts) = (names(selector.inventory, &victims), hosts.join(", "));
+                let what = format!("isolate {nodes} from {hosts}{}", self.describe_options());
+                Ok(Effect { what, victims, conditions: link_faults.conditions() })
             }
             Shape::Bridge(nodes) => {
-                let middle = scene.choose(nodes)?;
-                let mut rest = without(&everyone, &middle);
+                let middle = selector.choose(nodes)?;
+                let mut rest = without(&all_nodes, &middle);
                 if rest.len() < 2 {
-                    return Err(FaultError::new("a bridge needs at least two other nodes"));
+                    return Err(FaultError::BridgeTooSmall);
                 }
-                scene.draw.shuffle(&mut rest);
+                selector.draw.shuffle(&mut rest);
                 let mut second = rest.split_off(rest.len() / 2);
                 rest.sort();
                 second.sort();
-                let mut effect = self.sides(scene, "partition", [rest, second], None);
-                let through = names(scene.inventory, &middle);
+                let mut effect = self.sides(selector, "partition", [rest, second], None);
+                let through = names(selector.inventory, &middle);
                 effect.what = format!("{}, {through} sees both", effect.what);
                 Ok(effect)
             }
-            Shape::MajoritiesRing => self.ring(scene, everyone),
+            Shape::MajoritiesRing => self.ring(selector, all_nodes),
         }
     }
 
     fn sides(
         &self,
-        scene: &Scene,
+        selector: &Selector,
         verb: &str,
         [a, b]: [Vec<NodeId>; 2],
         victims: Option<Vec<NodeId>>,
     ) -> Effect {
-        let mut wiring = Wiring::default();
-        wiring.between(&a, &b, self.direction, self.suffering());
-        let (one, other) = (names(scene.inventory, &a), names(scene.inventory, &b));
-        let what = format!("{verb} {one} | {other}{}", self.manner());
+        let mut link_faults = LinkFaults::default();
+        link_faults.between(&a, &b, self.direction, self.link_fault());
+        let (one, other) = (names(selector.inventory, &a), names(selector.inventory, &b));
+        let what = format!("{verb} {one} | {other}{}", self.describe_options());
         let victims = victims.unwrap_or(if b.len() < a.len() { b } else { a });
         if self.clients {
-            wiring.with_clients(&victims, self.direction, self.suffering());
+            link_faults.with_clients(&victims, self.direction, self.link_fault());
         }
-        Effect { what, victims, conditions: wiring.conditions() }
+        Effect { what, victims, conditions: link_faults.conditions() }
     }
 
     /// Arranges the nodes in a ring in random order. Each node keeps its links to just enough neighbours to form a
     /// majority with them.
-    fn ring(&self, scene: &mut Scene, mut nodes: Vec<NodeId>) -> Result<Effect, FaultError> {
+    fn ring(&self, selector: &mut Selector, mut nodes: Vec<NodeId>) -> Result<Effect, FaultError> {
         let total = nodes.len();
         if total < 4 {
-            return Err(FaultError::new(format!(
-                "a majorities ring needs at least 4 nodes, found {total}"
-            ))
-            .with_help("with 3 nodes or fewer, every node is connected to all others"));
+            return Err(FaultError::RingTooSmall(total));
         }
-        scene.draw.shuffle(&mut nodes);
+        selector.draw.shuffle(&mut nodes);
         let reach = (total / 2).div_ceil(2); // a majority is total/2 + 1, including the node itself
-        let mut wiring = Wiring::default();
+        let mut link_faults = LinkFaults::default();
         for (place, node) in nodes.iter().enumerate() {
             for (other_place, other) in nodes.iter().enumerate().skip(place + 1) {
                 let apart = (other_place - place).min(total - (other_place - place));
                 if apart > reach {
                     let (a, b) = (std::slice::from_ref(node), std::slice::from_ref(other));
-                    wiring.between(a, b, Direction::Both, self.suffering());
+                    link_faults.between(a, b, Direction::Both, self.link_fault());
                 }
             }
         }
         let order = nodes.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" - ");
-        let what = format!("partition into a majorities ring: {order}{}", self.manner());
+        let what = format!("partition into a majorities ring: {order}{}", self.describe_options());
         nodes.sort();
-        Ok(Effect { what, victims: nodes, conditions: wiring.conditions() })
+        Ok(Effect { what, victims: nodes, conditions: link_faults.conditions() })
     }
 }
 

@@ -3,9 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::choice::{FaultError, Scene};
 use super::nodes::Nodes;
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::FaultError;
 use firedrill_check::inventory::NodeId;
 use firedrill_check::quantity::Span;
 use firedrill_core::condition::{Condition, Life};
@@ -21,17 +22,17 @@ pub struct Process {
 impl Process {
     pub(super) fn effect(
         &self,
-        scene: &mut Scene,
+        selector: &mut Selector,
         verb: &str,
         life: Life,
     ) -> Result<Effect, FaultError> {
-        let victims = scene.choose(&self.nodes)?;
-        let what = format!("{verb} {}", names(scene.inventory, &victims));
-        Ok(end(what, victims, life))
+        let victims = selector.choose(&self.nodes)?;
+        let what = format!("{verb} {}", names(selector.inventory, &victims));
+        Ok(life_effect(what, victims, life))
     }
 }
 
-pub(super) fn end(what: String, victims: Vec<NodeId>, life: Life) -> Effect {
+pub(super) fn life_effect(what: String, victims: Vec<NodeId>, life: Life) -> Effect {
     let condition = Condition { life, ..Condition::default() };
     let conditions = victims.iter().map(|node| (node.clone(), condition.clone())).collect();
     Effect { what, victims, conditions }
@@ -81,7 +82,7 @@ fn default_pause() -> Span {
 
 /// The restart of one node in a rolling restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Turn {
+pub struct NodeRestart {
     /// Start, relative to the first restart.
     pub after: Span,
     /// How long the node stays down.
@@ -92,33 +93,33 @@ pub struct Turn {
 
 impl RollingRestart {
     /// The restarts in order. Fails if the nodes depend on the leader.
-    pub fn turns(&self, scene: &mut Scene) -> Result<Vec<Turn>, FaultError> {
+    pub fn restarts(&self, selector: &mut Selector) -> Result<Vec<NodeRestart>, FaultError> {
         if self.nodes.needs_leader() {
-            let message = format!(
-                "a rolling restart of {} cannot be planned, because the leader is not known yet",
-                self.nodes
-            );
-            return Err(FaultError::new(message)
-                .with_help("select nodes that are known in advance: all, a zone, or names"));
+            let selection = self.nodes.to_string();
+            return Err(FaultError::RollingRestartNeedsLeader { selection });
         }
-        let nodes = scene.choose(&self.nodes)?;
+        let nodes = selector.choose(&self.nodes)?;
         let step = self.down.0 + self.pause.0;
         let count = nodes.len();
         let turn = |(place, node): (usize, NodeId)| {
             let what = format!(
                 "restart {}, {} of {count}",
-                names(scene.inventory, std::slice::from_ref(&node)),
+                names(selector.inventory, std::slice::from_ref(&node)),
                 place + 1
             );
             let after = Span(step.saturating_mul(place as u32));
-            Turn { after, down: self.down, effect: end(what, vec![node], Life::Stopped) }
+            NodeRestart {
+                after,
+                down: self.down,
+                effect: life_effect(what, vec![node], Life::Stopped),
+            }
         };
         Ok(nodes.into_iter().enumerate().map(turn).collect())
     }
 
     /// The combined effect of all restarts at once, which is the worst case.
-    pub(super) fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
+    pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let process = Process { nodes: self.nodes.clone() };
-        process.effect(scene, "restart", Life::Stopped)
+        process.effect(selector, "restart", Life::Stopped)
     }
 }

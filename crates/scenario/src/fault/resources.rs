@@ -9,9 +9,10 @@ use schemars::JsonSchema;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
-use super::choice::{FaultError, Scene};
 use super::nodes::Nodes;
+use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::{FaultError, ValueError};
 use firedrill_check::quantity::{Bytes, Cpus, Ratio, Throughput};
 use firedrill_core::condition::{Condition, Disk, Resources};
 
@@ -22,28 +23,28 @@ pub struct CpuStress {
     /// The affected nodes.
     pub nodes: Nodes,
     /// Number of busy threads, 1 to 1024.
-    #[serde(deserialize_with = "some_workers")]
+    #[serde(deserialize_with = "deserialize_workers")]
     #[schemars(range(min = 1, max = 1024))]
     pub workers: u32,
     /// Percentage of the time that each thread is busy, above 0%. Default: 100%.
-    #[serde(default = "all", deserialize_with = "some_load")]
+    #[serde(default = "full_load", deserialize_with = "deserialize_load")]
     pub load: Ratio,
 }
 
-fn all() -> Ratio {
+fn full_load() -> Ratio {
     Ratio::ALL
 }
 
-fn some_workers<'de, D: Deserializer<'de>>(d: D) -> Result<u32, D::Error> {
+fn deserialize_workers<'de, D: Deserializer<'de>>(d: D) -> Result<u32, D::Error> {
     match u32::deserialize(d)? {
         n @ 1..=1024 => Ok(n),
-        n => Err(D::Error::custom(format!("expected 1 to 1024 workers, found {n}"))),
+        n => Err(D::Error::custom(ValueError::WorkersOutOfRange(n))),
     }
 }
 
-fn some_load<'de, D: Deserializer<'de>>(d: D) -> Result<Ratio, D::Error> {
+fn deserialize_load<'de, D: Deserializer<'de>>(d: D) -> Result<Ratio, D::Error> {
     match Ratio::deserialize(d)? {
-        Ratio::NONE => Err(D::Error::custom("expected a load above 0%, found 0%")),
+        Ratio::NONE => Err(D::Error::custom(ValueError::ZeroLoad)),
         load => Ok(load),
     }
 }
@@ -87,16 +88,16 @@ pub struct ProcessLimit {
     /// The affected nodes.
     pub nodes: Nodes,
     /// Maximum number of processes and threads. If the node has more already, they stay, and it cannot start new ones.
-    #[serde(deserialize_with = "some_processes")]
+    #[serde(deserialize_with = "deserialize_processes")]
     #[schemars(range(min = 1, max = 4194304))]
     pub processes: u32,
 }
 
 /// The kernel's own maximum is 4,194,304 (PID_MAX_LIMIT).
-fn some_processes<'de, D: Deserializer<'de>>(d: D) -> Result<u32, D::Error> {
+fn deserialize_processes<'de, D: Deserializer<'de>>(d: D) -> Result<u32, D::Error> {
     match u32::deserialize(d)? {
         n @ 1..=4_194_304 => Ok(n),
-        n => Err(D::Error::custom(format!("expected 1 to 4194304 processes, found {n}"))),
+        n => Err(D::Error::custom(ValueError::ProcessesOutOfRange(n))),
     }
 }
 
@@ -128,11 +129,11 @@ struct RawIoThrottle {
 }
 
 impl TryFrom<RawIoThrottle> for IoThrottle {
-    type Error = String;
-    fn try_from(raw: RawIoThrottle) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawIoThrottle) -> Result<Self, ValueError> {
         let RawIoThrottle { nodes, read, write } = raw;
         match (read, write) {
-            (None, None) => Err("expected `read`, `write` or both".into()),
+            (None, None) => Err(ValueError::MissingThroughput),
             _ => Ok(IoThrottle { nodes, read, write }),
         }
     }
@@ -175,12 +176,12 @@ fn one_gibibyte() -> Bytes {
 }
 
 impl TryFrom<RawDiskFull> for DiskFull {
-    type Error = String;
-    fn try_from(raw: RawDiskFull) -> Result<Self, String> {
+    type Error = ValueError;
+    fn try_from(raw: RawDiskFull) -> Result<Self, ValueError> {
         let RawDiskFull { nodes, path, at_most } = raw;
         match path.starts_with('/') && !path.split('/').any(|part| part == "..") {
             true => Ok(DiskFull { nodes, path, at_most }),
-            false => Err(format!("expected an absolute `path` without `..`, found `{path}`")),
+            false => Err(ValueError::InvalidDiskPath(path)),
         }
     }
 }
@@ -192,96 +193,95 @@ impl From<DiskFull> for RawDiskFull {
 }
 
 /// A fault that affects each selected node separately.
-pub(super) trait Toward {
+pub(super) trait PerNodeFault {
     fn nodes(&self) -> &Nodes;
     /// Describes the fault's effect on these nodes.
-    fn of(&self, nodes: &str) -> String;
+    fn describe(&self, nodes: &str) -> String;
     fn condition(&self) -> Condition;
 
-    fn words(&self) -> String {
-        self.of(&self.nodes().to_string())
-    }
-
-    fn effect(&self, scene: &mut Scene) -> Result<Effect, FaultError> {
-        let victims = scene.choose(self.nodes())?;
-        let what = self.of(&names(scene.inventory, &victims));
+    fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
+        let victims = selector.choose(self.nodes())?;
+        let what = self.describe(&names(selector.inventory, &victims));
         let condition = self.condition();
         let conditions = victims.iter().map(|node| (node.clone(), condition.clone())).collect();
         Ok(Effect { what, victims, conditions })
     }
 }
 
-fn loaded(load: Resources) -> Condition {
+fn resource_condition(load: Resources) -> Condition {
     Condition { load, ..Condition::default() }
 }
 
-impl Toward for CpuStress {
+impl PerNodeFault for CpuStress {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         let threads = if self.workers == 1 { "thread" } else { "threads" };
         format!("stress {nodes} with {} {threads} at {}", self.workers, self.load)
     }
     fn condition(&self) -> Condition {
         let (cpu_workers, cpu_share) = (self.workers, self.load);
-        loaded(Resources { cpu_workers, cpu_share, ..Resources::default() })
+        resource_condition(Resources { cpu_workers, cpu_share, ..Resources::default() })
     }
 }
 
-impl Toward for MemoryStress {
+impl PerNodeFault for MemoryStress {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         format!("hold {} of the memory of {nodes}", self.size)
     }
     fn condition(&self) -> Condition {
-        loaded(Resources { memory: Some(self.size), ..Resources::default() })
+        resource_condition(Resources { memory: Some(self.size), ..Resources::default() })
     }
 }
 
-impl Toward for CpuLimit {
+impl PerNodeFault for CpuLimit {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         format!("limit {nodes} to {} CPUs", self.cpus)
     }
     fn condition(&self) -> Condition {
-        loaded(Resources { cpu_limit: Some(self.cpus), ..Resources::default() })
+        resource_condition(Resources { cpu_limit: Some(self.cpus), ..Resources::default() })
     }
 }
 
-impl Toward for MemoryLimit {
+impl PerNodeFault for MemoryLimit {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         format!("limit {nodes} to {} of memory", self.limit)
     }
     fn condition(&self) -> Condition {
-        loaded(Resources { memory_limit: Some(self.limit), ..Resources::default() })
+        resource_condition(Resources { memory_limit: Some(self.limit), ..Resources::default() })
     }
 }
 
-impl Toward for ProcessLimit {
+impl PerNodeFault for ProcessLimit {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, who: &str) -> String {
-        format!("limit {who} to {} processes and threads", self.processes)
+    fn describe(&self, nodes: &str) -> String {
+        format!("limit {nodes} to {} processes and threads", self.processes)
     }
     fn condition(&self) -> Condition {
-        loaded(Resources { process_limit: Some(self.processes), ..Resources::default() })
+        resource_condition(Resources {
+            process_limit: Some(self.processes),
+            ..Resources::default()
+        })
     }
 }
 
-impl Toward for IoThrottle {
+impl PerNodeFault for IoThrottle {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         let limit = |what: &str, limit: Option<Throughput>| limit.map(|l| format!("{what} {l}"));
         let limits: Vec<String> = [limit("reading", self.read), limit("writing", self.write)]
             .into_iter()
@@ -290,15 +290,19 @@ impl Toward for IoThrottle {
         format!("slow the disks of {nodes} to {}", limits.join(" and "))
     }
     fn condition(&self) -> Condition {
-        loaded(Resources { read_limit: self.read, write_limit: self.write, ..Resources::default() })
+        resource_condition(Resources {
+            read_limit: self.read,
+            write_limit: self.write,
+            ..Resources::default()
+        })
     }
 }
 
-impl Toward for DiskFull {
+impl PerNodeFault for DiskFull {
     fn nodes(&self) -> &Nodes {
         &self.nodes
     }
-    fn of(&self, nodes: &str) -> String {
+    fn describe(&self, nodes: &str) -> String {
         format!("fill {} of {nodes}", self.path)
     }
     fn condition(&self) -> Condition {

@@ -4,7 +4,7 @@ use super::*;
 use firedrill_check::inventory::Node;
 use firedrill_core::condition::{Closed, Delivery, Link, Peer};
 
-fn five() -> Inventory {
+fn five_nodes() -> Inventory {
     let zones = [("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc2"), ("n5", "dc3")];
     let node = |(id, zone): (&str, &str)| Node {
         id: id.into(),
@@ -18,10 +18,14 @@ fn spec(json: serde_json::Value) -> Spec {
     serde_json::from_value(json).unwrap()
 }
 
-fn strike(json: serde_json::Value, leader: Option<&str>, seed: u64) -> Result<Effect, FaultError> {
-    let (inventory, leader) = (five(), leader.map(NodeId::from));
-    let draw = Draw::new(seed, "test");
-    spec(json).effect(&mut Scene {
+fn effect_of(
+    json: serde_json::Value,
+    leader: Option<&str>,
+    seed: u64,
+) -> Result<Effect, FaultError> {
+    let (inventory, leader) = (five_nodes(), leader.map(NodeId::from));
+    let draw = SeededRng::new(seed, "test");
+    spec(json).effect(&mut Selector {
         inventory: &inventory,
         leader: leader.as_ref(),
         members: None,
@@ -80,7 +84,7 @@ fn selection_has_the_requested_size_without_duplicates() {
     for (nodes, size) in sizes {
         for seed in 0..20 {
             let fault = serde_json::json!({"kill": {"nodes": nodes}});
-            let mut victims = strike(fault, Some("n3"), seed).unwrap().victims;
+            let mut victims = effect_of(fault, Some("n3"), seed).unwrap().victims;
             let sorted = victims.clone();
             victims.sort();
             victims.dedup();
@@ -93,19 +97,19 @@ fn selection_has_the_requested_size_without_duplicates() {
 fn leader_and_followers_are_selected_correctly() {
     for leader in ["n1", "n3", "n5"] {
         let kill =
-            |nodes: &str| strike(serde_json::json!({"kill": {"nodes": nodes}}), Some(leader), 3);
+            |nodes: &str| effect_of(serde_json::json!({"kill": {"nodes": nodes}}), Some(leader), 3);
         assert_eq!(names_of(&kill("leader").unwrap()), [leader]);
         assert!(!names_of(&kill("followers").unwrap()).contains(&leader));
         for seed in 0..20 {
             let pause = serde_json::json!({"pause": {"nodes": "follower"}});
-            assert_ne!(names_of(&strike(pause, Some(leader), seed).unwrap()), [leader]);
+            assert_ne!(names_of(&effect_of(pause, Some(leader), seed).unwrap()), [leader]);
         }
     }
 }
 
 #[test]
 fn random_selection_covers_all_nodes() {
-    let draw = |seed| strike(serde_json::json!({"kill": {"nodes": "one"}}), None, seed).unwrap();
+    let draw = |seed| effect_of(serde_json::json!({"kill": {"nodes": "one"}}), None, seed).unwrap();
     let drawn: std::collections::BTreeSet<NodeId> =
         (0..60).flat_map(|seed| draw(seed).victims).collect();
     assert_eq!(drawn.len(), 5);
@@ -122,7 +126,7 @@ fn impossible_selection_is_an_error() {
         (serde_json::json!({"partition": {"halves": ["n1", ["n1", "n2"]]}}), "both sides"),
     ];
     for (fault, message) in errors {
-        let error = strike(fault.clone(), None, 0).unwrap_err().to_string();
+        let error = effect_of(fault.clone(), None, 0).unwrap_err().to_string();
         assert!(error.contains(message), "{fault}: {error}");
     }
 }
@@ -131,7 +135,7 @@ fn impossible_selection_is_an_error() {
 fn partition_applies_to_both_ends_in_one_direction() {
     let cut = |direction: &str| {
         let halves = serde_json::json!({"halves": ["n1", "n2"], "direction": direction});
-        cuts(&strike(serde_json::json!({"partition": halves}), None, 0).unwrap())
+        cuts(&effect_of(serde_json::json!({"partition": halves}), None, 0).unwrap())
     };
     assert_eq!(cut("both"), ["n1>n2", "n2>n1"]);
     assert_eq!(cut("to"), ["n1>n2"]);
@@ -144,19 +148,19 @@ fn partition_halves_are_disjoint() {
         (0..20).zip([["minority", "majority"], ["majority", "minority"]].iter().cycle())
     {
         let effect =
-            strike(serde_json::json!({"partition": {"halves": halves}}), None, seed).unwrap();
+            effect_of(serde_json::json!({"partition": {"halves": halves}}), None, seed).unwrap();
         assert_eq!(effect.victims.len(), 2, "{effect:?}");
         assert_eq!(cuts(&effect).len(), 2 * 2 * 3, "{effect:?}");
     }
     let rest = serde_json::json!({"partition": {"halves": [{"zone": "dc1"}, "all"]}});
-    assert_eq!(names_of(&strike(rest, None, 0).unwrap()), ["n1", "n2"]);
+    assert_eq!(names_of(&effect_of(rest, None, 0).unwrap()), ["n1", "n2"]);
 }
 
 #[test]
 fn partition_affects_clients_only_on_request() {
     let isolate = |clients: bool| {
         let isolate = serde_json::json!({"isolate": "n1", "clients": clients});
-        cuts(&strike(serde_json::json!({"partition": isolate}), None, 0).unwrap())
+        cuts(&effect_of(serde_json::json!({"partition": isolate}), None, 0).unwrap())
     };
     assert!(isolate(false).iter().all(|cut| !cut.contains("clients")));
     let cut: Vec<String> = isolate(true).into_iter().filter(|c| c.contains("clients")).collect();
@@ -166,14 +170,14 @@ fn partition_affects_clients_only_on_request() {
 #[test]
 fn majorities_ring_gives_distinct_majorities() {
     let effect =
-        strike(serde_json::json!({"partition": {"majorities-ring": "all"}}), None, 4).unwrap();
-    let everyone: Vec<NodeId> = five().ids().cloned().collect();
+        effect_of(serde_json::json!({"partition": {"majorities-ring": "all"}}), None, 4).unwrap();
+    let all_nodes: Vec<NodeId> = five_nodes().ids().cloned().collect();
     let cut = cuts(&effect);
     let seen = |node: &NodeId| -> Vec<NodeId> {
         let sees = |other: &&NodeId| !cut.contains(&format!("{node}>{other}"));
-        everyone.iter().filter(sees).cloned().collect()
+        all_nodes.iter().filter(sees).cloned().collect()
     };
-    let views: Vec<Vec<NodeId>> = everyone.iter().map(seen).collect();
+    let views: Vec<Vec<NodeId>> = all_nodes.iter().map(seen).collect();
     assert!(views.iter().all(|view| view.len() == 3), "{views:?}");
     let distinct: std::collections::BTreeSet<_> = views.iter().collect();
     assert_eq!(distinct.len(), 5, "{views:?}");
@@ -181,7 +185,7 @@ fn majorities_ring_gives_distinct_majorities() {
 
 #[test]
 fn bridge_connects_isolated_halves() {
-    let effect = strike(serde_json::json!({"partition": {"bridge": "n3"}}), None, 1).unwrap();
+    let effect = effect_of(serde_json::json!({"partition": {"bridge": "n3"}}), None, 1).unwrap();
     let cut = cuts(&effect);
     assert!(cut.iter().all(|cut| !cut.contains("n3")), "{cut:?}");
     assert_eq!(cut.len(), 2 * 2 * 2, "{cut:?}");
@@ -190,7 +194,7 @@ fn bridge_connects_isolated_halves() {
 #[test]
 fn datacenter_loss_kills_freezes_or_isolates() {
     let lose = |how: &str| {
-        strike(
+        effect_of(
             serde_json::json!({"datacenter-loss": {"zone": "leader", "how": how}}),
             Some("n4"),
             0,
@@ -205,7 +209,8 @@ fn datacenter_loss_kills_freezes_or_isolates() {
     let cut = cuts(&lose("cut"));
     assert_eq!(cut.len(), 2 * 2 * 3 + 2 * 2, "{cut:?}");
     assert!(!cut.contains(&"n3>n4".to_string()), "inside, the datacenter is whole: {cut:?}");
-    let confined = lose("cut").conditions.into_iter().filter(|(_, own)| own.links.confined);
+    let confined =
+        lose("cut").conditions.into_iter().filter(|(_, condition)| condition.links.confined);
     assert_eq!(confined.map(|(node, _)| node.to_string()).collect::<Vec<_>>(), ["n3", "n4"]);
 }
 
@@ -214,7 +219,7 @@ fn datacenter_partition_respects_client_location() {
     let clients_cut = |clients: &str| -> Vec<String> {
         let fault =
             serde_json::json!({"datacenter-partition": {"zone": "dc3", "clients": clients}});
-        let cut = cuts(&strike(fault, None, 0).unwrap());
+        let cut = cuts(&effect_of(fault, None, 0).unwrap());
         cut.into_iter().filter(|c| c.starts_with("(clients)")).collect()
     };
     assert_eq!(clients_cut("everywhere"), [] as [&str; 0]);
@@ -226,7 +231,7 @@ fn datacenter_partition_respects_client_location() {
 #[test]
 fn latency_applies_to_sent_traffic_by_default() {
     let fault = serde_json::json!({"latency": {"nodes": "n1", "latency": "10ms"}});
-    let effect = strike(fault, None, 0).unwrap();
+    let effect = effect_of(fault, None, 0).unwrap();
     let n1 = &effect.conditions[&NodeId::from("n1")];
     assert!(n1.links.from.is_empty(), "{n1:?}");
     assert_eq!(n1.links.to.len(), 5, "four nodes and the clients: {n1:?}");
@@ -237,12 +242,12 @@ fn latency_applies_to_sent_traffic_by_default() {
 
 #[test]
 fn reset_and_bandwidth_apply_to_all_links() {
-    let reset = strike(serde_json::json!({"reset": {"nodes": "n1"}}), None, 0).unwrap();
+    let reset = effect_of(serde_json::json!({"reset": {"nodes": "n1"}}), None, 0).unwrap();
     let links = &reset.conditions[&NodeId::from("n1")].links;
     assert!(links.to.values().chain(links.from.values()).all(|l| l.delivery == Delivery::Reset));
-    let thin = serde_json::json!({"bandwidth": {"nodes": "n1", "rate": "1mbit"}});
-    let thin = strike(thin, None, 0).unwrap();
-    let links = &thin.conditions[&NodeId::from("n1")].links;
+    let limited = serde_json::json!({"bandwidth": {"nodes": "n1", "rate": "1mbit"}});
+    let limited = effect_of(limited, None, 0).unwrap();
+    let links = &limited.conditions[&NodeId::from("n1")].links;
     assert!(links.from.values().all(|l| l.bandwidth.unwrap().bits_per_second() == 1_000_000));
 }
 
@@ -254,11 +259,11 @@ fn command_placeholders_are_replaced_for_each_node() {
         serde_json::json!({"command":
             {"inject": inject, "prove": prove, "heal": heal, "nodes": nodes}})
     };
-    let effect = strike(fault(serde_json::json!(["n1", "n5"])), None, 0).unwrap();
+    let effect = effect_of(fault(serde_json::json!(["n1", "n5"])), None, 0).unwrap();
     assert_eq!(names_of(&effect), ["n1", "n5"]);
     let command = effect.conditions[&NodeId::from("n5")].commands.first().unwrap();
     assert_eq!(command.heal, ["heal", "n5", "dc3"]);
-    let once = strike(fault(serde_json::Value::Null), None, 0).unwrap();
+    let once = effect_of(fault(serde_json::Value::Null), None, 0).unwrap();
     assert_eq!((once.conditions.len(), names_of(&once).len()), (1, 0));
 }
 
@@ -307,7 +312,7 @@ fn packet_faults_apply_to_both_ends_and_round_trip() {
         let read = spec(share(name));
         assert_eq!(read.name(), name);
         assert_eq!(spec(serde_json::to_value(&read).unwrap()), read);
-        let effect = strike(share(name), None, 1).unwrap();
+        let effect = effect_of(share(name), None, 1).unwrap();
         assert!(effect.what.contains("10% of the packets of n1"), "{}", effect.what);
         let link = effect.conditions["n1"].links.to[&Peer::Node("n2".into())];
         assert_eq!(link, effect.conditions["n2"].links.from[&Peer::Node("n1".into())]);
@@ -323,19 +328,22 @@ fn packet_faults_apply_to_both_ends_and_round_trip() {
 #[test]
 fn invalid_packet_faults_are_rejected() {
     let error = |fault: serde_json::Value| serde_json::from_value::<Spec>(fault).unwrap_err();
-    let says = |fault, what: &str| {
+    let assert_error = |fault, what: &str| {
         let error = error(fault).to_string();
         assert!(error.contains(what), "{error}");
     };
-    says(serde_json::json!({"loss": {"nodes": "one", "loss": "0%"}}), "a probability above 0%");
-    says(serde_json::json!({"loss": {"loss": "1%"}}), "either `nodes` or `between`");
+    assert_error(
+        serde_json::json!({"loss": {"nodes": "one", "loss": "0%"}}),
+        "a probability above 0%",
+    );
+    assert_error(serde_json::json!({"loss": {"loss": "1%"}}), "either `nodes` or `between`");
     let reorder = serde_json::json!({"nodes": "one", "reorder": "5%", "latency": "0s"});
-    says(serde_json::json!({"reorder": reorder}), "no packet can overtake");
+    assert_error(serde_json::json!({"reorder": reorder}), "no packet can overtake");
 }
 
 #[test]
 fn reject_applies_to_all_links_in_both_directions() {
-    let effect = strike(serde_json::json!({"reject": {"nodes": ["n1"]}}), None, 1).unwrap();
+    let effect = effect_of(serde_json::json!({"reject": {"nodes": ["n1"]}}), None, 1).unwrap();
     assert_eq!(effect.what, "reject the traffic of n1 (dc1)");
     let links = &effect.conditions["n1"].links;
     assert_eq!((links.to.len(), links.from.len()), (5, 5));
@@ -346,7 +354,7 @@ fn reject_applies_to_all_links_in_both_directions() {
 fn port_partition_keeps_other_traffic() {
     let fault = serde_json::json!({"partition": {"isolate": ["n1"], "ports": [2380, "client"]}});
     assert_eq!(spec(serde_json::to_value(spec(fault.clone())).unwrap()), spec(fault.clone()));
-    let effect = strike(fault, None, 1).unwrap();
+    let effect = effect_of(fault, None, 1).unwrap();
     assert_eq!(effect.what, "isolate n1 (dc1) | n2, n3, n4, n5 (only ports 2380, client)");
     let (n1, n5) = (&effect.conditions["n1"].links, &effect.conditions["n5"].links);
     let [one, five] = ["n1", "n5"].map(|n| Peer::Node(n.into()));
@@ -362,7 +370,7 @@ fn nodes_are_isolated_from_external_hosts() {
         let partition = serde_json::json!({
             "isolate": ["n1"], "outside": ["db.example.com"], "direction": direction,
         });
-        strike(serde_json::json!({"partition": partition}), None, 1).unwrap()
+        effect_of(serde_json::json!({"partition": partition}), None, 1).unwrap()
     };
     let outside = Peer::Outside("db.example.com".into());
     let effect = from("both");
@@ -427,7 +435,7 @@ fn resource_faults_are_described_and_round_trip() {
     ] {
         let read = spec(fault.clone());
         assert_eq!(spec(serde_json::to_value(&read).unwrap()), read, "{what}");
-        let effect = strike(fault, None, 1).unwrap();
+        let effect = effect_of(fault, None, 1).unwrap();
         assert_eq!(effect.what, what);
         assert_eq!(names_of(&effect), ["n1"]);
         assert!(!effect.conditions["n1"].is_healthy(), "{what}");
@@ -436,19 +444,19 @@ fn resource_faults_are_described_and_round_trip() {
 
 #[test]
 fn machine_faults_apply_to_selected_nodes() {
-    let of = |json| strike(json, None, 1).unwrap();
-    let cordon = of(serde_json::json!({"cordon": {"nodes": "n1"}}));
+    let apply = |json| effect_of(json, None, 1).unwrap();
+    let cordon = apply(serde_json::json!({"cordon": {"nodes": "n1"}}));
     assert_eq!(
         (cordon.what.as_str(), names_of(&cordon).len()),
         ("cordon the machines of n1 (dc1)", 0)
     );
     assert_eq!(cordon.conditions[&NodeId::from("n1")].machine.closed, Closed::Machine);
-    let drain = of(serde_json::json!({"drain": {"nodes": "n1"}}));
+    let drain = apply(serde_json::json!({"drain": {"nodes": "n1"}}));
     let condition = &drain.conditions[&NodeId::from("n1")];
     assert_eq!((condition.machine.closed, condition.life), (Closed::Machine, Life::Evicted));
     assert_eq!(names_of(&drain), ["n1"]);
     let taint = |effect: &str| {
-        of(
+        apply(
             serde_json::json!({"taint": {"nodes": "n1", "key": "k", "value": "v", "effect": effect}}),
         )
     };
@@ -456,7 +464,7 @@ fn machine_faults_apply_to_selected_nodes() {
     // Only NoExecute evicts the node.
     assert_eq!(names_of(&taint("NoExecute")), ["n1"]);
     assert_eq!(names_of(&taint("NoSchedule")), Vec::<&str>::new());
-    let lost = of(serde_json::json!({"datacenter-loss": {"zone": "dc1", "how": "nodes"}}));
+    let lost = apply(serde_json::json!({"datacenter-loss": {"zone": "dc1", "how": "nodes"}}));
     for condition in lost.conditions.values() {
         assert_eq!((condition.life, condition.machine.closed), (Life::Killed, Closed::Zone));
         assert!(!condition.needs_orchestrator(), "killed for good where nobody brings it back");
@@ -476,10 +484,10 @@ fn scaling_down_removes_highest_numbers() {
     // Sorted by name, etcd-10 comes before etcd-2.
     let inventory = Inventory::new((0..11).map(node).collect());
     let scaled = |to: u32| {
-        let draw = Draw::new(1, "test");
-        let mut scene =
-            Scene { inventory: &inventory, leader: None, members: None, clients_in: None, draw };
-        spec(serde_json::json!({"scale": {"to": to}})).effect(&mut scene).unwrap()
+        let draw = SeededRng::new(1, "test");
+        let mut selector =
+            Selector { inventory: &inventory, leader: None, members: None, clients_in: None, draw };
+        spec(serde_json::json!({"scale": {"to": to}})).effect(&mut selector).unwrap()
     };
     assert_eq!(names_of(&scaled(9)), ["etcd-9", "etcd-10"]);
     assert_eq!(scaled(9).what, "scale to 9");

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use super::PlannedFault;
-use super::build::{Cannot, add_fault};
+use super::build::{UnsupportedReason, add_fault};
 use crate::Scenario;
+use crate::error::NotAdmitted;
 use crate::fault::Spec;
 use firedrill_check::inventory::Inventory;
 
@@ -21,37 +22,27 @@ pub struct Unplanned<'a> {
     pub length: Duration,
 }
 
-/// Why a fault is not admitted.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
-pub struct NotAdmitted {
-    /// The rule that it violates.
-    pub message: String,
-    /// The remedy.
-    pub help: Option<String>,
-}
-
 /// Plans the injections of a fault: one, or several for a rolling restart. `others` are the faults that are active or
 /// still to come. Fails if the target cannot apply the fault, or if it exceeds the blast radius together with them.
 pub fn admit(
     scenario: &Scenario,
     inventory: &Inventory,
     seed: u64,
-    cannot: &Cannot,
+    unsupported: &UnsupportedReason,
     others: &[PlannedFault],
     fault: &Unplanned,
 ) -> Result<Vec<PlannedFault>, NotAdmitted> {
     let Unplanned { spec, id, at, length } = *fault;
-    let refuse = |message: String| Err(NotAdmitted { message, help: None });
+
     if length.is_zero() {
-        return refuse("the fault's duration is 0".into());
+        return Err(NotAdmitted::ZeroLength);
     }
     if spec.needs_leader() && scenario.workload.is_none() {
-        let name = spec.name();
-        return refuse(format!("`{name}` needs the leader, which only a `workload` finds"));
+        return Err(NotAdmitted::LeaderWithoutWorkload { fault: spec.name() });
     }
-    let mut faults = add_fault(scenario, inventory, seed, cannot, others, (spec, id, at, length))
-        .map_err(|error| NotAdmitted { message: error.message, help: error.help })?;
+    let mut faults =
+        add_fault(scenario, inventory, seed, unsupported, others, (spec, id, at, length))
+            .map_err(NotAdmitted::Plan)?;
     for (number, fault) in (id..).zip(&mut faults) {
         (fault.id, fault.after) = (number, (number > id).then(|| number - 1));
     }
@@ -67,7 +58,7 @@ mod tests {
 
     const SCENARIO: &str = "name: x
 target: {local: {zones: {a: 1, b: 1, c: 1}}}
-workload: {model: register, rate: 10/s}
+workload: {client: store, model: register, rate: 10/s}
 blast_radius: {nodes: 1}
 faults: [{at: 10s, for: 10s, inject: {kill: {nodes: n1}}}]
 checks: [linearizable]
@@ -77,14 +68,14 @@ checks: [linearizable]
         let scenario = Scenario::parse("s.yaml", SCENARIO, &[]).unwrap();
         let Target::Local(local) = &scenario.target.value else { unreachable!() };
         let inventory = local.inventory();
-        let cannot = |_: &_, condition: &Condition| {
+        let unsupported = |_: &_, condition: &Condition| {
             (condition.life == Life::Paused).then(|| "no pauses".to_string())
         };
-        let plan = build(&scenario, &inventory, 1, &cannot).unwrap();
+        let plan = build(&scenario, &inventory, 1, &unsupported).unwrap();
         let spec = &serde_json::from_str(fault).unwrap();
         let [at, length] = [at, length].map(Duration::from_secs);
         let fault = Unplanned { spec, id: 1, at, length };
-        let faults = admit(&scenario, &inventory, 1, &cannot, &plan.faults, &fault);
+        let faults = admit(&scenario, &inventory, 1, &unsupported, &plan.faults, &fault);
         Ok(faults.map_err(|e| e.to_string())?.iter().map(|f| (f.id, f.after)).collect())
     }
 
@@ -114,7 +105,8 @@ checks: [linearizable]
 
     #[test]
     fn restarts_of_a_rolling_restart_wait_for_each_other() {
-        let faults = admitted(r#"{"rolling-restart": {}}"#, 30, 100).unwrap();
+        let faults =
+            admitted(r#"{"rolling-restart": {"nodes": "all", "down": "1s"}}"#, 30, 100).unwrap();
         assert_eq!(faults, [(1, None), (2, Some(1)), (3, Some(2))]);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::BlastRadius;
+use crate::error::PlanError;
 use firedrill_check::inventory::{Inventory, NodeId};
 
 /// The nodes that a fault can affect, and when.
@@ -20,26 +21,17 @@ pub struct Footprint {
     pub what: String,
 }
 
-/// A violation of the blast radius.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Excess {
-    /// The time of the violation.
-    pub at: Duration,
-    /// Describes the number of nodes or zones, the limit and the faults.
-    pub message: String,
-}
-
 /// Maximum number of combinations of possible leaders to try. If there are more, the worst cases of all faults are
 /// added up.
 const COMBINATIONS_MAX: usize = 256;
 
-/// The first time during `new` at which it and the earlier faults together exceed the limits.
+/// Reports the first time during `new` at which it and the earlier faults together exceed the limits.
 pub fn excess(
     new: &Footprint,
     before: &[Footprint],
     limits: &BlastRadius,
     inventory: &Inventory,
-) -> Option<Excess> {
+) -> Option<PlanError> {
     if limits.nodes.is_none() && limits.zones.is_none() {
         return None;
     }
@@ -52,24 +44,19 @@ pub fn excess(
         let mut active: Vec<&Footprint> =
             overlapping.iter().copied().filter(|other| other.at <= at && at < other.end).collect();
         active.push(new);
-        let (nodes, zones) = worst(&active, inventory);
-        let over = |kind: &str, count: usize, limit: Option<u32>| {
+        let (nodes, zones) = worst_case(&active, inventory);
+        let exceeded = |unit: &'static str, count: usize, limit: Option<u32>| {
             let limit = limit.filter(|limit| count > *limit as usize)?;
-            let faults: Vec<&str> = active.iter().map(|fault| fault.what.as_str()).collect();
-            let message = format!(
-                "{count} {kind} could be affected at once at {}, limit {limit} (`blast_radius`): \
-                 {}",
-                humantime::format_duration(at),
-                faults.join("; ")
-            );
-            Some(Excess { at, message })
+            let faults = active.iter().map(|fault| fault.what.clone()).collect();
+            Some(PlanError::BlastRadius { unit, count, limit, at, faults })
         };
-        over("nodes", nodes, limits.nodes).or_else(|| over("entire zones", zones, limits.zones))
+        exceeded("nodes", nodes, limits.nodes)
+            .or_else(|| exceeded("entire zones", zones, limits.zones))
     })
 }
 
 /// The maximum number of nodes and of whole zones that these faults can affect together.
-fn worst(active: &[&Footprint], inventory: &Inventory) -> (usize, usize) {
+fn worst_case(active: &[&Footprint], inventory: &Inventory) -> (usize, usize) {
     let combinations = active
         .iter()
         .try_fold(1_usize, |product, fault| product.checked_mul(fault.victims.len()))
@@ -77,39 +64,40 @@ fn worst(active: &[&Footprint], inventory: &Inventory) -> (usize, usize) {
     if combinations <= COMBINATIONS_MAX {
         let (known, late): (Vec<&Footprint>, Vec<&Footprint>) =
             active.iter().copied().partition(|f| f.victims.len() == 1);
-        let struck = known.iter().flat_map(|fault| &fault.victims).flatten().cloned().collect();
-        return worst_of(&late, &struck, inventory);
+        let affected = known.iter().flat_map(|fault| &fault.victims).flatten().cloned().collect();
+        return worst_combination(&late, &affected, inventory);
     }
-    let most = |count: &dyn Fn(&BTreeSet<NodeId>) -> usize| -> usize {
+    let sum_of_maxima = |count: &dyn Fn(&BTreeSet<NodeId>) -> usize| -> usize {
         active.iter().map(|f| f.victims.iter().map(count).max().unwrap_or(0)).sum()
     };
     // Several faults may together affect a whole zone, even if none does alone. So every partly affected zone counts.
-    let nodes = most(&|victims| victims.len()).min(inventory.nodes().len());
-    let zones = most(&|victims| touched_zones(victims, inventory)).min(inventory.zones().len());
+    let nodes = sum_of_maxima(&|victims| victims.len()).min(inventory.nodes().len());
+    let zones =
+        sum_of_maxima(&|victims| touched_zones(victims, inventory)).min(inventory.zones().len());
     (nodes, zones)
 }
 
-fn worst_of(
+fn worst_combination(
     active: &[&Footprint],
-    struck: &BTreeSet<NodeId>,
+    affected: &BTreeSet<NodeId>,
     inventory: &Inventory,
 ) -> (usize, usize) {
     let Some((first, rest)) = active.split_first() else {
-        return (struck.len(), whole_zones(struck, inventory));
+        return (affected.len(), whole_zones(affected, inventory));
     };
     let each = first.victims.iter().map(|victims| {
-        let union: BTreeSet<NodeId> = struck.union(victims).cloned().collect();
-        worst_of(rest, &union, inventory)
+        let union: BTreeSet<NodeId> = affected.union(victims).cloned().collect();
+        worst_combination(rest, &union, inventory)
     });
     each.fold((0, 0), |(nodes, zones), (n, z)| (nodes.max(n), zones.max(z)))
 }
 
-fn whole_zones(struck: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
-    let whole = |zone: &&str| inventory.in_zone(zone).all(|node| struck.contains(node));
+fn whole_zones(affected: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
+    let whole = |zone: &&str| inventory.in_zone(zone).all(|node| affected.contains(node));
     inventory.zones().iter().filter(|zone| whole(zone)).count()
 }
 
-fn touched_zones(struck: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
-    let touched = |zone: &&str| inventory.in_zone(zone).any(|node| struck.contains(node));
+fn touched_zones(affected: &BTreeSet<NodeId>, inventory: &Inventory) -> usize {
+    let touched = |zone: &&str| inventory.in_zone(zone).any(|node| affected.contains(node));
     inventory.zones().iter().filter(|zone| touched(zone)).count()
 }

@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::blast::{Footprint, excess};
-use super::conceivable::trial;
-use super::{BIND, Binding, Omitted, Plan, PlannedFault, Written};
-use crate::fault::{At, Draw, Effect, FaultError, Place, Scene, Spec};
-use crate::{Diagnostic, Scenario, Step, When, remedy};
+use super::possible::sample_effects;
+use super::{BIND, Binding, Omitted, Plan, PlannedFault, StoredSpec};
+use crate::error::PlanError;
+use crate::fault::{At, Effect, FaultError, Place, SeededRng, Selector, Spec};
+use crate::{Diagnostic, Scenario, Step, When};
 use firedrill_check::inventory::{Inventory, Node, NodeId};
 use firedrill_check::quantity::{Span, SpanRange};
 use firedrill_core::condition::Condition;
@@ -16,10 +17,10 @@ use firedrill_core::condition::Condition;
 pub const FAULTS_MAX: usize = 2_000;
 
 /// Maximum number of errors to report at once.
-const MISTAKES_MAX: usize = 20;
+const ERRORS_MAX: usize = 20;
 
 /// Returns why a target cannot apply a condition to a node.
-pub type Cannot<'a> = dyn Fn(&NodeId, &Condition) -> Option<String> + 'a;
+pub type UnsupportedReason<'a> = dyn Fn(&NodeId, &Condition) -> Option<String> + 'a;
 
 /// Plans a scenario for these nodes. Reports all errors together: unknown nodes and zones, impossible selections,
 /// conflicting times, violations of the blast radius, and faults that the target does not support. `cannot` returns
@@ -28,28 +29,31 @@ pub fn build(
     scenario: &Scenario,
     inventory: &Inventory,
     seed: u64,
-    cannot: &Cannot,
+    unsupported: &UnsupportedReason,
 ) -> Result<Plan, Vec<Diagnostic>> {
-    let bare = |node: &Node| Node { endpoints: Default::default(), ..node.clone() };
-    let inventory = Inventory::new(inventory.nodes().iter().map(bare).collect());
-    let mut builder = Builder::new(scenario, &inventory, seed, cannot);
+    let without_endpoints = |node: &Node| Node { endpoints: Default::default(), ..node.clone() };
+    let inventory = Inventory::new(inventory.nodes().iter().map(without_endpoints).collect());
+    let mut builder = Builder::new(scenario, &inventory, seed, unsupported);
     builder.target();
     builder.clients();
     for (index, step) in scenario.faults.iter().enumerate() {
         builder.step(index, step);
     }
     let load = builder.load();
-    if !builder.found.is_empty() {
-        builder.found.sort_by_key(|(place, _)| *place);
-        builder.found.truncate(MISTAKES_MAX);
-        return Err(builder.found.into_iter().map(|(_, diagnostic)| diagnostic).collect());
+    if !builder.errors.is_empty() {
+        builder.errors.sort_by_key(|(place, _)| *place);
+        builder.errors.truncate(ERRORS_MAX);
+        let diagnose = |(place, error): (Place, PlanError)| {
+            scenario.sources.diagnose(place, error.to_string(), error.help())
+        };
+        return Err(builder.errors.into_iter().map(diagnose).collect());
     }
     let mut planned = builder.planned;
     planned.sort_by_key(|p| (p.fault.at, p.order));
     // Each restart of a rolling restart waits for the previous one.
-    let mut turns: BTreeMap<(usize, usize), u32> = BTreeMap::new();
-    for (id, p) in (0..).zip(&mut planned).filter(|(_, p)| p.is_turn) {
-        p.fault.after = turns.insert(p.order, id);
+    let mut restarts: BTreeMap<(usize, usize), u32> = BTreeMap::new();
+    for (id, p) in (0..).zip(&mut planned).filter(|(_, p)| p.is_rolling_restart) {
+        p.fault.after = restarts.insert(p.order, id);
     }
     let numbered = planned.into_iter().enumerate();
     Ok(Plan {
@@ -68,20 +72,25 @@ pub(super) fn add_fault(
     scenario: &Scenario,
     inventory: &Inventory,
     seed: u64,
-    cannot: &Cannot,
+    unsupported: &UnsupportedReason,
     others: &[PlannedFault],
     (spec, id, at, length): (&Spec, u32, Duration, Duration),
-) -> Result<Vec<PlannedFault>, Diagnostic> {
-    let mut builder = Builder::new(scenario, inventory, seed, cannot);
+) -> Result<Vec<PlannedFault>, PlanError> {
+    let mut builder = Builder::new(scenario, inventory, seed, unsupported);
     for other in others {
         let effects = other.possible_effects(inventory);
         builder.footprints.push(footprint(other, &effects));
-        let (fault, conditions) = (other.clone(), joined(&effects));
-        builder.planned.push(Planned { order: (0, 0), fault, is_turn: false, conditions });
+        let (fault, conditions) = (other.clone(), combine_conditions(&effects));
+        builder.planned.push(Planned {
+            order: (0, 0),
+            fault,
+            is_rolling_restart: false,
+            conditions,
+        });
     }
-    let (spec, order) = (&At::nowhere(spec.clone()), (scenario.faults.len(), id as usize));
-    builder.occurrence(Occurrence { order, at, length, spec, line: 0, drawn: false });
-    match builder.found.into_iter().next() {
+    let (spec, order) = (&At::without_place(spec.clone()), (scenario.faults.len(), id as usize));
+    builder.occurrence(Occurrence { order, at, length, spec, line: 0, is_random: false });
+    match builder.errors.into_iter().next() {
         Some((_, error)) => Err(error),
         None => Ok(builder.planned.drain(others.len()..).map(|planned| planned.fault).collect()),
     }
@@ -99,7 +108,7 @@ fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
 }
 
 /// The combined condition of each node over all possible effects.
-fn joined(effects: &[Effect]) -> BTreeMap<NodeId, Condition> {
+fn combine_conditions(effects: &[Effect]) -> BTreeMap<NodeId, Condition> {
     let mut all: BTreeMap<NodeId, Condition> = BTreeMap::new();
     for (node, condition) in effects.iter().flat_map(|effect| &effect.conditions) {
         let known = all.remove(node).unwrap_or_default();
@@ -112,11 +121,11 @@ struct Builder<'a> {
     scenario: &'a Scenario,
     inventory: &'a Inventory,
     seed: u64,
-    cannot: &'a Cannot<'a>,
+    unsupported: &'a UnsupportedReason<'a>,
     planned: Vec<Planned>,
     footprints: Vec<Footprint>,
     omitted: Vec<Omitted>,
-    found: Vec<(Place, Diagnostic)>,
+    errors: Vec<(Place, PlanError)>,
 }
 
 struct Planned {
@@ -124,7 +133,7 @@ struct Planned {
     order: (usize, usize),
     fault: PlannedFault,
     /// Whether this is part of a rolling restart.
-    is_turn: bool,
+    is_rolling_restart: bool,
     /// The combined conditions over all possible leaders.
     conditions: BTreeMap<NodeId, Condition>,
 }
@@ -137,7 +146,7 @@ struct Occurrence<'a> {
     spec: &'a At<Spec>,
     line: u32,
     /// Whether its time is random. Such a fault may be omitted to respect the blast radius.
-    drawn: bool,
+    is_random: bool,
 }
 
 impl<'a> Builder<'a> {
@@ -145,41 +154,39 @@ impl<'a> Builder<'a> {
         scenario: &'a Scenario,
         inventory: &'a Inventory,
         seed: u64,
-        cannot: &'a Cannot<'a>,
+        unsupported: &'a UnsupportedReason<'a>,
     ) -> Self {
         Builder {
             scenario,
             inventory,
             seed,
-            cannot,
+            unsupported,
             planned: vec![],
             footprints: vec![],
             omitted: vec![],
-            found: vec![],
+            errors: vec![],
         }
     }
 
-    fn refuse(&mut self, place: Place, message: impl Into<String>, help: Option<String>) {
-        let diagnostic = self.scenario.sources.diagnose(place, message, help);
+    fn refuse(&mut self, place: Place, error: PlanError) {
         // Report the same error of a repeated step only once.
-        if !self.found.iter().any(|(_, known)| *known == diagnostic) {
-            self.found.push((place, diagnostic));
+        let entry = (place, error);
+        if !self.errors.contains(&entry) {
+            self.errors.push(entry);
         }
     }
 
     fn refuse_fault(&mut self, spec: &At<Spec>, error: FaultError) {
-        let known = error.unknown.as_ref().and_then(|(found, known)| remedy(found, known));
-        let message = match error.unknown {
-            Some(_) => error.message,
-            None => format!("{}: {}", spec.name(), error.message),
-        };
-        self.refuse(error.place.or(spec.place), message, error.help.or(known));
+        match error.name_place() {
+            Some(place) => self.refuse(place.or(spec.place), PlanError::Selection(error)),
+            None => self.refuse(spec.place, PlanError::Fault { fault: spec.name(), error }),
+        }
     }
 
     fn target(&mut self) {
         let place = self.scenario.target.place;
         if self.inventory.nodes().is_empty() {
-            self.refuse(place, "the target has no nodes", None);
+            self.refuse(place, PlanError::Selection(FaultError::NoNodes));
         }
     }
 
@@ -189,10 +196,13 @@ impl<'a> Builder<'a> {
 
     fn clients(&mut self) {
         let Some(zone) = self.scenario.clients_in() else { return };
-        let known: Vec<&str> = self.inventory.zones().into_iter().collect();
-        if !known.contains(&zone.value.as_str()) {
-            let message = format!("unknown zone `{}`", zone.value);
-            self.refuse(zone.place, message, remedy(&zone.value, &known));
+        let known: Vec<String> = self.inventory.zones().into_iter().map(String::from).collect();
+        if !known.contains(&zone.value) {
+            let (name, place) = (zone.value.clone(), zone.place);
+            self.refuse(
+                place,
+                PlanError::Selection(FaultError::UnknownName { kind: "zone", name, place, known }),
+            );
         }
     }
 
@@ -202,14 +212,9 @@ impl<'a> Builder<'a> {
             None => end + self.scenario.recover.0,
             Some(duration) => {
                 if duration.value.0 < end {
-                    let (length, end) = (duration.value, Span(end));
-                    let message =
-                        format!("the load ends at {length}, before the last fault ends at {end}");
-                    let help = format!(
-                        "set `duration` to at least {end} plus time to recover, or leave it \
-                             out"
-                    );
-                    self.refuse(duration.place, message, Some(help));
+                    let error =
+                        PlanError::LoadTooShort { duration: duration.value, end: Span(end) };
+                    self.refuse(duration.place, error);
                 }
                 duration.value.0
             }
@@ -217,43 +222,40 @@ impl<'a> Builder<'a> {
     }
 
     fn step(&mut self, index: usize, step: &'a At<Step>) {
-        step.faults.iter().for_each(|spec| self.try_out(spec));
+        step.faults.iter().for_each(|spec| self.check_fault(spec));
         let times = self.times(index, step);
-        let mut choice = Draw::new(self.seed, &format!("step/{index}/choice"));
-        let drawn = matches!(step.when, When::Every { .. });
+        let mut choice = SeededRng::new(self.seed, &format!("step/{index}/choice"));
+        let is_random = matches!(step.when, When::Every { .. });
         if times.is_empty() {
-            let message = "no fault fits between `from` and `until`";
-            let help = "the pause and the fault must end before `until`".to_string();
-            self.refuse(step.place, message, Some(help));
+            self.refuse(step.place, PlanError::PeriodTooShort);
         }
         for (turn, (at, length)) in times.into_iter().enumerate() {
             if self.planned.len() + self.omitted.len() >= FAULTS_MAX {
-                let message = format!("more than {FAULTS_MAX} injections");
-                self.refuse(step.place, message, Some("increase `every`".into()));
+                self.refuse(step.place, PlanError::TooManyInjections { max: FAULTS_MAX });
                 return;
             }
             let Some(spec) = choice.one_of(&step.faults) else { continue };
             let line = spec.place.file_line().or(step.place.file_line()).unwrap_or(1);
             let order = (index, turn);
-            self.occurrence(Occurrence { order, at, length, spec, line, drawn });
+            self.occurrence(Occurrence { order, at, length, spec, line, is_random });
         }
     }
 
     /// Rejects a fault that cannot affect these nodes, even if this seed does not select it.
-    fn try_out(&mut self, spec: &At<Spec>) {
-        let tried = trial(spec, self.inventory, self.clients_in(), self.seed);
-        if let Err(error) = tried.and_then(|effects| self.doable(&effects)) {
+    fn check_fault(&mut self, spec: &At<Spec>) {
+        let effects = sample_effects(spec, self.inventory, self.clients_in(), self.seed);
+        if let Err(error) = effects.and_then(|effects| self.check_support(&effects)) {
             self.refuse_fault(spec, error);
         }
     }
 
     /// Checks that the target supports all these effects.
-    fn doable(&self, effects: &[Effect]) -> Result<(), FaultError> {
+    fn check_support(&self, effects: &[Effect]) -> Result<(), FaultError> {
         let mut conditions = effects.iter().flat_map(|effect| &effect.conditions);
-        match conditions.find_map(|(node, condition)| (self.cannot)(node, condition)) {
-            Some(why) => {
-                let target = self.scenario.target.kind();
-                Err(FaultError::new(format!("not possible on target {target}: {why}")))
+        match conditions.find_map(|(node, condition)| (self.unsupported)(node, condition)) {
+            Some(reason) => {
+                let target = self.scenario.target.kind().to_string();
+                Err(FaultError::Unsupported { target, reason })
             }
             None => Ok(()),
         }
@@ -261,21 +263,21 @@ impl<'a> Builder<'a> {
 
     /// The start and duration of each injection of the step.
     fn times(&self, index: usize, step: &Step) -> Vec<(Duration, Duration)> {
-        let mut draw = Draw::new(self.seed, &format!("step/{index}/times"));
+        let mut draw = SeededRng::new(self.seed, &format!("step/{index}/times"));
         let mut span = |range: SpanRange| draw.span(range).0;
         match step.when {
             When::At(at) => vec![(at.0, span(step.length))],
             When::Every { every, from, until } => {
                 let mut times = vec![];
-                let mut free = from.0;
+                let mut previous_end = from.0;
                 while times.len() <= FAULTS_MAX {
-                    let at = free + span(every);
+                    let at = previous_end + span(every);
                     let length = span(step.length);
                     if at + length > until.0 {
                         break;
                     }
                     times.push((at, length));
-                    free = at + length;
+                    previous_end = at + length;
                 }
                 times
             }
@@ -285,29 +287,28 @@ impl<'a> Builder<'a> {
     fn occurrence(&mut self, occurrence: Occurrence) {
         let (step, turn) = occurrence.order;
         let purpose = format!("step/{step}/{turn}/nodes");
-        let seed = Draw::new(self.seed, &purpose).seed() >> 11; // exact in all JSON parsers
-        let mut scene = Scene {
+        let seed = SeededRng::new(self.seed, &purpose).seed() >> 11; // exact in all JSON parsers
+        let mut selector = Selector {
             inventory: self.inventory,
             leader: None,
             members: None,
             clients_in: self.clients_in(),
-            draw: Draw::new(seed, BIND),
+            draw: SeededRng::new(seed, BIND),
         };
         if let Spec::RollingRestart(rolling) = &occurrence.spec.value {
-            match rolling.turns(&mut scene) {
+            match rolling.restarts(&mut selector) {
                 Err(error) => self.refuse_fault(occurrence.spec, error),
-                Ok(turns) => {
-                    let end = turns.last().map_or(Duration::ZERO, |t| t.after.0 + t.down.0);
+                Ok(restarts) => {
+                    let end = restarts.last().map_or(Duration::ZERO, |t| t.after.0 + t.down.0);
                     if end > occurrence.length {
-                        let (count, end) = (turns.len(), Span(end));
-                        let message = format!(
-                            "restarting {count} nodes one by one takes {end}, but `for` is {}",
-                            Span(occurrence.length)
-                        );
-                        let help = format!("set `for` to at least {end}");
-                        return self.refuse(occurrence.spec.place, message, Some(help));
+                        let error = PlanError::RollingRestartTooLong {
+                            nodes: restarts.len(),
+                            needed: Span(end),
+                            length: Span(occurrence.length),
+                        };
+                        return self.refuse(occurrence.spec.place, error);
                     }
-                    for turn in turns {
+                    for turn in restarts {
                         let at = occurrence.at + turn.after.0;
                         let effect = Binding::Known(turn.effect);
                         self.plan(&occurrence, at, turn.down.0, seed, effect);
@@ -317,9 +318,9 @@ impl<'a> Builder<'a> {
             return;
         }
         let effect = match occurrence.spec.needs_leader() {
-            false => occurrence.spec.effect(&mut scene).map(Binding::Known),
+            false => occurrence.spec.effect(&mut selector).map(Binding::Known),
             true => self.written(occurrence.spec).map(|written| {
-                let what = occurrence.spec.words();
+                let what = occurrence.spec.describe();
                 Binding::Late { what, written }
             }),
         };
@@ -340,69 +341,75 @@ impl<'a> Builder<'a> {
     ) {
         let spec = occurrence.spec;
         let (fault, line) = (spec.name().to_string(), occurrence.line);
-        let is_turn = matches!(spec.value, Spec::RollingRestart(_));
+        let is_rolling_restart = matches!(spec.value, Spec::RollingRestart(_));
         let written = match (&effect, self.written(spec)) {
             (_, Err(error)) => return self.refuse_fault(spec, error),
-            (Binding::Known(_), Ok(written)) if !is_turn && written.is_of_zones() => Some(written),
+            (Binding::Known(_), Ok(written))
+                if !is_rolling_restart && written.depends_on_zones() =>
+            {
+                Some(written)
+            }
             _ => None,
         };
         let planned =
             PlannedFault { id: 0, fault, line, at, length, draw, effect, written, after: None };
-        let possible = self.possible(spec, &planned);
-        let effects = match possible.and_then(|all| self.doable(&all).map(|()| all)) {
+        let possible_effects = self.possible_effects(spec, &planned);
+        let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))
+        {
             Ok(effects) => effects,
             Err(error) => return self.refuse_fault(spec, error),
         };
-        let conditions = joined(&effects);
+        let conditions = combine_conditions(&effects);
         let footprint = footprint(&planned, &effects);
         let limits = &self.scenario.blast_radius;
-        if let Some(excess) = excess(&footprint, &self.footprints, limits, self.inventory) {
-            if occurrence.drawn {
+        let excess = excess(&footprint, &self.footprints, limits, self.inventory);
+        if let Some(error) = excess.or_else(|| self.check_combination(&planned, &conditions)) {
+            if occurrence.is_random {
                 let PlannedFault { fault, line, at, .. } = planned;
-                self.omitted.push(Omitted { fault, line, at, why: excess.message });
+                self.omitted.push(Omitted { fault, line, at, why: error.to_string() });
             } else {
-                let help = "let the faults run one after the other, select fewer nodes, or raise \
-                     `blast_radius`";
-                self.refuse(spec.place, excess.message, Some(help.into()));
-            }
-            return;
-        }
-        if let Some(why) = self.beyond(&planned, &conditions) {
-            if occurrence.drawn {
-                let PlannedFault { fault, line, at, .. } = planned;
-                self.omitted.push(Omitted { fault, line, at, why });
-            } else {
-                let help = "let the faults run one after the other, or reduce one of them";
-                self.refuse(spec.place, why, Some(help.into()));
+                self.refuse(spec.place, error);
             }
             return;
         }
         self.footprints.push(footprint);
-        self.planned.push(Planned { order: occurrence.order, fault: planned, is_turn, conditions });
+        self.planned.push(Planned {
+            order: occurrence.order,
+            fault: planned,
+            is_rolling_restart,
+            conditions,
+        });
     }
 
-    fn written(&self, spec: &At<Spec>) -> Result<Written, FaultError> {
+    fn written(&self, spec: &At<Spec>) -> Result<StoredSpec, FaultError> {
         let fault = serde_json::to_value(&spec.value)
-            .map_err(|error| FaultError::new(format!("cannot serialise the fault: {error}")))?;
-        Ok(Written { fault, clients_in: self.clients_in().map(String::from) })
+            .map_err(|error| FaultError::Serialize(error.to_string()))?;
+        Ok(StoredSpec { fault, clients_in: self.clients_in().map(String::from) })
     }
 
     /// Why the target cannot apply a fault in combination with others that are active at the same time.
-    fn beyond(&self, fault: &PlannedFault, own: &BTreeMap<NodeId, Condition>) -> Option<String> {
-        let meanwhile = |p: &&Planned| p.fault.at < fault.end() && fault.at < p.fault.end();
-        let others: Vec<&Planned> = self.planned.iter().filter(meanwhile).collect();
+    fn check_combination(
+        &self,
+        fault: &PlannedFault,
+        conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Option<PlanError> {
+        let overlaps = |p: &&Planned| p.fault.at < fault.end() && fault.at < p.fault.end();
+        let others: Vec<&Planned> = self.planned.iter().filter(overlaps).collect();
         let starts = others.iter().map(|p| p.fault.at.max(fault.at));
         for instant in starts.collect::<BTreeSet<_>>() {
             let active = |p: &&&Planned| (p.fault.at..p.fault.end()).contains(&instant);
-            for (node, own) in own {
-                let theirs = others.iter().filter(active).filter_map(|p| p.conditions.get(node));
-                let all = theirs.cloned().fold(own.clone(), Condition::join);
-                if let Some(why) = (self.cannot)(node, &all) {
-                    let (target, at) = (self.scenario.target.kind(), Span(instant));
-                    return Some(format!(
-                        "the combined faults of {node} at {at} are not possible on target \
-                         {target}: {why}"
-                    ));
+            for (node, condition) in conditions {
+                let other_conditions =
+                    others.iter().filter(active).filter_map(|p| p.conditions.get(node));
+                let all = other_conditions.cloned().fold(condition.clone(), Condition::join);
+                if let Some(reason) = (self.unsupported)(node, &all) {
+                    let (target, at) = (self.scenario.target.kind().to_string(), Span(instant));
+                    return Some(PlanError::UnsupportedCombination {
+                        node: node.clone(),
+                        at,
+                        target,
+                        reason,
+                    });
                 }
             }
         }
@@ -410,23 +417,27 @@ impl<'a> Builder<'a> {
     }
 
     /// All possible effects of a fault. If they depend on the leader, tries every node as the leader.
-    fn possible(&self, spec: &At<Spec>, planned: &PlannedFault) -> Result<Vec<Effect>, FaultError> {
+    fn possible_effects(
+        &self,
+        spec: &At<Spec>,
+        planned: &PlannedFault,
+    ) -> Result<Vec<Effect>, FaultError> {
         if let Binding::Known(effect) = &planned.effect {
             return Ok(vec![effect.clone()]);
         }
-        let with = |leader| {
-            let mut scene = Scene {
+        let effect_with_leader = |leader| {
+            let mut selector = Selector {
                 inventory: self.inventory,
                 leader: Some(leader),
                 members: None,
                 clients_in: self.clients_in(),
-                draw: Draw::new(planned.draw, BIND),
+                draw: SeededRng::new(planned.draw, BIND),
             };
-            spec.effect(&mut scene).map_err(|error| FaultError {
-                message: format!("{} if `{leader}` is the leader", error.message),
-                ..error
+            spec.effect(&mut selector).map_err(|error| FaultError::WithLeader {
+                leader: NodeId::clone(leader),
+                error: Box::new(error),
             })
         };
-        self.inventory.ids().map(with).collect()
+        self.inventory.ids().map(effect_with_leader).collect()
     }
 }

@@ -3,24 +3,34 @@
 //! Invariant: all random choices are drawn from the seed, with a separate stream for each step and purpose, so that
 //! adding a step to the end does not change the others. Choices that depend on the leader stay open as
 //! [`Binding::Late`] until [`PlannedFault::bind`] resolves them during the drill.
+//!
+//! Zones can change when a pod is replaced. So the plan also keeps faults of zones as written, and the drill selects
+//! their nodes again when they start.
+//!
+//! [`build()`] receives a function that says what the target can do. There is no `Target::supports`, because planning
+//! needs the answer before a target exists: from a temporary agent, and only if the plan shapes links.
+//!
+//! Everything in a [`Plan`] except line numbers enters its [digest](Plan::digest), including the descriptions of
+//! faults. Their wording must therefore stay the same between releases.
 
 mod admit;
 mod blast;
 mod build;
-mod conceivable;
+mod possible;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Draw, Effect, Scene, Spec};
+use crate::fault::{Effect, SeededRng, Selector, Spec};
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::Condition;
 
-pub use admit::{NotAdmitted, Unplanned, admit};
-pub use build::{Cannot, FAULTS_MAX, build};
-pub use conceivable::{Conceivable, conceivable};
+pub use crate::error::{BindError, NotAdmitted, PlanError};
+pub use admit::{Unplanned, admit};
+pub use build::{FAULTS_MAX, UnsupportedReason, build};
+pub use possible::{PossibleFault, possible_faults};
 
 /// The faults of a drill with their times and nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -63,7 +73,7 @@ pub struct PlannedFault {
     /// For a fault that selects by zone: the specification for selecting nodes again at injection time, because nodes
     /// may have moved to another zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub written: Option<Written>,
+    pub written: Option<StoredSpec>,
     /// The fault that must be healed before this one. The planned pause between them is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<u32>,
@@ -71,7 +81,7 @@ pub struct PlannedFault {
 
 /// A fault as written in the scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Written {
+pub struct StoredSpec {
     /// The serialised `fault::Spec`.
     pub fault: serde_json::Value,
     /// The zone of the clients.
@@ -104,26 +114,22 @@ pub enum Binding {
         what: String,
         /// The specification for [`PlannedFault::bind`].
         #[serde(flatten)]
-        written: Written,
+        written: StoredSpec,
     },
 }
 
-impl Written {
+impl StoredSpec {
     /// Whether the effect depends on the zones of nodes.
-    fn is_of_zones(&self) -> bool {
-        fn names_one(value: &serde_json::Value) -> bool {
+    fn depends_on_zones(&self) -> bool {
+        fn mentions_zone(value: &serde_json::Value) -> bool {
             let mut entries = value.as_object().into_iter().flatten();
-            entries.any(|(key, own)| matches!(key.as_str(), "zone" | "zones") || names_one(own))
-                || value.as_array().into_iter().flatten().any(names_one)
+            entries.any(|(key, field)| {
+                matches!(key.as_str(), "zone" | "zones") || mentions_zone(field)
+            }) || value.as_array().into_iter().flatten().any(mentions_zone)
         }
-        self.clients_in.is_some() || names_one(&self.fault)
+        self.clients_in.is_some() || mentions_zone(&self.fault)
     }
 }
-
-/// The fault's nodes could not be selected at injection time.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct BindError(pub String);
 
 impl PlannedFault {
     /// Its effect, or one for each node that may be the leader.
@@ -158,12 +164,16 @@ impl PlannedFault {
             (Binding::Known(effect), None) => return Ok(effect.clone()),
         };
         let clients_in = written.clients_in.as_deref();
-        let spec: Spec = serde_json::from_value(written.fault.clone()).map_err(|error| {
-            BindError(format!("the fault cannot be read from the plan: {error}"))
-        })?;
-        let mut scene =
-            Scene { inventory, leader, members, clients_in, draw: Draw::new(self.draw, BIND) };
-        spec.effect(&mut scene).map_err(|error| BindError(error.to_string()))
+        let spec: Spec =
+            serde_json::from_value(written.fault.clone()).map_err(BindError::Unreadable)?;
+        let mut selector = Selector {
+            inventory,
+            leader,
+            members,
+            clients_in,
+            draw: SeededRng::new(self.draw, BIND),
+        };
+        Ok(spec.effect(&mut selector)?)
     }
 
     /// Describes the fault, with node names if they are known.

@@ -12,14 +12,15 @@ workload: {client: store, model: register, rate: 100/s}
 checks: [linearizable]
 ";
 
-fn told(found: Vec<Diagnostic>) -> String {
-    found.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n")
+fn render_all(errors: Vec<Diagnostic>) -> String {
+    errors.iter().map(Diagnostic::render).collect::<Vec<_>>().join("\n\n")
 }
 
 fn plan(rest: &str, seed: u64) -> Result<Plan, String> {
-    let scenario = Scenario::parse("drill.yaml", &format!("{HEAD}{rest}"), &[]).map_err(told)?;
+    let scenario =
+        Scenario::parse("drill.yaml", &format!("{HEAD}{rest}"), &[]).map_err(render_all)?;
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
-    build(&scenario, &local.inventory(), seed, &|_, _| None).map_err(told)
+    build(&scenario, &local.inventory(), seed, &|_, _| None).map_err(render_all)
 }
 
 const MIXED: &str = "faults:
@@ -272,7 +273,9 @@ fn only_members_are_followers() {
         let bind = |members| plan.faults[0].bind_among(&plan.inventory, Some(&n1), Some(members));
         let members = [n1.clone(), n4.clone()];
         assert_eq!(bind(&members).unwrap().victims, members[1..]);
-        assert!(bind(&members[..1]).unwrap_err().0.contains("identified itself as a member"));
+        assert!(
+            bind(&members[..1]).unwrap_err().to_string().contains("identified itself as a member")
+        );
     }
 }
 
@@ -289,10 +292,11 @@ fn late_binding_is_deterministic_for_each_leader() {
         assert_eq!(bound.victims, std::slice::from_ref(leader));
         assert_eq!(bound, fault.bind(&plan.inventory, Some(leader)).unwrap());
     }
-    let nobody = fault.bind(&plan.inventory, None).unwrap_err().to_string();
-    assert_eq!(nobody, "no leader is known");
-    let stranger = fault.bind(&plan.inventory, Some(&NodeId::from("n9"))).unwrap_err().to_string();
-    assert!(stranger.contains("`n9`"), "{stranger}");
+    let no_leader = fault.bind(&plan.inventory, None).unwrap_err().to_string();
+    assert_eq!(no_leader, "no leader is known");
+    let unknown_leader =
+        fault.bind(&plan.inventory, Some(&NodeId::from("n9"))).unwrap_err().to_string();
+    assert!(unknown_leader.contains("`n9`"), "{unknown_leader}");
 }
 
 #[test]
@@ -301,17 +305,18 @@ fn zone_fault_follows_moved_nodes() {
         .replace("{local: {zones: {dc1: 2, dc2: 2, dc3: 1}}}", "{kubernetes: {selector: a=b}}")
         + "faults: [{at: 5s, for: 5s, inject: {datacenter-loss: {zone: dc1}}}]";
     let scenario = Scenario::parse("drill.yaml", &text, &[]).unwrap();
-    let there = plan("faults: []", 1).unwrap().inventory;
-    let plan = build(&scenario, &there, 1, &|_, _| None).map_err(told).unwrap();
-    let struck = |inventory: &Inventory| plan.faults[0].bind(inventory, None).map(|e| e.victims);
+    let inventory_before = plan("faults: []", 1).unwrap().inventory;
+    let plan = build(&scenario, &inventory_before, 1, &|_, _| None).map_err(render_all).unwrap();
+    let victims = |inventory: &Inventory| plan.faults[0].bind(inventory, None).map(|e| e.victims);
     let ids = |names: &[&str]| names.iter().map(|name| NodeId::from(*name)).collect::<Vec<_>>();
-    assert_eq!(struck(&there).unwrap(), ids(&["n1", "n2"]));
+    assert_eq!(victims(&inventory_before).unwrap(), ids(&["n1", "n2"]));
     let moved = |zones: &[(&str, &str)]| {
-        there.moved(&zones.iter().map(|(n, zone)| (NodeId::from(*n), zone.to_string())).collect())
+        inventory_before
+            .moved(&zones.iter().map(|(n, zone)| (NodeId::from(*n), zone.to_string())).collect())
     };
-    assert_eq!(struck(&moved(&[("n1", "dc3"), ("n5", "dc1")])).unwrap(), ids(&["n2", "n5"]));
-    let why = struck(&moved(&[("n1", "dc3"), ("n2", "dc3")])).unwrap_err().to_string();
-    assert!(why.contains("dc1"), "{why}");
+    assert_eq!(victims(&moved(&[("n1", "dc3"), ("n5", "dc1")])).unwrap(), ids(&["n2", "n5"]));
+    let error = victims(&moved(&[("n1", "dc3"), ("n2", "dc3")])).unwrap_err().to_string();
+    assert!(error.contains("dc1"), "{error}");
 }
 
 #[test]
@@ -321,8 +326,9 @@ fn rolling_restart_is_sequential() {
         plan(&format!("faults: [{{at: 5s, for: {length}, inject: {fault}}}]"), 1)
     };
     let plan = rolling("21s").unwrap();
-    let turns: Vec<(u64, &str)> = plan.faults.iter().map(|f| (f.at.as_secs(), f.what())).collect();
-    insta::assert_debug_snapshot!(turns, @r#"
+    let restarts: Vec<(u64, &str)> =
+        plan.faults.iter().map(|f| (f.at.as_secs(), f.what())).collect();
+    insta::assert_debug_snapshot!(restarts, @r#"
 [
     (
         5,
@@ -351,6 +357,7 @@ drill.yaml:5:37: restarting 5 nodes one by one takes 21s, but `for` is 20s
   |
 5 | faults: [{at: 5s, for: 20s, inject: {rolling-restart: {nodes: all, down: 1s, pause: 4s}}}]
   |                                     ^
+  |
   = set `for` to at least 21s
 "#);
 }
@@ -360,7 +367,7 @@ fn n5() -> Peer {
 }
 
 #[test]
-fn foreseen_conditions_cover_all_leaders() {
+fn upcoming_conditions_cover_all_leaders() {
     let rest = "faults:
   - {at: 5s, for: 2s, inject: {kill: {nodes: leader}}}
   - {at: 10s, for: 2s, inject: {pause: {nodes: n2}}}
@@ -374,18 +381,18 @@ fn foreseen_conditions_cover_all_leaders() {
 }
 
 #[test]
-fn conceivable_faults_cover_all_seeds() {
+fn possible_faults_cover_all_seeds() {
     let text = format!("{HEAD}{MIXED}");
     let scenario = Scenario::parse("drill.yaml", &text, &[]).unwrap();
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
     let inventory = local.inventory();
-    let all = conceivable(&scenario, &inventory);
-    let shown: Vec<(&str, u32, Life, bool)> = all
+    let all = possible_faults(&scenario, &inventory);
+    let summaries: Vec<(&str, u32, Life, bool)> = all
         .iter()
         .map(|c| (c.fault, c.line, c.condition.life, c.condition.links.is_healthy()))
         .collect();
     assert_eq!(
-        shown,
+        summaries,
         [
             ("kill", 6, Life::Killed, true),
             ("datacenter-loss", 7, Life::Killed, true),
@@ -396,7 +403,8 @@ fn conceivable_faults_cover_all_seeds() {
     // The effects of every plan must be among the conceivable ones.
     for seed in 0..20 {
         let upcoming = plan(MIXED, seed).unwrap().upcoming();
-        let any = |so: &dyn Fn(&Condition) -> bool| all.iter().any(|c| so(&c.condition));
+        let any =
+            |predicate: &dyn Fn(&Condition) -> bool| all.iter().any(|c| predicate(&c.condition));
         for condition in upcoming.values() {
             assert!(any(&|c| c.life == condition.life), "{condition:?}");
             assert!(condition.links.is_healthy() || any(&|c| !c.links.is_healthy()));

@@ -10,7 +10,7 @@ fn client(text: &str) -> Result<ClientSpec, String> {
     let all = all.replace("CLIENT", text);
     match Scenario::parse("drill.yaml", &all, &[]) {
         Ok(scenario) => Ok(scenario.workload.unwrap().client.value),
-        Err(_) => Err(mistakes(&all)),
+        Err(_) => Err(render_errors(&all)),
     }
 }
 
@@ -18,7 +18,7 @@ fn client(text: &str) -> Result<ClientSpec, String> {
 fn database_client_options_are_optional() {
     let redis = |master: &str, password: Option<&str>| {
         let (master, password) =
-            (master.to_string(), password.map(|p| At::nowhere(Secret::literal(p))));
+            (master.to_string(), password.map(|p| At::without_place(Secret::literal(p))));
         let (username, sentinel, tls) = Default::default();
         ClientSpec::Redis(RedisClient { master, username, password, sentinel, tls })
     };
@@ -27,7 +27,7 @@ fn database_client_options_are_optional() {
 
     let postgres = |user: &str, password: Option<&str>, database: &str| {
         let (user, password) =
-            (user.to_string(), password.map(|p| At::nowhere(Secret::literal(p))));
+            (user.to_string(), password.map(|p| At::without_place(Secret::literal(p))));
         let (database, sslmode, tls) = (database.into(), None, None);
         ClientSpec::Postgres(PostgresClient { user, password, database, sslmode, tls })
     };
@@ -43,6 +43,7 @@ drill.yaml:4:57: unknown field `mastre`
   |
 4 | workload: {model: register, rate: 1/s, client: {redis: {mastre: im}}}
   |                                                         ^^^^^^
+  |
   = did you mean `master`? known: master, username, password, sentinel, tls
 "#);
     insta::assert_snapshot!(client("postgress").unwrap_err(), @r#"
@@ -50,6 +51,7 @@ drill.yaml:4:48: unknown name `postgress`
   |
 4 | workload: {model: register, rate: 1/s, client: postgress}
   |                                                ^^^^^^^^^
+  |
   = did you mean `postgres`? known: store, etcd, redis, postgres, http, exec
 "#);
 }
@@ -58,9 +60,9 @@ drill.yaml:4:48: unknown name `postgress`
 fn database_clients_reject_the_embedded_store() {
     for name in ["etcd", "redis", "postgres"] {
         let all = SMALL.replace("client: store", &format!("client: {name}"));
-        let said = mistakes(&all);
+        let errors = render_errors(&all);
         let expected = format!("client `{name}` does not support the embedded store");
-        assert!(said.contains(&expected), "{said}");
+        assert!(errors.contains(&expected), "{errors}");
     }
 }
 
@@ -69,14 +71,14 @@ fn login_for_sentinels_is_a_secret() {
     let all = "name: x\ntarget: {docker: {compose: c.yaml}}\nchecks: [lost-writes]\n\
                workload:\n  {model: register, rate: 1/s, client: {redis: {sentinel: {password: {env: PW}}}}}\n";
     let mut scenario = Scenario::parse("drill.yaml", all, &[]).unwrap();
-    let held: Vec<String> = scenario.secrets().iter().map(|held| held.path.clone()).collect();
-    assert_eq!(held, ["workload.client.redis.sentinel.password"]);
+    let fields: Vec<String> = scenario.secrets().iter().map(|fields| fields.path.clone()).collect();
+    assert_eq!(fields, ["workload.client.redis.sentinel.password"]);
 }
 
 #[test]
 fn sslmode_follows_from_the_tls_options() {
     let mode = |options: &str| match client(&format!("{{postgres: {{{options}}}}}")) {
-        Ok(ClientSpec::Postgres(own)) => (own.mode(), own.wrong().is_some()),
+        Ok(ClientSpec::Postgres(postgres)) => (postgres.mode(), postgres.validate().is_err()),
         other => panic!("{options}: {other:?}"),
     };
     assert_eq!(mode(""), (SslMode::Prefer, false));
@@ -88,4 +90,11 @@ fn sslmode_follows_from_the_tls_options() {
         (SslMode::VerifyCa, true)
     );
     assert_eq!(mode("sslmode: disable, tls: {ca: ca.pem}"), (SslMode::Disable, true));
+}
+
+#[test]
+fn unsupported_model_lists_supported_ones() {
+    let errors = client("http").unwrap_err();
+    let expected = "client `http` does not support the model `register`; it supports requests";
+    assert!(errors.contains(expected), "{errors}");
 }

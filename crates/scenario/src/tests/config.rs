@@ -30,7 +30,7 @@ notify: [{slack: {url: 'http://shared'}}, {grafana: {url: 'http://grafana', tls:
         (scenario.probes.len(), address(0), address(1)),
         (2, "own:1".into(), "mail:25".into())
     );
-    let names: Vec<&str> = scenario.notify.iter().map(|own| own.name()).collect();
+    let names: Vec<&str> = scenario.notify.iter().map(|receiver| receiver.name()).collect();
     assert_eq!(names, ["slack", "slack", "grafana"]);
     let (_, tls) = scenario.notify[2].access();
     assert_eq!(tls.unwrap().ca.as_deref(), Some(Path::new("shared/ca.pem")));
@@ -57,9 +57,9 @@ fn secrets_are_redacted_in_both_files() {
 
 #[test]
 fn errors_of_both_files_are_reported_together() {
-    let said = parse("probes: [{name: smtp, tpc: {}}]\n", &[("duration", "long")]).unwrap_err();
-    assert!(said.contains("shared/all.yaml:1:23: unknown field `tpc`"), "{said}");
-    assert!(said.contains("--set:1:10: "), "{said}");
+    let errors = parse("probes: [{name: smtp, tpc: {}}]\n", &[("duration", "long")]).unwrap_err();
+    assert!(errors.contains("shared/all.yaml:1:23: unknown field `tpc`"), "{errors}");
+    assert!(errors.contains("--set:1:10: "), "{errors}");
     assert!(parse("# nothing yet\r\n\r\n---\n", &[]).is_ok());
     assert!(parse("[]\n", &[]).unwrap_err().contains("shared/all.yaml:1:1: expected a mapping"));
 }

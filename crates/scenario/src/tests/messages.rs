@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use regex::Regex;
+use regex::{Captures, Regex};
 use serde_json::Value;
 
 /// The names of fields, and of values such as faults, in a schema.
@@ -36,9 +36,11 @@ fn sources(folder: &Path) -> Vec<PathBuf> {
 /// The texts with several words in a source file, except those of its tests.
 fn sentences(source: &str) -> Vec<String> {
     let code = source.split("#[cfg(test)]").next().unwrap_or_default();
-    // An attribute may span several lines.
+    // An attribute may span several lines. Those of errors contain messages.
     let attribute = Regex::new(r"(?m)^\s*#\[[^\]]*\]$").unwrap();
-    let code = attribute.replace_all(code, "");
+    let code = attribute.replace_all(code, |found: &Captures| {
+        if found[0].contains("#[error(") { found[0].to_string() } else { String::new() }
+    });
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
     let code: Vec<&str> = code.lines().filter(is_code).collect();
     let code = code.join("\n").replace("'\"'", "");
@@ -53,13 +55,13 @@ fn sentences(source: &str) -> Vec<String> {
 fn messages_name_only_fields_that_exist() {
     let mut known = BTreeSet::new();
     names(&super::schema(), &mut known);
-    // Names of programs, and fields of Compose and of a kubeconfig file.
+    // Names of programs, and fields of Compose, of a kubeconfig file and of ELF.
     known.extend(["docker-compose", "proxy-url", "ssh", "volumes_from"].map(String::from));
-    known.extend(["driver", "driver_opts", "network_mode"].map(String::from));
+    known.extend(["driver", "driver_opts", "network_mode", "e_machine"].map(String::from));
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();
     let snake_case = Regex::new(r"\b[a-z]+_[a-z_]+\b").unwrap();
     let placeholder = Regex::new(r"\{[^{}]*\}").unwrap();
-    let mut checked = 0;
+    let (mut checked, mut unknown) = (0, vec![]);
     for folder in [
         "scenario/src",
         "core/src/condition",
@@ -81,10 +83,13 @@ fn messages_name_only_fields_that_exist() {
                 let plain = snake_case.find_iter(&plain).map(|word| word.as_str().to_string());
                 for name in quoted.chain(plain) {
                     checked += 1;
-                    assert!(known.contains(&name), "{}: no field `{name}`: {text}", path.display());
+                    if !known.contains(&name) {
+                        unknown.push(format!("{}: no field `{name}`: {text}", path.display()));
+                    }
                 }
             }
         }
     }
+    assert!(unknown.is_empty(), "{unknown:#?}");
     assert!(checked > 100, "{checked}");
 }

@@ -27,8 +27,8 @@ fn redacted_copy_parses_as_the_same_scenario() {
     let again = Scenario::parse("s.yaml", copy, &[]).unwrap();
     assert_eq!((&again.name, &again.checks), (&scenario.name, &scenario.checks));
     assert_eq!(again.sources.text(), copy);
-    let clear = |of: &Scenario| {
-        let all = of.sources.in_clear_text().iter().filter(|clear| !clear.is_redacted);
+    let clear = |scenario: &Scenario| {
+        let all = scenario.sources.in_clear_text().iter().filter(|clear| !clear.is_redacted);
         all.map(|clear| clear.path.clone()).collect::<Vec<_>>()
     };
     let env = ["SERVER_PASSWORD", "PEER"].map(|name| format!("target.local.env.{name}"));
@@ -58,11 +58,12 @@ fn multiline_secret_keeps_line_numbers() {
 #[test]
 fn errors_do_not_quote_secrets() {
     let text = CLEAR.replace("username: me", "usrname: me");
-    insta::assert_snapshot!(mistakes(&text), @r#"
+    insta::assert_snapshot!(render_errors(&text), @r#"
 drill.yaml:8:57: unknown field `usrname`
   |
 8 |   client: {redis: {master: im, password: <redacted>, usrname: me}}   # who
   |                                                      ^^^^^^^
+  |
   = did you mean `username`? known: master, username, password, sentinel, tls
 "#);
     // This also applies to invalid YAML.
@@ -70,8 +71,8 @@ drill.yaml:8:57: unknown field `usrname`
         CLEAR.replace("username: me}}", "username: me}"),
         CLEAR.replace("password: '", "pasword: '"),
     ] {
-        let said = mistakes(&text);
-        assert!(said.contains("drill.yaml:") && !said.contains("Tr0ub"), "{said}");
+        let errors = render_errors(&text);
+        assert!(errors.contains("drill.yaml:") && !errors.contains("Tr0ub"), "{errors}");
     }
 }
 
@@ -100,21 +101,21 @@ fn references_can_replace_secrets() {
         let text = CLEAR
             .replace("'Tr0ub4dor&3'", secret)
             .replace("\"Tr0ub4dor&3\", MODE", &format!("{secret}, MODE"));
-        Scenario::parse("drill.yaml", &text, &[]).map_err(|_| mistakes(&text))
+        Scenario::parse("drill.yaml", &text, &[]).map_err(|_| render_errors(&text))
     };
     let mut scenario = with("{env: PW}").unwrap();
-    let held: Vec<String> =
-        scenario.secrets().iter().map(|held| format!("{} {}", held.path, held.secret)).collect();
+    let field: Vec<String> =
+        scenario.secrets().iter().map(|field| format!("{} {}", field.path, field.secret)).collect();
     let expected =
         ["workload.client.redis.password {env: PW}", "target.local.env.SERVER_PASSWORD {env: PW}"];
-    assert_eq!(held, expected);
+    assert_eq!(field, expected);
     assert!(scenario.sources.text().contains("password: {env: PW}"));
-    let wrong = with("{evn: PW}").unwrap_err();
-    assert!(wrong.contains("did you mean `env`? known: env, file"), "{wrong}");
-    let wrong = with("{env: PW, file: pw}").unwrap_err();
-    assert!(wrong.contains("expected a single name, also found `file`"), "{wrong}");
-    let wrong = with("[a]").unwrap_err();
-    assert!(wrong.contains("expected text, {env: NAME} or {file: PATH}, found a list"), "{wrong}");
+    let error = with("{evn: PW}").unwrap_err();
+    assert!(error.contains("did you mean `env`? known: env, file"), "{error}");
+    let error = with("{env: PW, file: pw}").unwrap_err();
+    assert!(error.contains("expected a single name, also found `file`"), "{error}");
+    let error = with("[a]").unwrap_err();
+    assert!(error.contains("expected text, {env: NAME} or {file: PATH}, found a list"), "{error}");
 }
 
 #[test]
@@ -170,8 +171,9 @@ fn tokens_in_urls_are_redacted() {
 
 #[test]
 fn syntax_error_does_not_quote_the_token_of_a_url() {
-    let said = mistakes("notify: [{slack: {url: https://hooks.example/T0/Hn4Vc8Wd2Js6Qe0Bu5Gy}]\n");
-    assert!(said.contains("hooks.example") && !said.contains("Hn4Vc8"), "{said}");
+    let errors =
+        render_errors("notify: [{slack: {url: https://hooks.example/T0/Hn4Vc8Wd2Js6Qe0Bu5Gy}]\n");
+    assert!(errors.contains("hooks.example") && !errors.contains("Hn4Vc8"), "{errors}");
 }
 
 #[test]
@@ -183,10 +185,11 @@ fn secret_fields_have_recognisable_names() {
             _ => vec![],
         };
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
-            let own =
+            let keywords =
                 field.as_object().into_iter().flatten().filter(|(key, _)| *key != "properties");
-            let own: serde_json::Map<_, _> = own.map(|(k, v)| (k.clone(), v.clone())).collect();
-            if serde_json::Value::from(own).to_string().contains("definitions/Secret\"") {
+            let keywords: serde_json::Map<_, _> =
+                keywords.map(|(k, v)| (k.clone(), v.clone())).collect();
+            if serde_json::Value::from(keywords).to_string().contains("definitions/Secret\"") {
                 found.push(name.clone());
             }
         }
@@ -221,12 +224,13 @@ workload:
   rate: 1/s
 "#;
     let mut scenario =
-        Scenario::parse("s.yaml", text, &[]).unwrap_or_else(|_| panic!("{}", mistakes(text)));
+        Scenario::parse("s.yaml", text, &[]).unwrap_or_else(|_| panic!("{}", render_errors(text)));
     let copy = scenario.sources.text();
     assert!(!copy.contains("Tr0ub") && copy.matches(REDACTED).count() == 2, "{copy}");
     assert!(copy.contains("X-Api-Key: \"{id}\""), "{copy}");
-    let held = scenario.secrets().into_iter().filter(|held| held.secret.reference().is_some());
-    let held: Vec<String> = held.map(|held| format!("{} {}", held.path, held.secret)).collect();
+    let field = scenario.secrets().into_iter().filter(|field| field.secret.reference().is_some());
+    let field: Vec<String> =
+        field.map(|field| format!("{} {}", field.path, field.secret)).collect();
     let paths = [
         "login.json.more.0.password {env: PW}",
         "login.json.more.2 {env: PW2}",
@@ -234,5 +238,5 @@ workload:
         "requests.2.headers.X-Tenant {env: TENANT}",
         "requests.2.body {file: body}",
     ];
-    assert_eq!(held, paths.map(|path| format!("workload.client.http.{path}")));
+    assert_eq!(field, paths.map(|path| format!("workload.client.http.{path}")));
 }

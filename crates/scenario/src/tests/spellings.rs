@@ -26,7 +26,7 @@ struct Rule {
 }
 
 impl Rule {
-    fn of(name: &'static str) -> Rule {
+    fn named(name: &'static str) -> Rule {
         let schema = schema()["definitions"][name].clone();
         let pattern = Regex::new(schema["pattern"].as_str().unwrap()).unwrap();
         Rule { name, schema, pattern }
@@ -84,14 +84,14 @@ fn spelling() -> impl Strategy<Value = String> {
 fn schema_allows_exactly_the_quantities_that_can_be_read() {
     type Reads = fn(&str) -> bool;
     let rules: [(Rule, Reads); 8] = [
-        (Rule::of("Duration"), reads::<Span>),
-        (Rule::of("DurationOrRange"), reads::<SpanRange>),
-        (Rule::of("Percentage"), reads::<Ratio>),
-        (Rule::of("Rate"), reads::<Rate>),
-        (Rule::of("Bandwidth"), reads::<Bandwidth>),
-        (Rule::of("Bytes"), reads::<Bytes>),
-        (Rule::of("BytesPerSecond"), reads::<Throughput>),
-        (Rule::of("ClockSkew"), reads::<ClockSkew>),
+        (Rule::named("Duration"), reads::<Span>),
+        (Rule::named("DurationOrRange"), reads::<SpanRange>),
+        (Rule::named("Percentage"), reads::<Ratio>),
+        (Rule::named("Rate"), reads::<Rate>),
+        (Rule::named("Bandwidth"), reads::<Bandwidth>),
+        (Rule::named("Bytes"), reads::<Bytes>),
+        (Rule::named("BytesPerSecond"), reads::<Throughput>),
+        (Rule::named("ClockSkew"), reads::<ClockSkew>),
     ];
     let number = Regex::new(r"^[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)$").unwrap();
     let config = Config { cases: 4000, failure_persistence: None, ..Config::default() };
@@ -118,8 +118,9 @@ fn quoted_numbers_and_booleans_are_read() {
     let ports = "{docker: {compose: c, ports: {client: \"2379\", db: {a: \"1\"}}}}";
     let scenario = Scenario::parse("s.yaml", &SMALL.replace("{local: {}}", ports), &[]).unwrap();
     let Target::Docker(docker) = &scenario.target.value else { panic!("not docker") };
-    let of = BTreeMap::from([("a".to_string(), 1)]);
-    let expected = [("client", ContainerPort::Same(2379)), ("db", ContainerPort::Of(of))];
+    let by_service = BTreeMap::from([("a".to_string(), 1)]);
+    let expected =
+        [("client", ContainerPort::Same(2379)), ("db", ContainerPort::ByService(by_service))];
     assert_eq!(docker.ports, expected.map(|(name, port)| (name.to_string(), port)).into());
     // Texts keep their spelling.
     let scenario = set(&[("labels", "{version: 1.20, on: no}")]).unwrap();
@@ -174,7 +175,7 @@ fn exact_name_of_a_node_has_priority_over_a_word() {
             crate::plan::Binding::Known(effect) => effect.what.clone(),
             crate::plan::Binding::Late { what, .. } => what.clone(),
         },
-        Err(why) => why,
+        Err(error) => error,
     };
     assert_eq!(killed("Leader"), "kill Leader (a)");
     assert_eq!(killed("leader"), "kill the leader");
@@ -185,8 +186,8 @@ fn exact_name_of_a_node_has_priority_over_a_word() {
 
 #[test]
 fn look_alike_characters_are_named_with_their_place() {
-    let small = |from: &str, to: &str| mistakes(&SMALL.replace(from, to));
-    for (said, expected) in [
+    let small = |from: &str, to: &str| render_errors(&SMALL.replace(from, to));
+    for (errors, expected) in [
         (small("rate: 100/s", "rate: \u{201c}100/s\u{201d}"), "column 50 is a typographic quote"),
         (
             small("rate: 1", "rate\u{a0}: 1"),
@@ -197,21 +198,21 @@ fn look_alike_characters_are_named_with_their_place() {
         (small("name: ", "name："), "column 5 is a full-width character (U+FF1A): write `:`"),
         (small("  - {at", "\t- {at"), "column 1 is a tab (U+0009): indent with spaces"),
     ] {
-        assert!(said.contains(expected), "{said}");
+        assert!(errors.contains(expected), "{errors}");
     }
-    let next = mistakes("name: x\ncommand:\n  - a\n\tb: c\n");
+    let next = render_errors("name: x\ncommand:\n  - a\n\tb: c\n");
     assert!(next.contains("line 4: column 1 is a tab"), "{next}");
     // Text may contain them.
     let text = SMALL.replace("target:", "description: a \u{201c}b\u{201d} \u{2013} c\ntarget:");
-    assert_eq!(mistakes(&text), "no mistake");
-    let other = mistakes(&text.replace("rate: 100/s", "rate: fast"));
+    assert_eq!(render_errors(&text), "no mistake");
+    let other = render_errors(&text.replace("rate: 100/s", "rate: fast"));
     assert!(!other.contains("typographic"), "{other}");
 }
 
 #[test]
 fn list_without_brackets_is_reported_with_the_notation() {
     let command = "{local: {command: my-server --port 1}}";
-    let said = mistakes(&SMALL.replace("{local: {}}", command));
-    assert!(said.contains("expected a list, found `my-server --port 1`"), "{said}");
-    assert!(said.contains("`[one, two]`"), "{said}");
+    let errors = render_errors(&SMALL.replace("{local: {}}", command));
+    assert!(errors.contains("expected a list, found `my-server --port 1`"), "{errors}");
+    assert!(errors.contains("`[one, two]`"), "{errors}");
 }

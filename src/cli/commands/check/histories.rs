@@ -56,7 +56,7 @@ fn unsupported(path: &Path, why: &str) -> InvalidScenario {
 pub fn report(path: &Path, case: &str, finding: Finding, seconds: f64) -> RunReport {
     let file = path.display().to_string();
     let name = path.file_name().map_or(file.clone(), |name| name.to_string_lossy().into_owned());
-    RunReport::of_history(&name, &file, case, finding, seconds)
+    RunReport::from_history(&name, &file, case, finding, seconds)
 }
 
 /// The name of the check, its finding, and its duration in seconds.

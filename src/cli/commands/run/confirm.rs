@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cli::args::Verbosity;
 use crate::cli::{CliError, terminal};
 use firedrill_report::RunReport;
-use firedrill_report::ask_text::{self, Struck};
+use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Prepared, not_run};
 use firedrill_scenario::Target;
@@ -43,7 +43,7 @@ pub fn to_drill(
     if shared.is_empty() || !asks && verbosity.quiet {
         return Ok(true);
     }
-    let mut all: Vec<Struck> = vec![];
+    let mut all: Vec<Impact> = vec![];
     for prepared in shared {
         let at = all.iter().position(|summary| summary.file == prepared.file);
         let at = at.unwrap_or(all.len());
@@ -69,8 +69,8 @@ pub fn to_drill(
 }
 
 /// Summarises a scenario's faults for the question. The caller counts the runs.
-fn summary(prepared: &Prepared) -> Struck {
-    Struck {
+fn summary(prepared: &Prepared) -> Impact {
+    Impact {
         scenario: prepared.scenario.name.clone(),
         file: prepared.file.clone(),
         runs: 0,

@@ -13,7 +13,7 @@ pub fn report_error(error: CliError, args: &RunArgs) -> CliError {
     });
     let reports = files.map(|file| {
         let name = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();
-        RunReport::broke_off(&name, &file.display().to_string(), &reason)
+        RunReport::aborted(&name, &file.display().to_string(), &reason)
     });
     report(reports.collect(), args);
     error

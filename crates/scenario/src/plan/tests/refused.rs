@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn unknown_names_are_reported_with_suggestions() {
-    let found = plan(
+    let errors = plan(
         "faults:
   - {at: 5s, for: 5s, inject: {kill: {nodes: [n1, n22]}}}
   - {at: 15s, for: 5s, inject: {datacenter-loss: {zone: dc4}}}
@@ -13,23 +13,26 @@ fn unknown_names_are_reported_with_suggestions() {
 ",
         1,
     );
-    insta::assert_snapshot!(found.unwrap_err(), @r#"
+    insta::assert_snapshot!(errors.unwrap_err(), @r#"
 drill.yaml:6:51: unknown node `n22`
   |
 6 |   - {at: 5s, for: 5s, inject: {kill: {nodes: [n1, n22]}}}
   |                                                   ^^^
+  |
   = did you mean `n2`? known: n1, n2, n3, n4, n5
 
 drill.yaml:7:57: unknown zone `dc4`
   |
 7 |   - {at: 15s, for: 5s, inject: {datacenter-loss: {zone: dc4}}}
   |                                                         ^^^
+  |
   = did you mean `dc1`? known: dc1, dc2, dc3
 
 drill.yaml:8:58: unknown zone `eu`
   |
 8 |   - {at: 25s, for: 5s, inject: {partition: {zones: [dc1, eu]}}}
   |                                                          ^^
+  |
   = known: dc1, dc2, dc3
 
 drill.yaml:9:32: kill: cannot choose 7 nodes: 7 needed, 5 of 5 available
@@ -41,7 +44,7 @@ drill.yaml:9:32: kill: cannot choose 7 nodes: 7 needed, 5 of 5 available
 
 #[test]
 fn blast_radius_violation_names_faults_and_time() {
-    let found = plan(
+    let errors = plan(
         "faults:
   - {at: 5s, for: 10s, inject: {kill: {nodes: n1}}}
   - {at: 12s, for: 10s, inject: {pause: {nodes: leader}}}
@@ -50,17 +53,19 @@ blast_radius: {nodes: 1, zones: 0}
 ",
         1,
     );
-    insta::assert_snapshot!(found.unwrap_err(), @r#"
+    insta::assert_snapshot!(errors.unwrap_err(), @r#"
 drill.yaml:7:33: 2 nodes could be affected at once at 12s, limit 1 (`blast_radius`): kill n1 (dc1) (line 6); pause the leader (line 7)
   |
 7 |   - {at: 12s, for: 10s, inject: {pause: {nodes: leader}}}
   |                                 ^
+  |
   = let the faults run one after the other, select fewer nodes, or raise `blast_radius`
 
 drill.yaml:8:32: 2 nodes could be affected at once at 30s, limit 1 (`blast_radius`): lose dc2 (n3, n4) (line 8)
   |
 8 |   - {at: 30s, for: 5s, inject: {datacenter-loss: {zone: dc2}}}
   |                                ^
+  |
   = let the faults run one after the other, select fewer nodes, or raise `blast_radius`
 "#);
 }
@@ -81,8 +86,8 @@ blast_radius: {nodes: 1}
 
 #[test]
 fn random_faults_respect_the_blast_radius() {
-    let crowd = "  - {every: 1s..2s, until: 40s, for: 2s..4s, inject: {kill: {nodes: one}}}\n";
-    let faults = format!("faults:\n{}blast_radius: {{nodes: 1}}\n", crowd.repeat(3));
+    let steps = "  - {every: 1s..2s, until: 40s, for: 2s..4s, inject: {kill: {nodes: one}}}\n";
+    let faults = format!("faults:\n{}blast_radius: {{nodes: 1}}\n", steps.repeat(3));
     for seed in 0..10 {
         let plan = plan(&faults, seed).unwrap();
         assert!(!plan.omitted.is_empty() && !plan.faults.is_empty());
@@ -96,13 +101,14 @@ fn random_faults_respect_the_blast_radius() {
 
 #[test]
 fn duration_must_cover_the_last_fault() {
-    let found =
+    let errors =
         plan("faults: [{at: 5s, for: 10s, inject: {kill: {nodes: n1}}}]\nduration: 12s\n", 1);
-    insta::assert_snapshot!(found.unwrap_err(), @r#"
+    insta::assert_snapshot!(errors.unwrap_err(), @r#"
 drill.yaml:6:11: the load ends at 12s, before the last fault ends at 15s
   |
 6 | duration: 12s
   |           ^^^
+  |
   = set `duration` to at least 15s plus time to recover, or leave it out
 "#);
 }
@@ -114,30 +120,30 @@ fn plan_requires_a_node() {
         "{kubernetes: {selector: app=etcd}}",
     );
     let scenario = Scenario::parse("drill.yaml", &text, &[]).unwrap();
-    let found = build(&scenario, &Inventory::default(), 1, &|_, _| None).unwrap_err();
-    assert!(told(found).contains("the target has no nodes"));
+    let errors = build(&scenario, &Inventory::default(), 1, &|_, _| None).unwrap_err();
+    assert!(render_all(errors).contains("the target has no nodes"));
 }
 
 #[test]
 fn too_many_injections_are_rejected() {
     let faults = "faults: [{every: 10ms, until: 1h, for: 100ms, inject: {kill: {nodes: one}}}]";
     assert!(plan(faults, 1).unwrap_err().contains("more than 2000 injections"));
-    let crowd =
+    let steps =
         "  - {every: 10ms, until: 1h, for: 1m, inject: {kill: {nodes: leader}}}\n".repeat(60);
-    let found = plan(&format!("faults:\n{crowd}blast_radius: {{nodes: 1}}\n"), 1).unwrap_err();
-    assert!(found.contains("more than 2000 injections"), "{found}");
-    assert!(found.matches("more than").count() <= 20);
+    let errors = plan(&format!("faults:\n{steps}blast_radius: {{nodes: 1}}\n"), 1).unwrap_err();
+    assert!(errors.contains("more than 2000 injections"), "{errors}");
+    assert!(errors.matches("more than").count() <= 20);
 }
 
 #[test]
 fn late_faults_count_with_their_worst_case() {
-    let crowd = |count: usize| {
+    let steps = |count: usize| {
         let step = "  - {at: 5s, for: 5s, inject: {pause: {nodes: leader}}}\n".repeat(count);
         plan(&format!("faults:\n{step}blast_radius: {{nodes: 2}}\n"), 1)
     };
-    assert_eq!(crowd(2).unwrap().faults.len(), 2);
-    let found = crowd(3).unwrap_err();
-    assert!(found.contains("3 nodes could be affected at once at 5s"), "{found}");
+    assert_eq!(steps(2).unwrap().faults.len(), 2);
+    let errors = steps(3).unwrap_err();
+    assert!(errors.contains("3 nodes could be affected at once at 5s"), "{errors}");
 }
 
 #[test]
@@ -165,20 +171,20 @@ fn unsupported_fault_is_reported_at_its_line() {
 ";
     let scenario = Scenario::parse("drill.yaml", &format!("{HEAD}{faults}"), &[]).unwrap();
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
-    let lone = |c: &Condition| c.links.from.len() == 4 && !c.links.from.contains_key(&n5());
-    let cannot = |_: &NodeId, c: &Condition| {
-        let (n5_alone, paused) = (lone(c), c.life == Life::Paused);
+    let isolates_n5 = |c: &Condition| c.links.from.len() == 4 && !c.links.from.contains_key(&n5());
+    let unsupported = |_: &NodeId, c: &Condition| {
+        let (n5_alone, paused) = (isolates_n5(c), c.life == Life::Paused);
         (n5_alone || paused).then(|| "it has no hands".to_string())
     };
-    let found = told(build(&scenario, &local.inventory(), 1, &cannot).unwrap_err());
-    let lines = ["drill.yaml:7:", "drill.yaml:8:"].map(|place| found.contains(place));
+    let errors = render_all(build(&scenario, &local.inventory(), 1, &unsupported).unwrap_err());
+    let lines = ["drill.yaml:7:", "drill.yaml:8:"].map(|place| errors.contains(place));
     assert_eq!(
-        (lines, found.matches("not possible on target").count()),
+        (lines, errors.matches("not possible on target").count()),
         ([true, true], 2),
-        "{found}"
+        "{errors}"
     );
-    assert!(found.contains("pause: not possible on target local: it has no hands"), "{found}");
-    assert!(found.contains("partition: not possible on target local"), "{found}");
+    assert!(errors.contains("pause: not possible on target local: it has no hands"), "{errors}");
+    assert!(errors.contains("partition: not possible on target local"), "{errors}");
 }
 
 /// Two faults may each be supported, but not their combination. This is reported only if they overlap.
@@ -197,10 +203,10 @@ fn unsupported_combination_is_rejected_on_overlap() {
         let Target::Local(local) = &scenario.target.value else { panic!("not local") };
         build(&scenario, &local.inventory(), 1, &late_both_ways)
     };
-    let found = told(built(faults).unwrap_err());
-    let said = "drill.yaml:7:31: the combined faults of n1 at 8s are not possible on target local: it \
+    let errors = render_all(built(faults).unwrap_err());
+    let expected = "drill.yaml:7:31: the combined faults of n1 at 8s are not possible on target local: it \
                 has one hand";
-    assert!(found.starts_with(said), "{found}");
+    assert!(errors.starts_with(expected), "{errors}");
     assert!(built(&faults.replace("at: 8s", "at: 10s")).is_ok());
     assert!(built(&faults.replace("leader", "n2")).is_ok());
     // A randomly timed fault is omitted instead.

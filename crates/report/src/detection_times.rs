@@ -4,46 +4,50 @@ use firedrill_check::history::{FaultSpan, NodeEventKind, Record, Time};
 
 /// What the orchestrator detected on the fault's nodes, with the delay since injection or heal. Each observation is
 /// listed once.
-pub(super) fn of_fault(record: &Record, fault: &FaultSpan) -> Vec<String> {
+pub(super) fn describe(record: &Record, fault: &FaultSpan) -> Vec<String> {
     let Some(injected) = &fault.injected else { return vec![] };
     let healed = fault.healed.as_ref().map(|healed| healed.issued);
     let next = record.faults.iter().filter_map(|other| Some(other.injected.as_ref()?.issued));
     // Later observations belong to the next fault.
     let until = next.filter(|at| healed.is_some_and(|healed| *at > healed)).min();
-    let mut told: Vec<String> = vec![];
+    let mut lines: Vec<String> = vec![];
     let mut seen = vec![];
     for event in &record.nodes {
         let NodeEventKind::Noticed(noticed) = &event.kind else { continue };
-        let concerns = fault.nodes.is_empty() || fault.nodes.contains(&event.node);
+        let is_affected = fault.nodes.is_empty() || fault.nodes.contains(&event.node);
         let in_time = event.at >= injected.issued && until.is_none_or(|until| event.at < until);
         let after_heal = healed.is_some_and(|healed| event.at >= healed);
-        let same = (&event.node, noticed, after_heal);
-        if !concerns || !in_time || seen.contains(&same) {
+        let key = (&event.node, noticed, after_heal);
+        if !is_affected || !in_time || seen.contains(&key) {
             continue;
         }
-        seen.push(same);
-        told.push(match (healed, after_heal) {
-            (Some(healed), true) => said(event.at, healed, "after the heal", &event.node, noticed),
-            _ => said(event.at, injected.issued, "after the injection", &event.node, noticed),
+        seen.push(key);
+        lines.push(match (healed, after_heal) {
+            (Some(healed), true) => {
+                describe_one(event.at, healed, "after the heal", &event.node, noticed)
+            }
+            _ => {
+                describe_one(event.at, injected.issued, "after the injection", &event.node, noticed)
+            }
         });
     }
-    told
+    lines
 }
 
-fn said(
+fn describe_one(
     at: Time,
     since: Time,
-    of: &str,
+    reference: &str,
     node: &firedrill_check::inventory::NodeId,
     noticed: &firedrill_check::history::Noticed,
 ) -> String {
     let seconds = at.since(since).as_secs_f64();
-    format!("{node} {}: {seconds:.3} s {of}", noticed.words())
+    format!("{node} {}: {seconds:.3} s {reference}", noticed.describe())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::specimen;
+    use super::super::fixtures;
     use super::*;
     use firedrill_check::history::{Change, NodeEvent, Noticed};
 
@@ -54,7 +58,7 @@ mod tests {
 
     #[test]
     fn observations_are_listed_once_with_their_delay() {
-        let mut record = specimen::record();
+        let mut record = fixtures::record();
         record.faults.truncate(1);
         record.faults[0].nodes = vec!["n1".into()];
         record.faults[0].injected = Some(change(1_000));
@@ -71,13 +75,13 @@ mod tests {
             noticed(1_400, "n1", Noticed::NotReady),
             noticed(6_500, "n1", Noticed::Ready),
         ];
-        let told = of_fault(&record, &record.faults[0]);
+        let lines = describe(&record, &record.faults[0]);
         let expected = [
             "n1 is not ready for the cluster: 0.250 s after the injection",
             "n1 is ready for the cluster: 1.500 s after the heal",
         ];
-        assert_eq!(told, expected);
+        assert_eq!(lines, expected);
         record.faults[0].injected = None;
-        assert!(of_fault(&record, &record.faults[0]).is_empty());
+        assert!(describe(&record, &record.faults[0]).is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! Sample runs for the tests of this module: a failed one that uses every field, and a passed one.
+//! Sample runs for the tests of this crate: a failed one that uses every field, and a passed one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -143,7 +143,7 @@ pub(super) fn failed() -> RunReport {
         "the local target cannot change a node's clock; docker can",
     );
     skipped.line = Some(25);
-    RunReport::judged(&record(), &Judgement::of(cases), Some("reports/r1".into()))
+    RunReport::from_record(&record(), &Judgement::of(cases), Some("reports/r1".into()))
         .with_attachment("reports/r1/history.jsonl.zst")
         .with_case(skipped)
 }
@@ -154,5 +154,5 @@ pub(super) fn passed() -> RunReport {
     let recovery =
         Finding::pass("recovery 2.1 s, allowed 30 s").with_figure("recovery_ms", 2_100.0);
     cases.push(case("recovery", CaseKind::Check, Some(31), recovery, 0.001));
-    RunReport::judged(&record(), &Judgement::of(cases), Some("reports/r1".into()))
+    RunReport::from_record(&record(), &Judgement::of(cases), Some("reports/r1".into()))
 }

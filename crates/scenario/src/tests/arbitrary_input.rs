@@ -4,15 +4,15 @@ use super::*;
 use proptest::prelude::*;
 
 /// Checks that the text either parses, or gives a limited number of errors with valid positions.
-fn parses_or_tells(text: &str, overrides: &[(String, String)]) -> Result<(), TestCaseError> {
-    let Err(found) = Scenario::parse("drill.yaml", text, overrides) else { return Ok(()) };
-    prop_assert!(!found.is_empty());
-    prop_assert!(found.len() <= 20 + overrides.len());
-    for diagnostic in found {
+fn parses_or_reports(text: &str, overrides: &[(String, String)]) -> Result<(), TestCaseError> {
+    let Err(errors) = Scenario::parse("drill.yaml", text, overrides) else { return Ok(()) };
+    prop_assert!(!errors.is_empty());
+    prop_assert!(errors.len() <= 20 + overrides.len());
+    for diagnostic in errors {
         prop_assert!(diagnostic.line >= 1 && diagnostic.column >= 1, "{:?}", diagnostic);
         prop_assert!(!diagnostic.message.is_empty(), "{:?}", diagnostic);
-        let broken = text.replace("\r\n", "\n").replace('\r', "\n");
-        let lines = broken.lines().count().max(1) as u32;
+        let normalized = text.replace("\r\n", "\n").replace('\r', "\n");
+        let lines = normalized.lines().count().max(1) as u32;
         let inside = diagnostic.file == "--set" || diagnostic.line <= lines;
         prop_assert!(inside, "line {} of {lines}: {:?}", diagnostic.line, diagnostic);
         prop_assert!(diagnostic.render().contains(&diagnostic.message));
@@ -22,7 +22,7 @@ fn parses_or_tells(text: &str, overrides: &[(String, String)]) -> Result<(), Tes
 
 fn seeds() -> impl Strategy<Value = String> {
     prop_oneof![
-        Just(DESIGN.to_string()),
+        Just(EXAMPLE.to_string()),
         Just(SMALL.to_string()),
         Just(template().to_string()),
         Just(include_str!("../../../../scenarios/etcd-five.yaml").to_string()),
@@ -30,8 +30,8 @@ fn seeds() -> impl Strategy<Value = String> {
     ]
 }
 
-fn scrap() -> impl Strategy<Value = String> {
-    let words = [
+fn fragment() -> impl Strategy<Value = String> {
+    let fragments = [
         "{",
         "}",
         "[",
@@ -70,7 +70,7 @@ fn scrap() -> impl Strategy<Value = String> {
         "? ",
         ",",
     ];
-    prop_oneof![prop::sample::select(words.to_vec()).prop_map(String::from), ".{0,6}"]
+    prop_oneof![prop::sample::select(fragments.to_vec()).prop_map(String::from), ".{0,6}"]
 }
 
 proptest! {
@@ -79,20 +79,20 @@ proptest! {
     #[test]
     fn mutated_scenario_parses_or_fails_with_a_position(
         text in seeds(),
-        cuts in prop::collection::vec((any::<prop::sample::Index>(), 0..12_usize, scrap()), 1..6),
+        cuts in prop::collection::vec((any::<prop::sample::Index>(), 0..12_usize, fragment()), 1..6),
     ) {
         let mut chars: Vec<char> = text.chars().collect();
-        for (index, gone, scrap) in cuts {
+        for (index, removed, fragment) in cuts {
             let at = index.index(chars.len() + 1);
-            let end = (at + gone).min(chars.len());
-            chars.splice(at..end, scrap.chars());
+            let end = (at + removed).min(chars.len());
+            chars.splice(at..end, fragment.chars());
         }
-        parses_or_tells(&chars.into_iter().collect::<String>(), &[])?;
+        parses_or_reports(&chars.into_iter().collect::<String>(), &[])?;
     }
 
     #[test]
     fn any_text_parses_or_fails_with_a_position(text in "(?s).{0,200}") {
-        parses_or_tells(&text, &[])?;
+        parses_or_reports(&text, &[])?;
     }
 
     #[test]
@@ -103,8 +103,8 @@ proptest! {
             Just("target.local.zones.dc1".to_string()),
             Just("checks.0".to_string()),
         ],
-        value in prop_oneof![scrap(), "[0-9]{1,12}", Just("{a: [b]}".to_string())],
+        value in prop_oneof![fragment(), "[0-9]{1,12}", Just("{a: [b]}".to_string())],
     ) {
-        parses_or_tells(SMALL, &[(path, value)])?;
+        parses_or_reports(SMALL, &[(path, value)])?;
     }
 }

@@ -10,14 +10,14 @@ use rand_chacha::ChaCha8Rng;
 use firedrill_check::quantity::{Span, SpanRange};
 
 /// A stream of seeded random choices.
-pub struct Draw(ChaCha8Rng);
+pub struct SeededRng(ChaCha8Rng);
 
-impl Draw {
+impl SeededRng {
     /// The stream for this seed and purpose.
-    pub fn new(seed: u64, purpose: &str) -> Draw {
+    pub fn new(seed: u64, purpose: &str) -> SeededRng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(fnv1a_64(purpose.as_bytes()));
-        Draw(rng)
+        SeededRng(rng)
     }
 
     /// A seed for another stream.
@@ -75,21 +75,21 @@ mod tests {
 
     #[test]
     fn seeded_choices_are_stable_across_releases() {
-        let mut draw = Draw::new(7, "fault/0/nodes");
+        let mut draw = SeededRng::new(7, "fault/0/nodes");
         let drawn: Vec<u64> = (0..6).map(|_| draw.below(100)).collect();
         assert_eq!(drawn, [97, 30, 49, 30, 97, 84]);
     }
 
     #[test]
     fn purposes_have_separate_streams() {
-        let (mut a, mut b) = (Draw::new(7, "a"), Draw::new(7, "b"));
+        let (mut a, mut b) = (SeededRng::new(7, "a"), SeededRng::new(7, "b"));
         assert_ne!(a.seed(), b.seed());
     }
 
     #[test]
     fn spans_cover_the_whole_range() {
         let range = SpanRange { low: Span::millis(5), high: Span::millis(8) };
-        let mut draw = Draw::new(1, "span");
+        let mut draw = SeededRng::new(1, "span");
         let drawn: std::collections::BTreeSet<u128> =
             (0..200).map(|_| draw.span(range).0.as_millis()).collect();
         assert_eq!(drawn.into_iter().collect::<Vec<_>>(), [5, 6, 7, 8]);

@@ -8,7 +8,7 @@ use firedrill_check::history::{
 };
 use firedrill_check::inventory::NodeId;
 
-use super::noticed;
+use super::detection_times;
 use super::run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, Operations, RunReport,
     WorkloadReport,
@@ -16,12 +16,64 @@ use super::run::{
 
 impl RunReport {
     /// The report of a recorded and checked run. `folder` contains the record.
-    pub fn judged(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunReport {
-        of(record, judgement, folder)
+    pub fn from_record(
+        record: &Record,
+        judgement: &Judgement,
+        folder: Option<String>,
+    ) -> RunReport {
+        let header = &record.header;
+        let nodes = header.inventory.nodes().iter();
+        let load_start = record.load.map(|load| load.began);
+        let workload = Some(&header.workload).filter(|workload| workload.has_clients());
+        RunReport {
+            scenario: header.scenario.clone(),
+            file: header.file.clone(),
+            config: header.config.clone(),
+            verdict: judgement.verdict.into(),
+            run: Some(header.run.clone()),
+            folder,
+            attachment: None,
+            set: vec![],
+            seed: Some(header.seed),
+            target: Some(header.target.clone()),
+            version: header.version.clone(),
+            plan_digest: Some(header.plan_digest.clone()),
+            began: Some(header.began.clone()),
+            seconds: last_instant(record).as_secs_f64(),
+            labels: header.labels.clone(),
+            nodes: nodes
+                .map(|n| NodeReport { name: n.id.to_string(), zone: n.zone.clone() })
+                .collect(),
+            workload: workload.map(|workload| WorkloadReport {
+                client: workload.client.clone(),
+                model: workload.model.clone(),
+                workers: workload.workers,
+                rate_per_s: workload.rate.per_second(),
+                keys: workload.keys,
+                timeout_ms: workload.timeout.0.as_secs_f64() * 1e3,
+            }),
+            notes: vec![],
+            operations: workload.and(load_start).map(|load_start| operations(record, load_start)),
+            load_began_s: load_start.map(Time::as_secs_f64),
+            faults: record
+                .faults
+                .iter()
+                .map(|f| fault(record, f, load_start.unwrap_or_default()))
+                .collect(),
+            events: events(record),
+            cases: judgement.cases.iter().map(case).collect(),
+            figures: figures(judgement),
+            aborted: match &record.end {
+                Some(end) => end.aborted.clone(),
+                None => Some("the runner ended before the drill did".into()),
+            },
+            undelivered: vec![],
+            left_behind: record.end.as_ref().map(|end| end.left_behind.clone()).unwrap_or_default(),
+        }
     }
 
     /// The report of a history from another tool, with one case named `case`.
-    pub fn of_history(
+    pub fn from_history(
         name: &str,
         file: &str,
         case: &str,
@@ -30,70 +82,19 @@ impl RunReport {
     ) -> RunReport {
         let status = finding.verdict.into();
         let figures = finding.figures.clone().into_iter();
-        let own = self::case(&Case {
+        let case_report = self::case(&Case {
             name: case.into(),
             kind: CaseKind::Check,
             line: None,
             finding,
             seconds,
         });
-        let mut report = RunReport::unrecorded(name, file, status, "");
+        let mut report = RunReport::without_record(name, file, status, "");
         report.figures =
             figures.map(|(figure, value)| (format!("{case}.{figure}"), value)).collect();
         report.seconds = seconds;
-        report.cases = vec![own];
+        report.cases = vec![case_report];
         report
-    }
-}
-
-/// The report of a checked record.
-fn of(record: &Record, judgement: &Judgement, folder: Option<String>) -> RunReport {
-    let header = &record.header;
-    let nodes = header.inventory.nodes().iter();
-    let load_began = record.load.map(|load| load.began);
-    let workload = Some(&header.workload).filter(|workload| workload.has_clients());
-    RunReport {
-        scenario: header.scenario.clone(),
-        file: header.file.clone(),
-        config: header.config.clone(),
-        verdict: judgement.verdict.into(),
-        run: Some(header.run.clone()),
-        folder,
-        attachment: None,
-        set: vec![],
-        seed: Some(header.seed),
-        target: Some(header.target.clone()),
-        version: header.version.clone(),
-        plan_digest: Some(header.plan_digest.clone()),
-        began: Some(header.began.clone()),
-        seconds: last_instant(record).as_secs_f64(),
-        labels: header.labels.clone(),
-        nodes: nodes.map(|n| NodeReport { name: n.id.to_string(), zone: n.zone.clone() }).collect(),
-        workload: workload.map(|workload| WorkloadReport {
-            client: workload.client.clone(),
-            model: workload.model.clone(),
-            workers: workload.workers,
-            rate_per_s: workload.rate.per_second(),
-            keys: workload.keys,
-            timeout_ms: workload.timeout.0.as_secs_f64() * 1e3,
-        }),
-        notes: vec![],
-        operations: workload.and(load_began).map(|began| operations(record, began)),
-        load_began_s: load_began.map(Time::as_secs_f64),
-        faults: record
-            .faults
-            .iter()
-            .map(|f| fault(record, f, load_began.unwrap_or_default()))
-            .collect(),
-        events: events(record),
-        cases: judgement.cases.iter().map(case).collect(),
-        figures: figures(judgement),
-        aborted: match &record.end {
-            Some(end) => end.aborted.clone(),
-            None => Some("the runner ended before the drill did".into()),
-        },
-        undelivered: vec![],
-        left_behind: record.end.as_ref().map(|end| end.left_behind.clone()).unwrap_or_default(),
     }
 }
 
@@ -107,11 +108,11 @@ fn last_instant(record: &Record) -> Time {
 }
 
 /// Counts the operations from the warm-up to the end of the plan, as the checks do.
-fn operations(record: &Record, began: Time) -> Operations {
+fn operations(record: &Record, load_start: Time) -> Operations {
     let all = || record.operations.iter().filter(|o| o.stage == Stage::Load);
     let end = record.end_of_plan().unwrap_or(Time(u64::MAX));
-    let load = || all().filter(|o| o.invoked >= began && o.intended <= end);
-    let dropped = record.dropped.iter().filter(|due| (began..=end).contains(due)).count();
+    let load = || all().filter(|o| o.invoked >= load_start && o.intended <= end);
+    let dropped = record.dropped.iter().filter(|due| (load_start..=end).contains(due)).count();
     // If the warm-up never ended, its errors show why.
     let is_steady = record.steady.is_none_or(|steady| steady.held);
     let warm_up = all().map(|o| o.invoked).chain(record.dropped.iter().copied());
@@ -122,16 +123,16 @@ fn operations(record: &Record, began: Time) -> Operations {
         failed: count(|o| matches!(o, Outcome::Fail(_))),
         unknown: count(|o| matches!(o, Outcome::Unknown(_))),
         dropped: dropped as u64,
-        warm_up: warm_up.filter(|at| *at < began).count() as u64,
+        warm_up: warm_up.filter(|at| *at < load_start).count() as u64,
         latency_ms: latency(load()),
-        reasons: reasons(record, all().filter(|o| o.invoked >= began || !is_steady)),
+        reasons: reasons(record, all().filter(|o| o.invoked >= load_start || !is_steady)),
     }
 }
 
 /// How many different reasons of failed operations a report contains.
-const REASONS: usize = 3;
+const REASONS_MAX: usize = 3;
 /// The same limit if the reasons name HTTP requests.
-const REASONS_OF_REQUESTS: usize = 12;
+const REQUEST_REASONS_MAX: usize = 12;
 
 /// The most frequent reasons of operations that did not succeed, with their counts. Includes the most frequent one of
 /// each HTTP request, so that a report shows all requests that failed.
@@ -141,25 +142,25 @@ fn reasons<'a>(
 ) -> Vec<(String, u64)> {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for operation in operations {
-        if let Outcome::Fail(why) | Outcome::Unknown(why) = &operation.outcome {
-            *counts.entry(general(record, why)).or_default() += 1;
+        if let Outcome::Fail(error) | Outcome::Unknown(error) = &operation.outcome {
+            *counts.entry(generalize_reason(record, error)).or_default() += 1;
         }
     }
     let mut counts: Vec<(String, u64)> = counts.into_iter().map(|(r, n)| (r.into(), n)).collect();
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
-    let (mut shown, mut requests) = (0, BTreeSet::new());
-    counts.retain(|(why, _)| {
-        shown += 1;
-        let is_first = request(why).is_some_and(|request| requests.insert(request.to_string()));
-        shown <= REASONS || is_first
+    let (mut rank, mut requests) = (0, BTreeSet::new());
+    counts.retain(|(error, _)| {
+        rank += 1;
+        let is_first = request(error).is_some_and(|request| requests.insert(request.to_string()));
+        rank <= REASONS_MAX || is_first
     });
-    counts.truncate(REASONS_OF_REQUESTS);
+    counts.truncate(REQUEST_REASONS_MAX);
     counts
 }
 
 /// The HTTP request that a reason names: `GET /cart` in `GET /cart: status 502`.
-fn request(why: &str) -> Option<&str> {
-    let (request, _) = why.split_once(": ")?;
+fn request(error: &str) -> Option<&str> {
+    let (request, _) = error.split_once(": ")?;
     let (method, path) = request.split_once(' ')?;
     let is_request = method.chars().all(|c| c.is_ascii_uppercase()) && path.starts_with('/');
     is_request.then_some(request)
@@ -167,12 +168,12 @@ fn request(why: &str) -> Option<&str> {
 
 /// A reason without the node and the details, so that equal reasons are counted together: `n1: status 502; ...`
 /// becomes `status 502`.
-fn general<'a>(record: &Record, why: &'a str) -> &'a str {
-    let own = match why.split_once(": ") {
-        Some((node, own)) if record.header.inventory.get(node).is_some() => own,
-        _ => why,
+fn generalize_reason<'a>(record: &Record, error: &'a str) -> &'a str {
+    let reason = match error.split_once(": ") {
+        Some((node, reason)) if record.header.inventory.get(node).is_some() => reason,
+        _ => error,
     };
-    own.split("; ").next().unwrap_or(own)
+    reason.split("; ").next().unwrap_or(reason)
 }
 
 fn latency<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<LatencyMs> {
@@ -187,18 +188,18 @@ fn latency<'a>(operations: impl Iterator<Item = &'a Operation>) -> Option<Latenc
     Some(LatencyMs { p50: at(0.5)?, p99: at(0.99)?, max: at(1.0)? })
 }
 
-fn fault(record: &Record, span: &FaultSpan, load_began: Time) -> FaultReport {
+fn fault(record: &Record, span: &FaultSpan, load_start: Time) -> FaultReport {
     FaultReport {
         id: span.id,
         fault: span.fault.clone(),
         what: span.what.clone(),
         line: span.line,
         nodes: span.nodes.iter().map(ToString::to_string).collect(),
-        planned_at_s: (load_began + span.planned_at).as_secs_f64(),
+        planned_at_s: (load_start + span.planned_at).as_secs_f64(),
         planned_for_s: span.planned_for.as_secs_f64(),
         injected: span.injected.as_ref().map(applied),
         healed: span.healed.as_ref().map(applied),
-        noticed: noticed::of_fault(record, span),
+        noticed: detection_times::describe(record, span),
     }
 }
 
@@ -212,8 +213,8 @@ fn applied(change: &Change) -> Applied {
 }
 
 fn events(record: &Record) -> Vec<EventReport> {
-    let mut stood: BTreeMap<&NodeId, &Standing> = BTreeMap::new();
-    let mut told = vec![];
+    let mut last_status: BTreeMap<&NodeId, &Standing> = BTreeMap::new();
+    let mut events = vec![];
     for event in &record.nodes {
         let node = &event.node;
         let what = match &event.kind {
@@ -224,19 +225,19 @@ fn events(record: &Record) -> Vec<EventReport> {
             | NodeEventKind::Ready
             | NodeEventKind::Ended(_)
             | NodeEventKind::Noticed(_) => continue,
-            NodeEventKind::Stands { standing, .. } => {
+            NodeEventKind::Stands { standing: status, .. } => {
                 // Members are assumed to be caught up at first. Only report changes.
-                let before = stood.insert(node, standing).unwrap_or(&Standing::Full);
-                match standing {
-                    standing if standing.says_as(before) => continue,
+                let before = last_status.insert(node, status).unwrap_or(&Standing::Full);
+                match status {
+                    status if status.eq_ignoring_digits(before) => continue,
                     Standing::Full => format!("{node} caught up"),
-                    standing => format!("{node} is {}", standing.words()),
+                    status => format!("{node} is {}", status.describe()),
                 }
             }
         };
-        told.push(EventReport { at_s: event.at.as_secs_f64(), what });
+        events.push(EventReport { at_s: event.at.as_secs_f64(), what });
     }
-    told
+    events
 }
 
 fn case(case: &Case) -> CaseReport {
@@ -267,8 +268,8 @@ fn figures(judgement: &Judgement) -> BTreeMap<String, f64> {
 
 /// A name that needs no quoting: `fault 1 kill: injected` becomes `fault-1-kill-injected`.
 fn slug(name: &str) -> String {
-    let words = name.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|w| !w.is_empty());
-    words.collect::<Vec<_>>().join("-")
+    let parts = name.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|w| !w.is_empty());
+    parts.collect::<Vec<_>>().join("-")
 }
 
 /// Skips NaN and infinite values, which JSON cannot represent.

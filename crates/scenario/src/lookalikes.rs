@@ -23,38 +23,38 @@ fn look_alike(c: char) -> Option<(&'static str, &'static str)> {
 }
 
 /// Describes the first such character in a part of a line. `column` is the column of the part, from 1.
-pub fn found(part: &str, column: usize) -> Option<String> {
+pub fn describe_first(part: &str, column: usize) -> Option<String> {
     let mut all = (column..).zip(part.chars());
     all.find_map(|(column, c)| {
         let code = u32::from(c);
-        let (name, instead) = match c {
+        let (name, replacement) = match c {
             '\u{ff01}'..='\u{ff5e}' => {
                 ("a full-width character", format!("`{}`", char::from_u32(code - 0xfee0)?))
             }
-            c => look_alike(c).map(|(name, instead)| (name, instead.to_string()))?,
+            c => look_alike(c).map(|(name, replacement)| (name, replacement.to_string()))?,
         };
-        Some(format!("column {column} is {name} (U+{code:04X}): write {instead} instead"))
+        Some(format!("column {column} is {name} (U+{code:04X}): write {replacement} instead"))
     })
 }
 
 /// Describes the first such character that may have broken the syntax of a line. The parser may also report the line
 /// before or after it.
-pub fn found_near(text: &str, line: u32) -> Option<String> {
+pub fn describe_near(text: &str, line: u32) -> Option<String> {
     let lines: Vec<&str> = lines(text).collect();
     let line = line as usize;
     let near = [line, line.saturating_sub(1), line + 1];
     near.into_iter().find_map(|near| {
-        let found = found_in(lines.get(near.checked_sub(1)?)?)?;
-        Some(if near == line { found } else { format!("line {near}: {found}") })
+        let description = describe_in_line(lines.get(near.checked_sub(1)?)?)?;
+        Some(if near == line { description } else { format!("line {near}: {description}") })
     })
 }
 
 /// Ignores comments.
-fn found_in(line: &str) -> Option<String> {
+fn describe_in_line(line: &str) -> Option<String> {
     let indentation = &line[..line.len() - line.trim_start().len()];
     if let Some(tab) = indentation.chars().position(|c| c == '\t') {
         let column = tab + 1;
         return Some(format!("column {column} is a tab (U+0009): indent with spaces instead"));
     }
-    found(line.split(" #").next().unwrap_or_default(), 1)
+    describe_first(line.split(" #").next().unwrap_or_default(), 1)
 }

@@ -1,10 +1,9 @@
-//! Receivers with simple formats: a webhook with JSON, Slack, and Prometheus' Pushgateway.
+//! Webhooks: one with a JSON object for each notification, and that of Slack.
 
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Kind, Method, Notice, Request};
+use super::{Kind, Notice, Request};
 
 /// A webhook that gets each notification as a JSON object.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -15,7 +14,7 @@ pub struct Webhook {
 
 impl Webhook {
     pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
-        let body = serde_json::to_string(notice).ok().filter(|_| notice.is_wanted(&self.on))?;
+        let body = serde_json::to_string(notice).ok().filter(|_| notice.is_selected(&self.on))?;
         Some(Request::json(String::new(), body))
     }
 }
@@ -29,7 +28,7 @@ pub struct Slack {
 
 impl Slack {
     pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
-        if !notice.is_wanted(&self.on) {
+        if !notice.is_selected(&self.on) {
             return None;
         }
         // Slack reads these three characters as markup.
@@ -39,40 +38,25 @@ impl Slack {
     }
 }
 
-/// The requests for a Pushgateway. PUT replaces all metrics of a group, so the time of the last pass has its own.
-pub(super) fn push(notice: &Notice) -> Vec<Request> {
-    let scenario = utf8_percent_encode(&notice.about.scenario, NON_ALPHANUMERIC);
-    let group = format!("/metrics/job/firedrill/scenario/{scenario}");
-    let of_passes = format!("{group}/target/{}", notice.about.target);
-    let groups = [(group, &notice.metrics), (of_passes, &notice.last_pass)];
-    let put = |(path, body): (String, &String)| {
-        let content_type = "text/plain; version=0.0.4";
-        Request { method: Method::Put, path, content_type, body: body.clone() }
-    };
-    groups.into_iter().filter(|(_, body)| !body.is_empty()).map(put).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::tests::{finished, healed};
     use super::*;
 
     #[test]
-    fn receivers_get_only_what_they_want() {
+    fn webhook_gets_only_selected_events() {
         let webhook = Webhook { on: vec![Kind::Healed] };
         let body = webhook.request(&healed()).unwrap().body;
         let body: serde_json::Value = serde_json::from_str(&body).unwrap();
         assert_eq!((&body["event"], &body["scenario"]), (&json!("healed"), &json!("s")));
         assert_eq!(body["fault"]["what"], json!("kill <n1> & \"n2\""));
         assert_eq!(webhook.request(&finished("pass")), None);
-        let bad_news = Webhook { on: vec![Kind::Failed] };
-        assert_eq!(bad_news.request(&finished("pass")), None);
-        assert!(bad_news.request(&finished("inconclusive")).is_some());
-        assert_eq!(bad_news.request(&finished("skipped")), None);
+        let on_failure = Webhook { on: vec![Kind::Failed] };
+        assert_eq!(on_failure.request(&finished("pass")), None);
+        assert!(on_failure.request(&finished("inconclusive")).is_some());
+        assert_eq!(on_failure.request(&finished("skipped")), None);
         let unrestored = Notice { left_behind: vec!["docker start db".into()], ..finished("pass") };
-        assert!(bad_news.request(&unrestored).unwrap().body.contains("docker start db"));
-        assert_eq!(push(&healed()), []);
-        assert_eq!(push(&finished("fail"))[0].path, "/metrics/job/firedrill/scenario/s");
+        assert!(on_failure.request(&unrestored).unwrap().body.contains("docker start db"));
     }
 
     #[test]

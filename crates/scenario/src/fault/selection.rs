@@ -2,48 +2,20 @@
 //!
 //! Pure: the same inventory, leader and seed always give the same nodes.
 
-use super::at::{At, Place};
-use super::draw::Draw;
 use super::nodes::{Nodes, Zone};
+use super::rng::SeededRng;
+use crate::error::FaultError;
+use crate::place::At;
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_check::quantity::Ratio;
 
-/// A fault whose nodes cannot be selected.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct FaultError {
-    /// The error: a lower-case phrase that contains the invalid value.
-    pub message: String,
-    /// A hint on how to fix it.
-    pub help: Option<String>,
-    /// The position of the invalid value. Unknown if the error concerns the whole fault.
-    pub place: Place,
-    /// An unknown name and the valid ones, for suggesting a similar name.
-    pub unknown: Option<(String, Vec<String>)>,
+/// The error for a name of a node or zone (`kind`) that does not exist.
+fn unknown_name(kind: &'static str, name: &At<String>, known: Vec<String>) -> FaultError {
+    FaultError::UnknownName { kind, name: name.value.clone(), place: name.place, known }
 }
 
-impl FaultError {
-    /// An error that concerns the whole fault.
-    pub fn new(message: impl Into<String>) -> Self {
-        FaultError { message: message.into(), help: None, place: Place::default(), unknown: None }
-    }
-    /// Adds a hint.
-    #[must_use]
-    pub fn with_help(mut self, help: impl Into<String>) -> Self {
-        self.help = Some(help.into());
-        self
-    }
-    fn unknown(kind: &str, name: &At<String>, known: Vec<String>) -> Self {
-        FaultError {
-            place: name.place,
-            unknown: Some((name.value.clone(), known)),
-            ..FaultError::new(format!("unknown {kind} `{name}`"))
-        }
-    }
-}
-
-/// The information for selecting a fault's nodes.
-pub struct Scene<'a> {
+/// Selects the nodes of a fault.
+pub struct Selector<'a> {
     /// All nodes.
     pub inventory: &'a Inventory,
     /// The current leader. `None` during planning.
@@ -53,10 +25,10 @@ pub struct Scene<'a> {
     /// The zone of the clients. `None`: they are outside all zones and can reach every node.
     pub clients_in: Option<&'a str>,
     /// The seeded random choices.
-    pub draw: Draw,
+    pub draw: SeededRng,
 }
 
-impl Scene<'_> {
+impl Selector<'_> {
     /// Selects the nodes, sorted by name. Never empty.
     pub fn choose(&mut self, nodes: &Nodes) -> Result<Vec<NodeId>, FaultError> {
         self.choose_among(nodes, &self.inventory.ids().cloned().collect::<Vec<_>>())
@@ -64,27 +36,26 @@ impl Scene<'_> {
 
     /// Selects two disjoint sides. Random selections and `all` use the nodes that the other side leaves.
     pub fn choose_sides(&mut self, sides: &[Nodes; 2]) -> Result<[Vec<NodeId>; 2], FaultError> {
-        let everyone: Vec<NodeId> = self.inventory.ids().cloned().collect();
+        let all_nodes: Vec<NodeId> = self.inventory.ids().cloned().collect();
         let swap = !sides[0].is_fixed() && sides[1].is_fixed() || sides[0] == Nodes::All;
         let (first, second) = if swap { (&sides[1], &sides[0]) } else { (&sides[0], &sides[1]) };
-        let a = self.choose_among(first, &everyone)?;
+        let a = self.choose_among(first, &all_nodes)?;
         let b = match second.is_fixed() {
-            true => self.choose_among(second, &everyone)?,
+            true => self.choose_among(second, &all_nodes)?,
             false => {
-                let rest: Vec<_> = everyone.iter().filter(|n| !a.contains(n)).cloned().collect();
+                let rest: Vec<_> = all_nodes.iter().filter(|n| !a.contains(n)).cloned().collect();
                 self.choose_among(second, &rest)?
             }
         };
         if let Some(both) = a.iter().find(|n| b.contains(n)) {
-            return Err(FaultError::new(format!("`{both}` is on both sides"))
-                .with_help("the two sides must not have a node in common"));
+            return Err(FaultError::OnBothSides(both.clone()));
         }
         Ok(if swap { [b, a] } else { [a, b] })
     }
 
     fn choose_among(&mut self, nodes: &Nodes, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
         let total = self.inventory.nodes().len();
-        let wanted = match nodes {
+        let count = match nodes {
             Nodes::Names(names) => return self.named(names),
             Nodes::Zone(zone) => return Ok(self.zone(zone)?.1),
             Nodes::Leader => return Ok(vec![self.leader()?.clone()]),
@@ -104,17 +75,15 @@ impl Scene<'_> {
             Nodes::Count(n) => *n as usize,
             Nodes::Percent(part) => share(*part, total),
         };
-        if wanted == 0 || pool.len() < wanted {
-            let (wanted, left) = (wanted.max(1), pool.len());
-            let message =
-                format!("cannot choose {nodes}: {wanted} needed, {left} of {total} available");
-            return Err(FaultError::new(message));
+        if count == 0 || pool.len() < count {
+            let (selection, needed, available) = (nodes.to_string(), count.max(1), pool.len());
+            return Err(FaultError::TooFewNodes { selection, needed, available, total });
         }
-        let mut drawn = pool.to_vec();
-        self.draw.shuffle(&mut drawn);
-        drawn.truncate(wanted);
-        drawn.sort();
-        Ok(drawn)
+        let mut selected = pool.to_vec();
+        self.draw.shuffle(&mut selected);
+        selected.truncate(count);
+        selected.sort();
+        Ok(selected)
     }
 
     fn named(&self, names: &[At<String>]) -> Result<Vec<NodeId>, FaultError> {
@@ -124,7 +93,7 @@ impl Scene<'_> {
                 Some(node) => chosen.push(node.id.clone()),
                 None => {
                     let known = self.inventory.ids().map(|n| n.to_string()).collect();
-                    return Err(FaultError::unknown("node", name, known));
+                    return Err(unknown_name("node", name, known));
                 }
             }
         }
@@ -140,21 +109,17 @@ impl Scene<'_> {
             Zone::Named(name) if zones.contains(&name.as_str()) => name.value.clone(),
             Zone::Named(name) => {
                 let known = zones.iter().map(|z| z.to_string()).collect();
-                return Err(FaultError::unknown("zone", name, known));
+                return Err(unknown_name("zone", name, known));
             }
             Zone::One => match self.draw.one_of(&zones) {
                 Some(zone) => zone.to_string(),
-                None => return Err(FaultError::new("the target has no zones")),
+                None => return Err(FaultError::NoZones),
             },
             Zone::Leader => {
                 let leader = self.leader()?;
                 match self.inventory.get(leader.as_str()) {
                     Some(node) => node.zone.clone(),
-                    None => {
-                        return Err(FaultError::new(format!(
-                            "unknown leader `{leader}`: it is not a node of the target"
-                        )));
-                    }
+                    None => return Err(FaultError::UnknownLeader(leader.clone())),
                 }
             }
         };
@@ -167,11 +132,7 @@ impl Scene<'_> {
         let mut followers = self.others(pool)?;
         followers.retain(|node| self.members.is_none_or(|members| members.contains(node)));
         match followers.is_empty() {
-            true => Err(FaultError::new(format!(
-                "no node other than the leader `{}` has identified itself as a member; each member \
-                 needs the port `client`",
-                self.leader()?
-            ))),
+            true => Err(FaultError::NoOtherMember(self.leader()?.clone())),
             false => Ok(followers),
         }
     }
@@ -181,9 +142,7 @@ impl Scene<'_> {
         let leader = self.leader()?;
         let others: Vec<_> = pool.iter().filter(|n| *n != leader).cloned().collect();
         match others.is_empty() {
-            true => Err(FaultError::new(format!(
-                "no node other than the leader `{leader}` is available"
-            ))),
+            true => Err(FaultError::OnlyLeader(leader.clone())),
             false => Ok(others),
         }
     }
@@ -191,10 +150,8 @@ impl Scene<'_> {
     fn leader(&self) -> Result<&NodeId, FaultError> {
         match self.leader {
             Some(leader) if self.inventory.get(leader.as_str()).is_some() => Ok(leader),
-            Some(leader) => Err(FaultError::new(format!(
-                "unknown leader `{leader}`: it is not a node of the target"
-            ))),
-            None => Err(FaultError::new("no leader is known")),
+            Some(leader) => Err(FaultError::UnknownLeader(leader.clone())),
+            None => Err(FaultError::NoLeader),
         }
     }
 }

@@ -56,7 +56,7 @@ pub struct At<T> {
 
 impl<T> At<T> {
     /// A value without a position, such as a default.
-    pub fn nowhere(value: T) -> Self {
+    pub fn without_place(value: T) -> Self {
         At { value, place: Place::default() }
     }
 }
@@ -102,7 +102,7 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for AtVisitor<T> {
         f.write_str("a value")
     }
     fn visit_newtype_struct<D: Deserializer<'de>>(self, d: D) -> Result<At<T>, D::Error> {
-        T::deserialize(d).map(At::nowhere)
+        T::deserialize(d).map(At::without_place)
     }
     fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<At<T>, A::Error> {
         let mut number = || seq.next_element::<u32>().map(Option::unwrap_or_default);

@@ -26,7 +26,7 @@ pub enum Direction {
 
 impl Direction {
     /// Suffix for a fault's description. Empty for both directions.
-    pub fn words(self) -> &'static str {
+    pub fn describe(self) -> &'static str {
         match self {
             Direction::Both => "",
             Direction::To => " (outgoing only)",
@@ -37,43 +37,43 @@ impl Direction {
 
 /// The fault of a link in one direction.
 #[derive(Debug, Clone)]
-pub enum Suffering {
+pub enum LinkFault {
     /// Affects all traffic.
     All(Link),
     /// Drops the traffic of these ports.
     Ports(BTreeSet<Port>),
 }
 
-impl From<Link> for Suffering {
+impl From<Link> for LinkFault {
     fn from(link: Link) -> Self {
-        Suffering::All(link)
+        LinkFault::All(link)
     }
 }
 
 /// A collection of link faults by node.
 #[derive(Debug, Default)]
-pub struct Wiring {
+pub struct LinkFaults {
     conditions: BTreeMap<NodeId, Condition>,
 }
 
-impl Wiring {
-    fn at(&mut self, node: &NodeId) -> &mut Links {
+impl LinkFaults {
+    fn links_mut(&mut self, node: &NodeId) -> &mut Links {
         &mut self.conditions.entry(node.clone()).or_default().links
     }
 
-    fn sends(&mut self, node: &NodeId, to: Peer, suffering: &Suffering) {
-        let links = self.at(node);
-        match suffering {
-            Suffering::All(link) => links.send(to, *link),
-            Suffering::Ports(ports) => links.ports_to.entry(to).or_default().extend(ports.clone()),
+    fn add_outgoing(&mut self, node: &NodeId, to: Peer, fault: &LinkFault) {
+        let links = self.links_mut(node);
+        match fault {
+            LinkFault::All(link) => links.send(to, *link),
+            LinkFault::Ports(ports) => links.ports_to.entry(to).or_default().extend(ports.clone()),
         }
     }
 
-    fn receives(&mut self, node: &NodeId, from: Peer, suffering: &Suffering) {
-        let links = self.at(node);
-        match suffering {
-            Suffering::All(link) => links.receive(from, *link),
-            Suffering::Ports(ports) => {
+    fn add_incoming(&mut self, node: &NodeId, from: Peer, fault: &LinkFault) {
+        let links = self.links_mut(node);
+        match fault {
+            LinkFault::All(link) => links.receive(from, *link),
+            LinkFault::Ports(ports) => {
                 links.ports_from.entry(from).or_default().extend(ports.clone());
             }
         }
@@ -85,12 +85,12 @@ impl Wiring {
         a: &[NodeId],
         b: &[NodeId],
         direction: Direction,
-        suffering: impl Into<Suffering>,
+        fault: impl Into<LinkFault>,
     ) {
-        let suffering = suffering.into();
+        let fault = fault.into();
         let mut one_way = |from: &NodeId, to: &NodeId| {
-            self.sends(from, Peer::Node(to.clone()), &suffering);
-            self.receives(to, Peer::Node(from.clone()), &suffering);
+            self.add_outgoing(from, Peer::Node(to.clone()), &fault);
+            self.add_incoming(to, Peer::Node(from.clone()), &fault);
         };
         for one in a {
             for other in b.iter().filter(|other| *other != one) {
@@ -109,25 +109,25 @@ impl Wiring {
         &mut self,
         nodes: &[NodeId],
         direction: Direction,
-        suffering: impl Into<Suffering>,
+        fault: impl Into<LinkFault>,
     ) {
-        self.with(&Peer::Clients, nodes, direction, suffering.into());
+        self.with_peer(&Peer::Clients, nodes, direction, fault.into());
     }
 
     /// Adds a fault to the links between these nodes and an external peer. It is recorded only at the nodes' end.
-    pub fn with(
+    pub fn with_peer(
         &mut self,
         peer: &Peer,
         nodes: &[NodeId],
         direction: Direction,
-        suffering: Suffering,
+        fault: LinkFault,
     ) {
         for node in nodes {
             if direction != Direction::From {
-                self.sends(node, peer.clone(), &suffering);
+                self.add_outgoing(node, peer.clone(), &fault);
             }
             if direction != Direction::To {
-                self.receives(node, peer.clone(), &suffering);
+                self.add_incoming(node, peer.clone(), &fault);
             }
         }
     }

@@ -1,0 +1,14 @@
+//! The errors of this crate and their wording, with one file for each stage: syntax, values, rules, plan.
+//!
+//! The exception are the messages of serde's data model, such as an unknown field or an unexpected type: `decode` and
+//! the visitors word them.
+
+mod plan;
+mod rule;
+mod syntax;
+mod value;
+
+pub use plan::{BindError, FaultError, NotAdmitted, PlanError};
+pub use rule::{HeaderError, RuleError, SecretError};
+pub use syntax::{OverrideError, YamlError};
+pub use value::{TemplateError, ValueError};

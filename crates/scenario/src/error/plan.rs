@@ -1,0 +1,167 @@
+//! Errors in selecting the nodes of a fault, and in planning.
+//!
+//! The messages of [`PlanError::BlastRadius`] and [`PlanError::UnsupportedCombination`] are also the reasons of omitted
+//! faults, so a change of their wording changes the digests of plans.
+
+use std::time::Duration;
+
+use crate::place::Place;
+use crate::suggest::name_hint;
+use firedrill_check::inventory::NodeId;
+use firedrill_check::quantity::Span;
+
+/// A fault that cannot be applied to these nodes. `selection` describes the nodes as the scenario selects them.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)] // the messages describe the variants
+pub enum FaultError {
+    #[error("unknown {kind} `{name}`")]
+    UnknownName { kind: &'static str, name: String, place: Place, known: Vec<String> },
+    #[error("the target has no nodes")]
+    NoNodes,
+    #[error("the target has no zones")]
+    NoZones,
+    #[error("cannot choose {selection}: {needed} needed, {available} of {total} available")]
+    TooFewNodes { selection: String, needed: usize, available: usize, total: usize },
+    #[error("`{0}` is on both sides")]
+    OnBothSides(NodeId),
+    #[error("no leader is known")]
+    NoLeader,
+    #[error("unknown leader `{0}`: it is not a node of the target")]
+    UnknownLeader(NodeId),
+    #[error("no node other than the leader `{0}` is available")]
+    OnlyLeader(NodeId),
+    #[error(
+        "no node other than the leader `{0}` has identified itself as a member; each member needs \
+         the port `client`"
+    )]
+    NoOtherMember(NodeId),
+    #[error("zone `{0}` is the only zone")]
+    OnlyZone(String),
+    #[error("isolate {selection}: no other node is left")]
+    IsolatesAll { selection: String },
+    #[error("a bridge needs at least two other nodes")]
+    BridgeTooSmall,
+    #[error("a majorities ring needs at least 4 nodes, found {0}")]
+    RingTooSmall(usize),
+    #[error(
+        "a rolling restart of {selection} cannot be planned, because the leader is not known yet"
+    )]
+    RollingRestartNeedsLeader { selection: String },
+    /// `reason` is the message of the target.
+    #[error("not possible on target {target}: {reason}")]
+    Unsupported { target: String, reason: String },
+    /// The message of serde.
+    #[error("cannot serialise the fault: {0}")]
+    Serialize(String),
+    #[error("{error} if `{leader}` is the leader")]
+    WithLeader { leader: NodeId, error: Box<FaultError> },
+}
+
+impl FaultError {
+    /// The valid names, or how to fix the error.
+    pub fn help(&self) -> Option<String> {
+        let help = match self {
+            Self::UnknownName { name, known, .. } => return name_hint(name, known),
+            Self::WithLeader { error, .. } => return error.help(),
+            Self::OnBothSides(_) => "the two sides must not have a node in common",
+            Self::OnlyZone(_) => "a partition needs at least two zones",
+            Self::RingTooSmall(_) => "with 3 nodes or fewer, every node is connected to all others",
+            Self::RollingRestartNeedsLeader { .. } => {
+                "select nodes that are known in advance: all, a zone, or names"
+            }
+            _ => return None,
+        };
+        Some(help.to_string())
+    }
+
+    /// The position of the unknown name. `None`: the error concerns the whole fault.
+    pub fn name_place(&self) -> Option<Place> {
+        match self {
+            Self::UnknownName { place, .. } => Some(*place),
+            Self::WithLeader { error, .. } => error.name_place(),
+            _ => None,
+        }
+    }
+}
+
+/// A scenario that cannot be planned for these nodes.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)] // the messages describe the variants
+pub enum PlanError {
+    /// An error that needs no name of a fault.
+    #[error(transparent)]
+    Selection(FaultError),
+    #[error("{fault}: {error}")]
+    Fault { fault: &'static str, error: FaultError },
+    #[error("the load ends at {duration}, before the last fault ends at {end}")]
+    LoadTooShort { duration: Span, end: Span },
+    #[error("no fault fits between `from` and `until`")]
+    PeriodTooShort,
+    #[error("more than {max} injections")]
+    TooManyInjections { max: usize },
+    #[error("restarting {nodes} nodes one by one takes {needed}, but `for` is {length}")]
+    RollingRestartTooLong { nodes: usize, needed: Span, length: Span },
+    /// `unit` is `nodes` or `entire zones`. `faults` describes the active faults.
+    #[error(
+        "{count} {unit} could be affected at once at {}, limit {limit} (`blast_radius`): {}",
+        humantime::format_duration(*at),
+        faults.join("; ")
+    )]
+    BlastRadius { unit: &'static str, count: usize, limit: u32, at: Duration, faults: Vec<String> },
+    /// `reason` is the message of the target.
+    #[error("the combined faults of {node} at {at} are not possible on target {target}: {reason}")]
+    UnsupportedCombination { node: NodeId, at: Span, target: String, reason: String },
+}
+
+impl PlanError {
+    /// The valid names, or how to fix the error.
+    pub fn help(&self) -> Option<String> {
+        let help = match self {
+            Self::Selection(error) | Self::Fault { error, .. } => return error.help(),
+            Self::LoadTooShort { end, .. } => {
+                &format!("set `duration` to at least {end} plus time to recover, or leave it out")
+            }
+            Self::PeriodTooShort => "the pause and the fault must end before `until`",
+            Self::TooManyInjections { .. } => "increase `every`",
+            Self::RollingRestartTooLong { needed, .. } => {
+                &format!("set `for` to at least {needed}")
+            }
+            Self::BlastRadius { .. } => {
+                "let the faults run one after the other, select fewer nodes, or raise \
+                 `blast_radius`"
+            }
+            Self::UnsupportedCombination { .. } => {
+                "let the faults run one after the other, or reduce one of them"
+            }
+        };
+        Some(help.to_string())
+    }
+}
+
+/// The fault's nodes could not be selected at injection time.
+#[derive(Debug, thiserror::Error)]
+pub enum BindError {
+    /// The plan contains an invalid fault.
+    #[error("the fault cannot be read from the plan: {0}")]
+    Unreadable(serde_json::Error),
+    /// The current nodes, zones or leader do not allow the selection.
+    #[error(transparent)]
+    Selection(#[from] FaultError),
+}
+
+/// Why a fault that is not in the plan is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NotAdmitted {
+    /// It would be healed at once.
+    #[error("the fault's duration is 0")]
+    ZeroLength,
+    /// The drill has no client that could find the leader.
+    #[error("`{fault}` needs the leader, which only a `workload` finds")]
+    LeaderWithoutWorkload {
+        /// The fault's name in the catalogue.
+        fault: &'static str,
+    },
+    /// It violates a rule of planning.
+    #[error("{}{}", .0, .0.help().map(|help| format!("; {help}")).unwrap_or_default())]
+    Plan(PlanError),
+}
