@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use firedrill_check::check::{Case, CaseKind, Finding, Judgement};
 use firedrill_check::history::{
-    Change, FaultSpan, NodeEventKind, Operation, Outcome, Record, Stage, Standing, Time,
+    Change, FaultSpan, MemberStatus, NodeEventKind, Operation, Outcome, Record, Stage, Time,
 };
 use firedrill_check::inventory::NodeId;
 
@@ -213,7 +213,7 @@ fn applied(change: &Change) -> Applied {
 }
 
 fn events(record: &Record) -> Vec<EventReport> {
-    let mut last_status: BTreeMap<&NodeId, &Standing> = BTreeMap::new();
+    let mut last_status: BTreeMap<&NodeId, &MemberStatus> = BTreeMap::new();
     let mut events = vec![];
     for event in &record.nodes {
         let node = &event.node;
@@ -227,10 +227,10 @@ fn events(record: &Record) -> Vec<EventReport> {
             | NodeEventKind::Noticed(_) => continue,
             NodeEventKind::Stands { standing: status, .. } => {
                 // Members are assumed to be caught up at first. Only report changes.
-                let before = last_status.insert(node, status).unwrap_or(&Standing::Full);
+                let before = last_status.insert(node, status).unwrap_or(&MemberStatus::Full);
                 match status {
                     status if status.eq_ignoring_digits(before) => continue,
-                    Standing::Full => format!("{node} caught up"),
+                    MemberStatus::Full => format!("{node} caught up"),
                     status => format!("{node} is {}", status.describe()),
                 }
             }
