@@ -200,7 +200,7 @@ impl RunningTarget {
             if Instant::now() >= deadline {
                 return Err(ChangeError::ScaleDownTimeout {
                     name: name.into(),
-                    replicas: replicas,
+                    replicas,
                     pods: pod_count(),
                 });
             }
