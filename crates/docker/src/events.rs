@@ -22,6 +22,7 @@ use super::running::RunningTarget;
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_target::Exit;
 use firedrill_target::TargetError;
 use firedrill_target::managed::{self, NewAgent};
 
@@ -80,12 +81,13 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
     }
     match (event.action.as_deref(), member) {
         (Some("die"), Some(member)) => {
-            let cause = match attributes.get("exitCode").map(String::as_str) {
-                Some("137") => "signal 9".to_string(),
-                Some(code) => format!("exit code {code}"),
-                None => "unknown".to_string(),
+            let code = attributes.get("exitCode").and_then(|code| code.parse().ok());
+            let (cause, exit) = match code {
+                Some(137) => ("signal 9".to_string(), Some(Exit::Signal(9))),
+                Some(code) => (format!("exit code {code}"), Some(Exit::Code(code))),
+                None => ("unknown".to_string(), None),
             };
-            report_exit(target, member, cause);
+            report_exit(target, member, cause, exit);
         }
         (Some("start"), Some(member)) => {
             member.expects_exit.store(false, Ordering::Release);
@@ -103,13 +105,13 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
 }
 
 /// Reports the end of a node's process, unless it has been reported.
-fn report_exit(target: &RunningTarget, member: &Member, cause: String) {
+fn report_exit(target: &RunningTarget, member: &Member, cause: String, exit: Option<Exit>) {
     let kind = match member.expects_exit.load(Ordering::Acquire) {
         true => NodeEventKind::Ended(cause),
         false => NodeEventKind::Died(cause),
     };
     if !member.exit_reported.swap(true, Ordering::AcqRel) {
-        member.notice(&target.context, kind);
+        member.notice_exit(&target.context, kind, exit);
     }
 }
 
@@ -127,7 +129,7 @@ async fn rediscover(target: &Arc<RunningTarget>) {
         let Some(member) = target.members.get(&found.node) else { continue };
         if member.container() != found.state.container {
             // The old container's `die` event may still be unread, and will then match no node.
-            report_exit(target, member, "its container was replaced".into());
+            report_exit(target, member, "its container was replaced".into(), None);
             let is_running = found.state.running;
             member.replace_container(found.state).await;
             if !is_running {

@@ -31,6 +31,7 @@ use firedrill_agent::control::{self, Agent, NodeNetwork, ProcessFaults};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Life;
+use firedrill_target::Exit;
 use firedrill_target::managed::NewAgent;
 use firedrill_target::{Notice, TargetError};
 
@@ -201,8 +202,13 @@ impl Member {
     }
 
     pub fn notice(&self, context: &Context, kind: NodeEventKind) {
+        self.notice_exit(context, kind, None);
+    }
+
+    pub fn notice_exit(&self, context: &Context, kind: NodeEventKind, exit: Option<Exit>) {
         // The receiver may be gone.
-        let _ = context.notices.send(Notice { at: Instant::now(), node: self.id.clone(), kind });
+        let _ =
+            context.notices.send(Notice { at: Instant::now(), node: self.id.clone(), kind, exit });
     }
 
     /// Reads the container's state from the engine. If the container has a new process, the node has to become ready

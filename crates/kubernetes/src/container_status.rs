@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::objects::ContainerState;
+use firedrill_target::Exit;
 
 /// The reason for a container's status. It is displayed as the rest of a sentence about the container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -47,6 +48,17 @@ impl StatusReason {
             Some(message) => format!("{reason}: {message}"),
             None => reason,
         }))
+    }
+
+    /// The code or the signal, unless the cluster gives a further cause.
+    pub(super) fn exit(&self) -> Option<Exit> {
+        match self {
+            StatusReason::Signaled { signal, detail } if detail.is_empty() => {
+                Some(Exit::Signal(*signal))
+            }
+            StatusReason::Exited { code, detail } if detail.is_empty() => Some(Exit::Code(*code)),
+            _ => None,
+        }
     }
 
     /// How the container ended, for use after "died of".

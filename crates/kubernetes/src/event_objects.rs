@@ -1,30 +1,42 @@
 //! The objects on which a fault's Events are written: the pods of its nodes, the Kubernetes nodes that it cordons, and
 //! the controller that it changes. `kubectl describe` then shows the drill there.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::events::Object;
 use super::running_target::RunningTarget;
-use firedrill_core::condition::Closed;
-use firedrill_target::News;
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Closed, Condition};
+use firedrill_core::event::{Event, EventKind};
 
 /// Writes an Event on each object: on the affected pod when the fault starts, on the current pod when it is healed.
-pub(super) fn announce(target: &RunningTarget, news: &News) {
+pub(super) fn announce(target: &RunningTarget, event: &Event) {
+    let (fault, conditions) = match &event.kind {
+        EventKind::Injected { fault, conditions: Some(conditions) } => (fault, conditions),
+        EventKind::Healed(fault) => (fault, &BTreeMap::new()),
+        _ => return,
+    };
     let event_queue = target.event_queue.lock().clone();
     let Some(event_queue) = event_queue else { return };
-    let pods = news.nodes.iter().filter_map(|id| target.members.get(id)).map(|member| {
+    let pods = fault.nodes.iter().filter_map(|id| target.members.get(id)).map(|member| {
         let pod_at_injection = member.pod_at_injection.lock().clone();
         let current = member.current.borrow().clone();
-        let pod =
-            if news.healed || pod_at_injection.uid.is_empty() { current } else { pod_at_injection };
+        let pod = if fault.healed.is_some() || pod_at_injection.uid.is_empty() {
+            current
+        } else {
+            pod_at_injection
+        };
         Object::Pod(pod.pod, pod.uid)
     });
-    event_queue.push(news, pods.collect(), || affected_objects(target, news));
+    event_queue.push(fault, pods.collect(), || affected_objects(target, conditions));
 }
 
-fn affected_objects(target: &RunningTarget, news: &News) -> BTreeSet<Object> {
+fn affected_objects(
+    target: &RunningTarget,
+    conditions: &BTreeMap<NodeId, Condition>,
+) -> BTreeSet<Object> {
     let mut objects = BTreeSet::new();
-    for (id, condition) in &news.conditions {
+    for (id, condition) in conditions {
         let Some(member) = target.members.get(id) else { continue };
         if !condition.machine.is_healthy() {
             // The pod may have moved since the fault started.

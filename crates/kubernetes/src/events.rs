@@ -19,8 +19,8 @@ use super::cluster::Cluster;
 use super::controller::{self, Kind};
 use super::error::ApiError;
 use super::objects::Event;
+use firedrill_check::history::FaultSpan;
 use firedrill_core::runtime;
-use firedrill_target::News;
 
 /// The maximum number of Events in the queue. More are dropped.
 const QUEUE_CAPACITY: usize = 256;
@@ -89,8 +89,13 @@ impl EventQueue {
 
     /// Queues an Event on each of these pods, and on the other objects that the fault affects. After the heal, these
     /// are the same as when the fault started. Never waits.
-    pub fn push(&self, news: &News, pods: Vec<Object>, others: impl FnOnce() -> BTreeSet<Object>) {
-        let News { fault, what, healed, .. } = news;
+    pub fn push(
+        &self,
+        span: &FaultSpan,
+        pods: Vec<Object>,
+        others: impl FnOnce() -> BTreeSet<Object>,
+    ) {
+        let (FaultSpan { id: fault, what, .. }, healed) = (span, span.healed.is_some());
         let mut all = self.objects_by_fault.lock();
         let others = match healed {
             true => all.remove(fault).unwrap_or_default(),
@@ -100,16 +105,12 @@ impl EventQueue {
                 others
             }
         };
-        let suffix = if *healed { " is healed" } else { "" };
+        let suffix = if healed { " is healed" } else { "" };
         let message = format!("firedrill, drill {}, fault {}{suffix}: {what}", self.run, fault + 1);
         for object in pods.into_iter().chain(others) {
             // The queue is full if the API server is unreachable, or if there are more Events than a reader needs.
             // Drop this one.
-            let _ = self.sender.try_send(QueuedEvent {
-                object,
-                healed: *healed,
-                message: message.clone(),
-            });
+            let _ = self.sender.try_send(QueuedEvent { object, healed, message: message.clone() });
         }
     }
 

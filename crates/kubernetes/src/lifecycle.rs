@@ -16,6 +16,7 @@ use super::{Options, forward};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_check::history::NodeEventKind;
 use firedrill_core::condition::Life;
+use firedrill_target::Exit;
 use firedrill_target::managed::{NewAgent, ready_within};
 use firedrill_target::{Notice, TargetError};
 
@@ -40,12 +41,18 @@ pub(super) struct Context {
 
 impl Member {
     pub fn notice(&self, context: &Context, kind: NodeEventKind) {
-        self.notice_at(context, Instant::now(), kind);
+        self.notice_at(context, Instant::now(), kind, None);
     }
 
-    pub fn notice_at(&self, context: &Context, at: Instant, kind: NodeEventKind) {
+    pub fn notice_at(
+        &self,
+        context: &Context,
+        at: Instant,
+        kind: NodeEventKind,
+        exit: Option<Exit>,
+    ) {
         // The receiver may be gone at the end of the drill.
-        let _ = context.notices.send(Notice { at, node: self.id.clone(), kind });
+        let _ = context.notices.send(Notice { at, node: self.id.clone(), kind, exit });
     }
 
     /// Changes the state of the node's process. Idempotent.

@@ -26,6 +26,7 @@ use super::surge_pods::{StartupTimes, SurgePod};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_target::Exit;
 use firedrill_target::TargetError;
 use firedrill_target::managed::{self, NewAgent};
 
@@ -291,8 +292,14 @@ fn update_member(
             events.push(NodeEventKind::Died(container.reason.exit_cause()));
         }
     }
+    // An end before `Started` is that of the previous process.
+    let mut exit = if same_pod { container.reason.exit() } else { Some(Exit::Deleted) };
     for (at, kind) in startup.timed(events) {
-        member.notice_at(&target.context, at, kind);
+        if kind == NodeEventKind::Started {
+            exit = container.reason.exit();
+        }
+        let exit = exit.filter(|_| matches!(kind, NodeEventKind::Died(_)));
+        member.notice_at(&target.context, at, kind, exit);
     }
     if started {
         spawn_reinjection(target, member, "it was started");

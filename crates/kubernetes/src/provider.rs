@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::error::{SetupError, UnsupportedFault};
 use crate::{
     self as kubernetes, AgentImage, ClientAccess, CommandPair, Commands, Kubernetes, PodSelection,
-    PodSelector, Survey, Which,
+    PodSelector, Survey, Which, cordons_zone, needs_process_agent, resource_faults,
 };
 use clients::ready_port;
 use firedrill_agent::control::{self, is_networked, is_shaped};
@@ -329,6 +329,29 @@ impl Platform for KubernetesPlatform {
 
     fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
         check_plan(self, prepared, is_first).map_err(|refused| refused.diagnose(&prepared.scenario))
+    }
+
+    fn accept_unplanned(
+        &self,
+        Prepared { scenario, .. }: &Prepared,
+        conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        let KubernetesPlatform { spec, survey, .. } = self;
+        survey.unsupported_fault(conditions).map_or(Ok(()), Err)?;
+        // Spare Kubernetes nodes are listed at the start, and an agent cannot get further capabilities.
+        let known = faults(scenario, survey);
+        let known = || known.iter().map(|(_, condition)| condition);
+        let capabilities = |condition| resource_faults::capabilities(condition).len();
+        let granted = known().filter(|c| needs_process_agent(c)).map(capabilities).max();
+        if conditions.values().any(cordons_zone) && !known().any(cordons_zone)
+            || granted.is_some() && conditions.values().map(capabilities).max() > granted
+        {
+            return Err(Refused::because(UnsupportedFault::NotPrepared.to_string()));
+        }
+        let fault = |condition: &Condition| ("this fault".to_string(), condition.clone());
+        let faults: Vec<_> = conditions.values().map(fault).collect();
+        let (name, image) = (object_name(&scenario.name), image(scenario, spec));
+        runtime()?.block_on(survey.check_permissions(&faults, &name, image.as_ref())).map(drop)
     }
 
     fn dry_run(&self, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {

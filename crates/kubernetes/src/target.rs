@@ -23,8 +23,9 @@ use firedrill_agent::control::{NodeAddresses, cannot_shape};
 use firedrill_agent::network::probe::Prober;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_core::event::Event;
 use firedrill_target::handle::Handle;
-use firedrill_target::{News, Notice, Proof, Target, TargetError, managed};
+use firedrill_target::{Notice, Proof, Target, TargetError, managed};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
 /// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
@@ -133,8 +134,12 @@ impl Kubernetes {
             }
         }
         let is_network_affected = upcoming.values().any(needs_network_agent);
-        let process_conditions =
-            self.options.upcoming.iter().filter(|condition| needs_process_agent(condition));
+        let process_conditions = self
+            .options
+            .upcoming
+            .iter()
+            .chain(upcoming.values())
+            .filter(|condition| needs_process_agent(condition));
         let capabilities = process_conditions
             .map(resource_faults::capabilities)
             .max_by_key(|all| all.len())
@@ -144,7 +149,7 @@ impl Kubernetes {
             .upcoming
             .iter()
             .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
-        target.network_agents_needed.store(is_network_affected, Ordering::Release);
+        target.network_agents_needed.fetch_or(is_network_affected, Ordering::Release);
         let agents = target.members.values().map(|member| async {
             let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
             let mut state = member.state.lock().await;
@@ -158,7 +163,9 @@ impl Kubernetes {
                 let location = state.location();
                 state.node_network.record_dns_baseline(&location, &condition.dns).await;
             }
-            state.capabilities = capabilities;
+            if capabilities.len() > state.capabilities.len() {
+                state.capabilities = capabilities;
+            }
             if prefers_agent(&condition) {
                 member.prepare_kill(&target.context, &mut state).await;
             }
@@ -298,9 +305,9 @@ impl Target for Kubernetes {
         requested.then(|| "stopped by `firedrill heal --cluster-of --force`".into())
     }
 
-    fn announce(&self, news: &News) {
+    fn observe(&self, event: &Event) {
         if let Ok(target) = self.handle.up() {
-            event_objects::announce(&target, news);
+            event_objects::announce(&target, event);
         }
     }
 

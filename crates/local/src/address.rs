@@ -9,21 +9,21 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use super::Options;
+use crate::error::Error;
 use firedrill_agent::proxy::{Front, Fronts, Listening};
 use firedrill_check::inventory::NodeId;
-use firedrill_target::TargetError;
 
 /// The maximum number of nodes.
-pub(super) const MOST_NODES: usize = 250;
+pub(super) const NODES_MAX: usize = 250;
 /// The maximum number of ports of a node.
-pub(super) const MOST_PORTS: usize = 16;
-const TRIES: usize = 50;
+pub(super) const PORTS_MAX: usize = 16;
+const ATTEMPTS_MAX: usize = 50;
 
 /// The addresses of one port of one node.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Port {
     /// The address on which the node listens.
-    pub own: SocketAddr,
+    pub listen: SocketAddr,
     /// The proxy address at which the other nodes reach it.
     pub peer: SocketAddr,
     /// The proxy address at which clients reach it.
@@ -34,22 +34,20 @@ pub(super) struct Port {
 pub(super) type Addresses = BTreeMap<NodeId, BTreeMap<String, Port>>;
 
 /// Allocates addresses for all nodes, and starts their proxies.
-pub(super) fn take(options: &Options, fronts: &Fronts) -> Result<Addresses, TargetError> {
-    let mut last = String::new();
-    for _ in 0..TRIES {
+pub(super) fn allocate(options: &Options, fronts: &Fronts) -> Result<Addresses, Error> {
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
         let addresses = draw(options);
-        match hold(&addresses, fronts) {
+        match bind_all(&addresses, fronts) {
             Ok(listening) => {
                 listening.into_iter().for_each(|l| fronts.serve(l));
                 return Ok(addresses);
             }
-            Err(why) => last = why,
+            Err(_) if attempts < ATTEMPTS_MAX => {}
+            Err(last) => return Err(Error::NoAddresses { attempts, last: Box::new(last) }),
         }
     }
-    Err(TargetError::Other(format!(
-        "found no free loopback addresses after {TRIES} attempts: {last}; check that 127.0.0.0/8 \
-         is available, and that the limit of open files is high enough (`ulimit -n`)"
-    )))
 }
 
 fn draw(options: &Options) -> Addresses {
@@ -64,8 +62,8 @@ fn draw(options: &Options) -> Addresses {
     };
     let ports_of = |node: usize| {
         let ports = options.ports.iter().enumerate().map(|(p, name)| {
-            let [own, peer, client] = [0, 1, 2].map(|network| address(network, node, p));
-            (name.clone(), Port { own, peer, client })
+            let [listen, peer, client] = [0, 1, 2].map(|network| address(network, node, p));
+            (name.clone(), Port { listen, peer, client })
         });
         ports.collect()
     };
@@ -74,14 +72,16 @@ fn draw(options: &Options) -> Addresses {
 }
 
 /// Binds every proxy address, and tests whether every node address is free.
-fn hold(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listening>, String> {
+fn bind_all(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listening>, Error> {
     let mut listening = Vec::new();
     for (node, ports) in addresses {
         for port in ports.values() {
-            TcpListener::bind(port.own).map_err(|e| format!("{}: {e}", port.own))?;
+            TcpListener::bind(port.listen)
+                .map_err(|source| Error::Occupied { address: port.listen, source })?;
             for (address, for_clients) in [(port.peer, false), (port.client, true)] {
-                let front = Front { address, node: node.clone(), backend: port.own, for_clients };
-                listening.push(fronts.listen(&front).map_err(|e| e.to_string())?);
+                let front =
+                    Front { address, node: node.clone(), backend: port.listen, for_clients };
+                listening.push(fronts.listen(&front).map_err(Error::Proxy)?);
             }
         }
     }
@@ -120,13 +120,13 @@ mod tests {
         let dialers = Arc::new(Dialers::new(Arc::new(Roster::new("none"))));
         let fronts = Fronts::new(board, dialers);
         let addresses = draw(&options());
-        let Port { own, peer, client } = addresses["n2"]["peer"];
-        for taken in [own, peer, client] {
+        let Port { listen, peer, client } = addresses["n2"]["peer"];
+        for taken in [listen, peer, client] {
             let occupant = TcpListener::bind(taken).unwrap();
-            let why = hold(&addresses, &fronts).unwrap_err();
+            let why = bind_all(&addresses, &fronts).unwrap_err().to_string();
             assert!(why.contains(&taken.to_string()), "{why}");
             drop(occupant);
         }
-        assert_eq!(hold(&addresses, &fronts).unwrap().len(), 8);
+        assert_eq!(bind_all(&addresses, &fronts).unwrap().len(), 8);
     }
 }

@@ -8,6 +8,7 @@
 //! This module does not use network namespaces or containers, and does not schedule faults.
 
 mod address;
+mod error;
 mod node;
 mod probe;
 mod prove;
@@ -15,14 +16,16 @@ mod provider;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use address::{Addresses, MOST_NODES, MOST_PORTS};
+use address::{Addresses, NODES_MAX, PORTS_MAX};
+use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
 use firedrill_agent::proxy::{Dialers, Fronts, Switchboard};
 use firedrill_check::inventory::{AddressBook, Inventory, Node, NodeId};
@@ -121,7 +124,7 @@ pub struct Local {
 #[derive(Debug)]
 struct RunningTarget {
     addresses: Addresses,
-    board: Arc<Switchboard>,
+    switchboard: Arc<Switchboard>,
     dialers: Arc<Dialers>,
     fronts: Fronts,
     nodes: BTreeMap<NodeId, LocalNode>,
@@ -134,31 +137,31 @@ impl Local {
     /// Returns a target with these options, without starting anything. Fails for invalid options: no nodes, duplicate
     /// names, or a ready port that is not one of the ports.
     pub fn new(options: Options) -> Result<Local, TargetError> {
-        check(&options).map_err(TargetError::Other)?;
+        check(&options)?;
         Ok(Local { options, handle: Handle::new() })
     }
 
-    async fn bring_up(&self) -> Result<Inventory, TargetError> {
+    async fn start_nodes(&self) -> Result<Inventory, TargetError> {
         if self.handle.up().is_ok() {
-            return Err(TargetError::Other("the nodes are already started".into()));
+            return Err(Error::AlreadyStarted.into());
         }
-        let up = Arc::new(self.prepare()?);
+        let target = Arc::new(self.prepare()?);
         let book = self.handle.book();
-        for (node, ports) in &up.addresses {
+        for (node, ports) in &target.addresses {
             for (name, port) in ports {
-                for address in [port.own, port.peer] {
+                for address in [port.listen, port.peer] {
                     book.write_inner(node, name, address.to_string());
                 }
             }
         }
-        self.handle.begin(up.clone());
+        self.handle.begin(target.clone());
         // Start all nodes concurrently, because some become ready only after others.
-        let starts = up.nodes.values().map(|node| node.live(Life::Running, true));
+        let starts = target.nodes.values().map(|node| node.set_life(Life::Running, true));
         match try_join_all(starts).await {
-            Ok(_) => Ok(self.known(Some(&up.addresses))),
+            Ok(_) => Ok(self.inventory_with(Some(&target.addresses))),
             Err(why) => {
-                drop(up);
-                self.take_down(Duration::ZERO).await;
+                drop(target);
+                self.stop_nodes(Duration::ZERO).await;
                 Err(why)
             }
         }
@@ -168,22 +171,19 @@ impl Local {
     fn prepare(&self) -> Result<RunningTarget, TargetError> {
         let options = &self.options;
         let ids: Vec<NodeId> = options.nodes.iter().map(|(id, _)| id.clone()).collect();
-        let other = |e: std::io::Error| {
-            TargetError::Other(format!("cannot start the thread that starts nodes: {e}"))
-        };
-        let spawner = Spawner::start().map_err(other)?;
+        let spawner = Spawner::start().map_err(Error::Spawner)?;
         let roster = Arc::new(Roster::new(&options.run));
-        let board = Arc::new(Switchboard::new(&ids));
+        let switchboard = Arc::new(Switchboard::new(&ids));
         let dialers = Arc::new(Dialers::new(roster.clone()));
-        let fronts = Fronts::new(board.clone(), dialers.clone());
-        let addresses = address::take(options, &fronts)?;
+        let fronts = Fronts::new(switchboard.clone(), dialers.clone());
+        let addresses = address::allocate(options, &fronts)?;
         let ending = CancellationToken::new();
         let node = |id: &NodeId| self.node(id, &addresses, &spawner, &roster, &ending);
         let nodes = ids.iter().map(|id| Ok((id.clone(), node(id)?)));
         let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
         Ok(RunningTarget {
             addresses,
-            board,
+            switchboard,
             dialers,
             fronts,
             nodes,
@@ -201,14 +201,14 @@ impl Local {
         ending: &CancellationToken,
     ) -> Result<LocalNode, TargetError> {
         let options = &self.options;
-        let failed = |why: String| TargetError::Node { node: id.clone(), why };
+        let failed = |error: NodeError| TargetError::of_node(id, error);
         let fill = |template: &Template, values: &BTreeMap<Variable, String>| {
             let filled = template.expand(|variable| values.get(variable).cloned());
-            filled.map_err(|e| failed(e.to_string()))
+            filled.map_err(|e| TargetError::of_node(id, e))
         };
         let make = |folder: PathBuf| match files::create_folder(&folder) {
             Ok(()) => Ok(folder),
-            Err(e) => Err(failed(format!("cannot create its folder {}: {e}", folder.display()))),
+            Err(source) => Err(failed(NodeError::Folder { path: folder, source })),
         };
         let data = make(options.data.join(id.as_str()))?;
         let logs = make(options.folder.join("nodes"))?;
@@ -234,7 +234,7 @@ impl Local {
                 env: env.collect::<Result<_, TargetError>>()?,
                 log: logs.join(format!("{id}.log")),
             },
-            ready: ready.ok_or_else(|| failed("no ready port is defined".into()))?.own,
+            ready: ready.ok_or_else(|| failed(NodeError::NoReadyPort))?.listen,
             ready_port: options.ready_port.clone(),
             ready_timeout: options.ready_timeout,
             stop_timeout: options.stop_timeout,
@@ -248,17 +248,17 @@ impl Local {
 
     /// The values of the template variables for a node.
     fn values(&self, id: &NodeId, addresses: &Addresses) -> BTreeMap<Variable, String> {
-        let place = self.options.nodes.iter().position(|(node, _)| node == id).unwrap_or_default();
-        let zone = self.options.nodes.get(place).map(|(_, zone)| zone.clone()).unwrap_or_default();
+        let index = self.options.nodes.iter().position(|(node, _)| node == id).unwrap_or_default();
+        let zone = self.options.nodes.get(index).map(|(_, zone)| zone.clone()).unwrap_or_default();
         let mut values = BTreeMap::from([
             (Variable::Name, id.to_string()),
             (Variable::Zone, zone),
-            (Variable::Index, (place + 1).to_string()),
+            (Variable::Index, (index + 1).to_string()),
         ]);
         for (name, at) in addresses.get(id).into_iter().flatten() {
             for part in Part::ALL {
                 let port = name.clone();
-                values.insert(Variable::Listen { port, part }, part.format(at.own));
+                values.insert(Variable::Listen { port, part }, part.format(at.listen));
                 let port = name.clone();
                 values.insert(Variable::Address { port, part }, part.format(at.peer));
             }
@@ -266,7 +266,7 @@ impl Local {
         values
     }
 
-    fn known(&self, addresses: Option<&Addresses>) -> Inventory {
+    fn inventory_with(&self, addresses: Option<&Addresses>) -> Inventory {
         let endpoints = |id: &NodeId| {
             let ports = addresses.and_then(|a| a.get(id)).into_iter().flatten();
             ports.map(|(name, port)| (name.clone(), port.client.to_string())).collect()
@@ -279,31 +279,31 @@ impl Local {
         Inventory::new(nodes.collect())
     }
 
-    /// Ends all processes. `patience`: how long nodes may take to end by themselves.
-    async fn take_down(&self, patience: Duration) -> Vec<String> {
-        let Some(up) = self.handle.end() else { return Vec::new() };
-        up.ending.cancel();
-        up.board.heal();
-        let life = if patience.is_zero() { Life::Killed } else { Life::Stopped };
+    /// Ends all processes. `grace_period`: how long nodes may take to end by themselves.
+    async fn stop_nodes(&self, grace_period: Duration) -> Vec<String> {
+        let Some(target) = self.handle.end() else { return Vec::new() };
+        target.ending.cancel();
+        target.switchboard.heal();
+        let life = if grace_period.is_zero() { Life::Killed } else { Life::Stopped };
         // The sweep below finds processes that could not be ended here.
-        let _ = join_all(up.nodes.values().map(|node| node.live(life, true))).await;
+        let _ = join_all(target.nodes.values().map(|node| node.set_life(life, true))).await;
         let run = self.options.run.clone();
         let sweep = move || process::reap(&run, Duration::from_secs(5));
         let left = tokio::task::spawn_blocking(sweep).await.unwrap_or_default();
-        up.fronts.close().await;
-        let words = |pid: rustix::process::Pid| {
+        target.fronts.close().await;
+        let describe = |pid: rustix::process::Pid| {
             let pid = pid.as_raw_nonzero();
             format!("process {pid} of the run is still running: kill -9 {pid}")
         };
-        left.into_iter().map(words).collect()
+        left.into_iter().map(describe).collect()
     }
 }
 
 impl Drop for Local {
     /// Kills the processes that were not stopped, as far as possible. Blocks for at most 2 s.
     fn drop(&mut self) {
-        if let Some(up) = self.handle.end() {
-            drop(up);
+        if let Some(target) = self.handle.end() {
+            drop(target);
             process::reap(&self.options.run, Duration::from_secs(2));
         }
     }
@@ -319,23 +319,23 @@ impl RunningTarget {
     }
 
     fn all_links_healthy(&self, node: &NodeId) -> bool {
-        let own = Peer::Node(node.clone());
+        let this = Peer::Node(node.clone());
         self.peers().all(|peer| {
             let healthy = Link::default();
-            self.board.requested(&own, &peer) == healthy
-                && self.board.requested(&peer, &own) == healthy
+            self.switchboard.requested(&this, &peer) == healthy
+                && self.switchboard.requested(&peer, &this) == healthy
         })
     }
 }
 
 impl Target for Local {
     fn inventory(&self) -> Inventory {
-        let up = self.handle.up().ok();
-        self.known(up.as_ref().map(|up| &up.addresses))
+        let target = self.handle.up().ok();
+        self.inventory_with(target.as_ref().map(|target| &target.addresses))
     }
 
     fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
-        self.bring_up().boxed()
+        self.start_nodes().boxed()
     }
 
     fn keep_addresses(&self, book: AddressBook) {
@@ -352,14 +352,14 @@ impl Target for Local {
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         async move {
-            let up = self.handle.up()?;
-            let local = up.node(node)?;
-            up.set_links(node, &condition.links);
+            let target = self.handle.up()?;
+            let local = target.node(node)?;
+            target.set_links(node, &condition.links);
             let life = match condition.life {
                 Life::Crashed => Life::Killed, // this target does not restart processes
                 life => life,
             };
-            local.live(life, up.all_links_healthy(node)).await
+            local.set_life(life, target.all_links_healthy(node)).await
         }
         .boxed()
     }
@@ -370,12 +370,12 @@ impl Target for Local {
     }
 
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
-        self.take_down(self.options.stop_timeout.max(Duration::from_millis(1))).boxed()
+        self.stop_nodes(self.options.stop_timeout.max(Duration::from_millis(1))).boxed()
     }
 }
 
 /// Returns the first error in the options.
-fn check(options: &Options) -> Result<(), String> {
+fn check(options: &Options) -> Result<(), Error> {
     let names: BTreeSet<&NodeId> = options.nodes.iter().map(|(id, _)| id).collect();
     let ports: BTreeSet<&String> = options.ports.iter().collect();
     let plain = |name: &str| {
@@ -383,26 +383,24 @@ fn check(options: &Options) -> Result<(), String> {
             && !name.starts_with('.')
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
     };
-    match options {
-        o if o.nodes.is_empty() => Err("no nodes are defined; name at least one".into()),
-        o if o.nodes.len() > MOST_NODES => {
-            Err(format!("expected at most {MOST_NODES} nodes, found {}", o.nodes.len()))
-        }
-        o if names.len() < o.nodes.len() => Err("two nodes have the same name".into()),
-        o if ports.len() < o.ports.len() || ports.len() > MOST_PORTS => {
-            Err(format!("expected at most {MOST_PORTS} ports, all with different names"))
-        }
-        o if o.command.is_empty() => Err("the nodes' command is empty; name a program".into()),
-        o if !ports.contains(&o.ready_port) => Err(format!(
-            "the ready port `{}` is not one of the ports: {}",
-            o.ready_port,
-            o.ports.join(", ")
-        )),
-        o => match o.nodes.iter().find(|(id, _)| !plain(id.as_str())) {
-            Some((id, _)) => Err(format!(
-                "invalid name for a node, `{id}`: use letters, digits, `-`, `_` and `.`"
-            )),
-            None => Ok(()),
-        },
+    let found = options.nodes.len();
+    if found == 0 {
+        Err(Error::NoNodes)
+    } else if found > NODES_MAX {
+        Err(Error::TooManyNodes { limit: NODES_MAX, found })
+    } else if names.len() < found {
+        Err(Error::DuplicateNode)
+    } else if ports.len() < options.ports.len() || ports.len() > PORTS_MAX {
+        Err(Error::InvalidPorts { limit: PORTS_MAX })
+    } else if options.command.is_empty() {
+        Err(Error::EmptyCommand)
+    } else if !ports.contains(&options.ready_port) {
+        Err(Error::UnknownReadyPort {
+            port: options.ready_port.clone(),
+            ports: options.ports.clone(),
+        })
+    } else {
+        let invalid = options.nodes.iter().find(|(id, _)| !plain(id.as_str()));
+        invalid.map_or(Ok(()), |(id, _)| Err(Error::InvalidName(id.clone())))
     }
 }

@@ -6,6 +6,7 @@
 use std::fs;
 use std::io::{Read, Seek, SeekFrom};
 use std::net::SocketAddr;
+use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,18 +17,19 @@ use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::error::{IN_BACKGROUND, NodeError, NotReady};
 use firedrill_agent::AgentError;
 use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Life;
 use firedrill_core::runtime;
-use firedrill_target::{Notice, TargetError};
+use firedrill_target::{Exit, Notice, TargetError};
 
 /// The number of lines from the end of a log that an error shows.
 const LOG_LINES: usize = 8;
 /// How long it may take to reap a process that has ended.
-const REAPED: Duration = Duration::from_secs(5);
+const REAP_LIMIT: Duration = Duration::from_secs(5);
 /// The timeout for a node with a fault on its links, which may prevent it from becoming ready.
 const READY_WHILE_CUT: Duration = Duration::from_secs(1);
 
@@ -58,7 +60,7 @@ pub(super) struct State {
     /// Whether the process has been ready.
     ready: bool,
     /// Whether firedrill is ending the process on purpose.
-    meant: Arc<AtomicBool>,
+    is_exit_expected: Arc<AtomicBool>,
     /// The length of the log when the process started.
     log_from: u64,
     /// The processes that firedrill ended last.
@@ -72,19 +74,21 @@ impl State {
 }
 
 impl LocalNode {
-    /// Changes the node's life, for example from running to paused. Idempotent. `linked`: all its links are healthy,
+    /// Changes the node's life, for example from running to paused. Idempotent. `is_connected`: all its links are healthy,
     /// so it can become ready.
-    pub async fn live(&self, life: Life, linked: bool) -> Result<(), TargetError> {
+    pub async fn set_life(&self, life: Life, is_connected: bool) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
         // If a node could not become ready while it was cut off, wait for it after its links have healed.
-        let waits = life == Life::Running && linked && !state.ready;
+        let waits = life == Life::Running && is_connected && !state.ready;
         if state.life == Some(life) && !waits {
             return Ok(());
         }
         match life {
-            Life::Running | Life::Paused => self.up(&mut state, life, linked).await?,
+            Life::Running | Life::Paused => {
+                self.start_or_resume(&mut state, life, is_connected).await?
+            }
             Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed => {
-                self.down(&mut state, life).await?;
+                self.terminate(&mut state, life).await?;
             }
         }
         state.life = Some(life);
@@ -92,7 +96,7 @@ impl LocalNode {
     }
 
     /// Waits for a running node that could not become ready earlier. Its links must be healthy now.
-    pub async fn settle(&self) -> Result<(), TargetError> {
+    pub async fn await_pending_start(&self) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
         match state.life == Some(Life::Running) && !state.ready {
             true => self.await_ready(&mut state, true).await,
@@ -101,7 +105,12 @@ impl LocalNode {
     }
 
     /// Starts the process if it is down, and pauses or resumes it.
-    async fn up(&self, state: &mut State, life: Life, linked: bool) -> Result<(), TargetError> {
+    async fn start_or_resume(
+        &self,
+        state: &mut State,
+        life: Life,
+        is_connected: bool,
+    ) -> Result<(), TargetError> {
         let was_down = !state.life.is_some_and(Life::has_process);
         // The process may already run after an interrupted start.
         if was_down && state.root().is_none() {
@@ -110,7 +119,7 @@ impl LocalNode {
         let node = &self.launch.node;
         if life == Life::Paused {
             if was_down {
-                self.await_ready(state, linked).await?;
+                self.await_ready(state, is_connected).await?;
             }
             return process::pause(&self.roster, node).await.map_err(|e| self.failed(e));
         }
@@ -118,87 +127,78 @@ impl LocalNode {
         // Do not wait for a node that was ready before and died by itself.
         match state.ready {
             true => Ok(()),
-            false => self.await_ready(state, linked).await,
+            false => self.await_ready(state, is_connected).await,
         }
     }
 
     async fn start(&self, state: &mut State) -> Result<(), TargetError> {
-        self.go_on()?;
+        self.check_not_ending()?;
         await_reaped(&state.ended).await;
-        state.meant = Arc::new(AtomicBool::new(false));
+        state.is_exit_expected = Arc::new(AtomicBool::new(false));
         state.ready = false;
         state.log_from = fs::metadata(&self.launch.log).map_or(0, |m| m.len());
         let process = self.spawner.launch(self.launch.clone()).await.map_err(|e| self.failed(e))?;
         self.roster.add(process.pid, process.started, &self.launch.node);
         self.notice(NodeEventKind::Started);
-        self.watch(process.clone(), state.meant.clone());
+        self.watch(process.clone(), state.is_exit_expected.clone());
         state.process = Some(process);
         Ok(())
     }
 
     /// Reports the end of the process when it happens.
-    fn watch(&self, mut process: Process, meant: Arc<AtomicBool>) {
+    fn watch(&self, mut process: Process, is_exit_expected: Arc<AtomicBool>) {
         let (notices, node) = (self.notices.clone(), self.launch.node.clone());
         let roster = self.roster.clone();
         runtime::spawn(async move {
             let exit = process.wait().await;
-            let how = exit.to_string();
-            let kind = match meant.load(Ordering::Acquire) {
-                true => NodeEventKind::Ended(how),
+            let cause = exit.to_string();
+            let (kind, exit) = match is_exit_expected.load(Ordering::Acquire) {
+                true => (NodeEventKind::Ended(cause), None),
                 false if is_in_background(&roster, &node, &exit) => {
-                    NodeEventKind::Died(format!("{how}: {IN_BACKGROUND}"))
+                    (NodeEventKind::Died(format!("{cause}: {IN_BACKGROUND}")), None)
                 }
-                false => NodeEventKind::Died(how),
+                false => (NodeEventKind::Died(cause), code_or_signal(&exit)),
             };
             // The receiver may be gone.
-            let _ = notices.send(Notice { at: Instant::now(), node, kind });
+            let _ = notices.send(Notice { at: Instant::now(), node, kind, exit });
         });
     }
 
-    async fn await_ready(&self, state: &mut State, linked: bool) -> Result<(), TargetError> {
-        let began = Instant::now();
-        let patience =
-            if linked { self.ready_timeout } else { self.ready_timeout.min(READY_WHILE_CUT) };
+    async fn await_ready(&self, state: &mut State, is_connected: bool) -> Result<(), TargetError> {
+        let started_at = Instant::now();
+        let limit =
+            if is_connected { self.ready_timeout } else { self.ready_timeout.min(READY_WHILE_CUT) };
         let mut pause = Duration::from_millis(1);
         loop {
-            self.go_on()?;
-            if let Some(how) = state.process.as_ref().and_then(Process::ended) {
-                let why = format!("ended ({how}) before it was ready");
-                let remedy = match is_in_background(&self.roster, &self.launch.node, &how) {
-                    true => IN_BACKGROUND,
-                    false => "check its output, and correct its command",
-                };
-                return Err(self.not_up(state, &why, remedy));
+            self.check_not_ending()?;
+            if let Some(exit) = state.process.as_ref().and_then(Process::ended) {
+                return Err(match is_in_background(&self.roster, &self.launch.node, &exit) {
+                    true => self.not_ready(state, NotReady::InBackground(exit)),
+                    false => self.not_ready(state, NotReady::Exited(exit)),
+                });
             }
-            let left = patience.saturating_sub(began.elapsed());
+            let left = limit.saturating_sub(started_at.elapsed());
             if let Ok(Ok(_)) = timeout(left, TcpStream::connect(self.ready)).await {
                 state.ready = true;
                 self.notice(NodeEventKind::Ready);
                 return Ok(());
             }
-            if left.is_zero() && !linked {
+            if left.is_zero() && !is_connected {
                 return Ok(()); // the proof measures whether it is ready
             }
             if left.is_zero() {
-                let port = &self.ready_port;
-                let why = format!(
-                    "is running, but did not accept a connection on its port `{port}` ({}) within \
-                     {patience:?}",
-                    self.ready
+                let (port, address) = (self.ready_port.clone(), self.ready);
+                return Err(
+                    self.not_ready(state, NotReady::Timeout { port, address, timeout: limit })
                 );
-                let remedy = format!(
-                    "configure it to listen on {{listen.{port}}}, or set a longer `ready: \
-                     {{timeout: ...}}`"
-                );
-                return Err(self.not_up(state, &why, &remedy));
             }
             sleep(pause.min(left)).await;
             pause = (pause * 2).min(Duration::from_millis(20));
         }
     }
 
-    async fn down(&self, state: &mut State, life: Life) -> Result<(), TargetError> {
-        state.meant.store(true, Ordering::Release);
+    async fn terminate(&self, state: &mut State, life: Life) -> Result<(), TargetError> {
+        state.is_exit_expected.store(true, Ordering::Release);
         let (roster, node, root) = (&self.roster, &self.launch.node, state.root());
         state.ended = roster.members_of(node);
         match life {
@@ -210,44 +210,44 @@ impl LocalNode {
         .map_err(|e| self.failed(e))?;
         // Also wait until the process is reaped. Only then is its exit status known and its PID free.
         match state.process.as_mut() {
-            Some(process) => timeout(REAPED, process.wait()).await.map(drop).map_err(|_| {
-                let why = "its process ended, but its exit status cannot be read".into();
-                TargetError::Node { node: node.clone(), why }
-            }),
+            Some(process) => timeout(REAP_LIMIT, process.wait())
+                .await
+                .map(drop)
+                .map_err(|_| TargetError::of_node(node, NodeError::NoExitStatus)),
             None => Ok(()),
         }
     }
 
-    fn go_on(&self) -> Result<(), TargetError> {
-        let node = self.launch.node.clone();
+    fn check_not_ending(&self) -> Result<(), TargetError> {
         match self.ending.is_cancelled() {
-            true => Err(TargetError::Node { node, why: "the run is ending".into() }),
+            true => Err(TargetError::of_node(&self.launch.node, NodeError::RunEnding)),
             false => Ok(()),
         }
     }
 
     fn notice(&self, kind: NodeEventKind) {
         let node = self.launch.node.clone();
-        let _ = self.notices.send(Notice { at: Instant::now(), node, kind });
+        let _ = self.notices.send(Notice { at: Instant::now(), node, kind, exit: None });
     }
 
-    fn failed(&self, why: AgentError) -> TargetError {
-        TargetError::Node { node: self.launch.node.clone(), why: why.to_string() }
+    fn failed(&self, error: AgentError) -> TargetError {
+        TargetError::of_node(&self.launch.node, error)
     }
 
-    fn not_up(&self, state: &State, why: &str, remedy: &str) -> TargetError {
-        let log = &self.launch.log;
-        let end = match log_end(log, state.log_from) {
-            end if end.is_empty() => format!("its log {} is empty", log.display()),
-            end => format!("the end of its log {}:\n{end}", log.display()),
-        };
-        let command = self.launch.argv.join(" ");
-        let why = format!("`{command}` {why}; {remedy}; {end}");
-        TargetError::Node { node: self.launch.node.clone(), why }
+    fn not_ready(&self, state: &State, cause: NotReady) -> TargetError {
+        let (command, log) = (self.launch.argv.join(" "), self.launch.log.clone());
+        let log_end = log_end(&log, state.log_from);
+        TargetError::of_node(
+            &self.launch.node,
+            NodeError::NotReady { command, cause, log, log_end },
+        )
     }
 }
 
-const IN_BACKGROUND: &str = "the server put itself into the background: run it in the foreground";
+fn code_or_signal(exit: &process::ProcessExit) -> Option<Exit> {
+    let process::ProcessExit::Status(status) = exit else { return None };
+    status.code().map(Exit::Code).or(status.signal().map(Exit::Signal))
+}
 
 /// Whether a process that ended left children behind, as a daemon does.
 fn is_in_background(roster: &Roster, node: &NodeId, exit: &process::ProcessExit) -> bool {
@@ -257,23 +257,24 @@ fn is_in_background(roster: &Roster, node: &NodeId, exit: &process::ProcessExit)
 /// Waits until the parents of these processes have reaped them. Until then their PIDs are in use, and a server that
 /// finds its old PID in a lock file (PostgreSQL's postmaster.pid) assumes that it is already running.
 async fn await_reaped(ended: &[Member]) {
-    let until = Instant::now() + REAPED;
-    let is_there = |m: &Member| process::stat(m.pid).is_some_and(|stat| stat.started == m.started);
-    while ended.iter().any(is_there) && Instant::now() < until {
+    let until = Instant::now() + REAP_LIMIT;
+    let exists = |m: &Member| process::stat(m.pid).is_some_and(|stat| stat.started == m.started);
+    while ended.iter().any(exists) && Instant::now() < until {
         sleep(Duration::from_millis(10)).await;
     }
 }
 
 /// Returns the last lines that were written to a log after offset `from`, indented.
 fn log_end(log: &Path, from: u64) -> String {
-    const MOST: u64 = 4096;
+    const BYTES_MAX: u64 = 4096;
     let mut bytes = Vec::new();
     if let Ok(mut file) = fs::File::open(log) {
         let length = file.metadata().map_or(0, |m| m.len());
-        let start = from.max(length.saturating_sub(MOST));
+        let start = from.max(length.saturating_sub(BYTES_MAX));
         // A log that cannot be read is shown as empty.
-        let _ =
-            file.seek(SeekFrom::Start(start)).and_then(|_| file.take(MOST).read_to_end(&mut bytes));
+        let _ = file
+            .seek(SeekFrom::Start(start))
+            .and_then(|_| file.take(BYTES_MAX).read_to_end(&mut bytes));
     }
     let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<String> = text.lines().map(|line| format!("  {line}")).collect();

@@ -22,19 +22,19 @@ use firedrill_core::condition::{Delivery, Link, Peer};
 /// A link counts as cut if no data arrives within this time.
 const SILENCE: Duration = Duration::from_millis(60);
 /// How much later than requested a byte may arrive, because the machine may be busy.
-const SLACK: Duration = Duration::from_millis(1_000);
+const TOLERANCE: Duration = Duration::from_millis(1_000);
 /// The duration of a bandwidth measurement.
 const BURST: Duration = Duration::from_millis(150);
 
 /// A directed link to measure, and its requested state.
 #[derive(Debug, Clone)]
-pub(super) struct Asked {
+pub(super) struct LinkRequest {
     pub from: Peer,
     pub to: Peer,
     pub link: Link,
 }
 
-impl Asked {
+impl LinkRequest {
     fn finding(&self, is_confirmed: bool, what: impl std::fmt::Display) -> Finding {
         Finding { text: format!("{} -> {}: {what}", self.from, self.to), is_confirmed }
     }
@@ -44,37 +44,43 @@ impl Asked {
 pub(super) async fn measure(
     dialers: &Arc<Dialers>,
     front: SocketAddr,
-    there: &Asked,
-    back: &Asked,
+    forward: &LinkRequest,
+    reverse: &LinkRequest,
 ) -> Vec<Finding> {
-    let broken = |e: std::io::Error| vec![there.finding(false, format!("cannot be measured: {e}"))];
-    let resets = [there, back].iter().any(|a| a.link.delivery == Delivery::Reset);
-    let (dialing, listener) = match ends(dialers, there).await {
+    let broken =
+        |e: std::io::Error| vec![forward.finding(false, format!("cannot be measured: {e}"))];
+    let resets = [forward, reverse].iter().any(|a| a.link.delivery == Delivery::Reset);
+    let (dialing, listener) = match ends(dialers, forward).await {
         Ok(ends) => ends,
         Err(e) => return broken(e),
     };
     let Dialing { socket, claimed: _claimed } = dialing;
-    let began = Instant::now();
-    let near = match timeout(SLACK, socket.connect(front)).await {
+    let started_at = Instant::now();
+    let near = match timeout(TOLERANCE, socket.connect(front)).await {
         Ok(Ok(near)) => near,
-        Ok(Err(e)) if resets => return vec![reset_seen(there, back, &e, began)],
+        Ok(Err(e)) if resets => return vec![reset_finding(forward, reverse, &e, started_at)],
         Ok(Err(e)) => return broken(e),
-        Err(_) => return vec![there.finding(false, format!("no connection within {SLACK:?}"))],
+        Err(_) => {
+            return vec![forward.finding(false, format!("no connection within {TOLERANCE:?}"))];
+        }
     };
     if resets {
-        return vec![await_reset(near, there, back, began).await];
+        return vec![await_reset(near, forward, reverse, started_at).await];
     }
-    let far = match timeout(SLACK, listener.accept()).await {
+    let far = match timeout(TOLERANCE, listener.accept()).await {
         Ok(Ok((far, _))) => far,
         Ok(Err(e)) => return broken(e),
-        Err(_) => return vec![there.finding(false, format!("no connection within {SLACK:?}"))],
+        Err(_) => {
+            return vec![forward.finding(false, format!("no connection within {TOLERANCE:?}"))];
+        }
     };
     for end in [&near, &far] {
         // Avoid lingering sockets after the close. An error here does not matter.
         let _ = (end.set_nodelay(true), end.set_zero_linger());
     }
     let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
-    let (a, b) = tokio::join!(one_way(there, near_out, far_in), one_way(back, far_out, near_in));
+    let (a, b) =
+        tokio::join!(one_way(forward, near_out, far_in), one_way(reverse, far_out, near_in));
     vec![a, b]
 }
 
@@ -83,55 +89,72 @@ struct Dialing {
     claimed: firedrill_agent::proxy::Claimed,
 }
 
-async fn ends(dialers: &Arc<Dialers>, there: &Asked) -> std::io::Result<(Dialing, TcpListener)> {
+async fn ends(
+    dialers: &Arc<Dialers>,
+    forward: &LinkRequest,
+) -> std::io::Result<(Dialing, TcpListener)> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let socket = TcpSocket::new_v4()?;
     socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-    let claim = Claim { peer: there.from.clone(), backend: listener.local_addr()? };
+    let claim = Claim { peer: forward.from.clone(), backend: listener.local_addr()? };
     let claimed = dialers.claim(socket.local_addr()?, claim);
     Ok((Dialing { socket, claimed }, listener))
 }
 
-async fn await_reset(mut near: TcpStream, there: &Asked, back: &Asked, began: Instant) -> Finding {
-    match timeout(SLACK, near.read_u8()).await {
-        Ok(Err(e)) => reset_seen(there, back, &e, began),
-        Ok(Ok(_)) => there.finding(false, "a byte arrived, expected a reset"),
-        Err(_) => there.finding(false, format!("no reset within {SLACK:?}")),
+async fn await_reset(
+    mut near: TcpStream,
+    forward: &LinkRequest,
+    reverse: &LinkRequest,
+    started_at: Instant,
+) -> Finding {
+    match timeout(TOLERANCE, near.read_u8()).await {
+        Ok(Err(e)) => reset_finding(forward, reverse, &e, started_at),
+        Ok(Ok(_)) => forward.finding(false, "a byte arrived, expected a reset"),
+        Err(_) => forward.finding(false, format!("no reset within {TOLERANCE:?}")),
     }
 }
 
-fn reset_seen(there: &Asked, back: &Asked, e: &std::io::Error, began: Instant) -> Finding {
-    let asked = if there.link.delivery == Delivery::Reset { there } else { back };
+fn reset_finding(
+    forward: &LinkRequest,
+    reverse: &LinkRequest,
+    e: &std::io::Error,
+    started_at: Instant,
+) -> Finding {
+    let request = if forward.link.delivery == Delivery::Reset { forward } else { reverse };
     match e.kind() {
         std::io::ErrorKind::ConnectionReset => {
-            asked.finding(true, format!("connection reset after {}", ms(began.elapsed())))
+            request.finding(true, format!("connection reset after {}", ms(started_at.elapsed())))
         }
-        _ => asked.finding(false, format!("{e}, expected a reset")),
+        _ => request.finding(false, format!("{e}, expected a reset")),
     }
 }
 
 /// Sends a byte, then as much data as the bandwidth allows, and measures when it arrives.
-async fn one_way(asked: &Asked, mut out: OwnedWriteHalf, mut into: OwnedReadHalf) -> Finding {
-    let link = asked.link;
-    let began = Instant::now();
+async fn one_way(
+    request: &LinkRequest,
+    mut out: OwnedWriteHalf,
+    mut into: OwnedReadHalf,
+) -> Finding {
+    let link = request.link;
+    let started_at = Instant::now();
     if let Err(e) = out.write_all(b"?").await {
-        return asked.finding(false, format!("cannot send: {e}"));
+        return request.finding(false, format!("cannot send: {e}"));
     }
-    let slowest = link.latency.0 + link.jitter.0 + SLACK + first_byte(link);
+    let slowest = link.latency.0 + link.jitter.0 + TOLERANCE + first_byte(link);
     let bound = if link.delivery == Delivery::Drop { SILENCE } else { slowest };
     let answer = timeout(bound, into.read_u8()).await;
-    let took = began.elapsed();
+    let took = started_at.elapsed();
     match (answer, link.delivery) {
-        (Err(_), Delivery::Drop) => asked.finding(true, format!("no data within {}", ms(bound))),
+        (Err(_), Delivery::Drop) => request.finding(true, format!("no data within {}", ms(bound))),
         (Ok(Ok(_)), Delivery::Drop) => {
-            asked.finding(false, format!("data arrived after {}, expected none", ms(took)))
+            request.finding(false, format!("data arrived after {}, expected none", ms(took)))
         }
-        (Err(_), _) => asked.finding(false, format!("no data within {}", ms(bound))),
-        (Ok(Err(e)), _) => asked.finding(false, format!("{e} after {}", ms(took))),
+        (Err(_), _) => request.finding(false, format!("no data within {}", ms(bound))),
+        (Ok(Err(e)), _) => request.finding(false, format!("{e} after {}", ms(took))),
         (Ok(Ok(_)), _) => {
-            let late = delayed(asked, took);
+            let late = delayed(request, took);
             match link.bandwidth {
-                Some(bandwidth) if late.is_confirmed => burst(asked, bandwidth, out, into).await,
+                Some(bandwidth) if late.is_confirmed => burst(request, bandwidth, out, into).await,
                 _ => late,
             }
         }
@@ -144,27 +167,27 @@ fn first_byte(link: Link) -> Duration {
     Duration::from_secs_f64(8.0 / bits as f64)
 }
 
-fn delayed(asked: &Asked, took: Duration) -> Finding {
-    let (latency, jitter) = (asked.link.latency.0, asked.link.jitter.0);
+fn delayed(request: &LinkRequest, took: Duration) -> Finding {
+    let (latency, jitter) = (request.link.latency.0, request.link.jitter.0);
     if latency.is_zero() && jitter.is_zero() {
-        return asked.finding(true, format!("data arrived after {}", ms(took)));
+        return request.finding(true, format!("data arrived after {}", ms(took)));
     }
     let spread = if jitter.is_zero() { String::new() } else { format!(" +- {}", ms(jitter)) };
     let text = format!("one-way latency {}, expected {}{spread}", ms(took), ms(latency));
-    asked.finding(took >= latency.saturating_sub(jitter), text)
+    request.finding(took >= latency.saturating_sub(jitter), text)
 }
 
 /// Sends as much data as possible for a while, and counts the bytes that arrive.
 async fn burst(
-    asked: &Asked,
+    request: &LinkRequest,
     bandwidth: Bandwidth,
     mut out: OwnedWriteHalf,
     mut into: OwnedReadHalf,
 ) -> Finding {
     // Measure from the start of sending, not from the first read. On a busy machine, data accumulates before the
     // first read. No data can arrive before the minimum latency has passed.
-    let least = asked.link.latency.0.saturating_sub(asked.link.jitter.0);
-    let since = Instant::now() + least;
+    let min_latency = request.link.latency.0.saturating_sub(request.link.jitter.0);
+    let since = Instant::now() + min_latency;
     let flood = async {
         let zeros = vec![0; 64 << 10];
         while out.write_all(&zeros).await.is_ok() {}
@@ -172,11 +195,11 @@ async fn burst(
     };
     let count = async {
         let mut buffer = vec![0; 64 << 10];
-        let (mut began, mut bytes) = (None, 0_usize);
-        let patience = asked.link.latency.0 + asked.link.jitter.0 + BURST;
-        while let Ok(Ok(read @ 1..)) = timeout(patience, into.read(&mut buffer)).await {
+        let (mut started_at, mut bytes) = (None, 0_usize);
+        let read_timeout = request.link.latency.0 + request.link.jitter.0 + BURST;
+        while let Ok(Ok(read @ 1..)) = timeout(read_timeout, into.read(&mut buffer)).await {
             bytes += read;
-            if began.get_or_insert_with(Instant::now).elapsed() >= BURST {
+            if started_at.get_or_insert_with(Instant::now).elapsed() >= BURST {
                 break;
             }
         }
@@ -184,13 +207,13 @@ async fn burst(
     };
     let (bytes, took) = tokio::select! {
         counted = count => counted,
-        () = flood => return asked.finding(false, "the burst could not be sent"),
+        () = flood => return request.finding(false, "the burst could not be sent"),
     };
     let bits = bandwidth.bits_per_second() as f64;
     // Allow for the burst that an idle link saves up, the granularity of a read, and 25 % for inaccurate clocks.
-    let most = (bits / 8.0 * (took.as_secs_f64() + 0.02) + 1.0) * 1.25;
+    let limit = (bits / 8.0 * (took.as_secs_f64() + 0.02) + 1.0) * 1.25;
     let text = format!("{bytes} bytes in {}, limit {bandwidth}", ms(took));
-    asked.finding(bytes as f64 <= most, text)
+    request.finding(bytes as f64 <= limit, text)
 }
 
 /// Formats a duration for evidence: milliseconds with one decimal, or whole microseconds below 1 ms.

@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use parking_lot::MutexGuard;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::RunningTarget;
 use super::node::{LocalNode, State};
-use super::probe::{self, Asked, ms};
+use super::probe::{self, LinkRequest, ms};
 use firedrill_agent::process::{Member, stopped_threads};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::finding::{Finding, confirmed, refuted};
@@ -29,46 +29,48 @@ const CONNECT: Duration = Duration::from_millis(1_000);
 impl RunningTarget {
     /// Sets the links in a node's condition. The next proof also measures the previous ones.
     pub(super) fn set_links(&self, id: &NodeId, links: &Links) {
-        let previous = self.board.set(id, links);
+        let previous = self.switchboard.set(id, links);
         self.replaced().entry(id.clone()).or_default().record(&previous, links);
     }
 
     fn replaced(&self) -> MutexGuard<'_, BTreeMap<NodeId, Replaced<Links>>> {
-        self.replaced.lock().unwrap_or_else(|p| p.into_inner())
+        self.replaced.lock()
     }
 
     /// Measures whether the condition of a node is in effect.
     pub(super) async fn prove(&self, id: &NodeId) -> Result<Proof, TargetError> {
         let node = self.node(id)?;
-        let linked = self.all_links_healthy(id);
-        if linked {
+        let is_connected = self.all_links_healthy(id);
+        if is_connected {
             // The last fault on its links may have healed at the other end, after this node's condition was applied.
-            node.settle().await?;
+            node.await_pending_start().await?;
         }
-        let up = node.state.lock().await.life.is_some_and(Life::has_process);
-        let (life, links) = tokio::join!(prove_life(node, linked), self.prove_links(id, up));
+        let has_process = node.state.lock().await.life.is_some_and(Life::has_process);
+        let (life, links) =
+            tokio::join!(prove_life(node, is_connected), self.prove_links(id, has_process));
         Ok(Proof::of(life.into_iter().chain(links).collect(), vec![]))
     }
 
     /// `control`: also measure one healthy link.
     async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Finding> {
-        let own = Peer::Node(id.clone());
-        let asked = |from: &Peer, to: &Peer| Asked {
+        let this = Peer::Node(id.clone());
+        let request = |from: &Peer, to: &Peer| LinkRequest {
             from: from.clone(),
             to: to.clone(),
-            link: self.board.requested(from, to),
+            link: self.switchboard.requested(from, to),
         };
         let replaced = self.replaced().get(id).cloned().unwrap_or_default();
-        let settled = |(there, back): &(Asked, Asked)| {
-            let healed = replaced.iter().any(|old| old.involves(&there.from));
-            there.link == Link::default() && back.link == Link::default() && !healed
+        let is_unchanged = |(forward, reverse): &(LinkRequest, LinkRequest)| {
+            let healed = replaced.iter().any(|old| old.involves(&forward.from));
+            forward.link == Link::default() && reverse.link == Link::default() && !healed
         };
-        let pairs = self.peers().filter(|p| *p != own).map(|p| (asked(&p, &own), asked(&own, &p)));
-        let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(settled);
+        let pairs =
+            self.peers().filter(|p| *p != this).map(|p| (request(&p, &this), request(&this, &p)));
+        let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(is_unchanged);
         due.extend(idle.pop().filter(|_| control));
-        let measured = due.iter().filter_map(|(there, back)| {
-            let front = self.front(id, &there.from)?;
-            Some(async move { probe::measure(&self.dialers, front, there, back).await })
+        let measured = due.iter().filter_map(|(forward, reverse)| {
+            let front = self.front(id, &forward.from)?;
+            Some(async move { probe::measure(&self.dialers, front, forward, reverse).await })
         });
         let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
         if findings.iter().all(|f| f.is_confirmed) {
@@ -84,14 +86,14 @@ impl RunningTarget {
     }
 }
 
-async fn prove_life(node: &LocalNode, linked: bool) -> Vec<Finding> {
+async fn prove_life(node: &LocalNode, is_connected: bool) -> Vec<Finding> {
     // Use a copy, so that a measurement does not delay the next change.
     let state = node.state.lock().await.clone();
     let members = node.roster.members_of(&node.launch.node);
     match state.life {
         None => vec![refuted("it was never started".into())],
         Some(Life::Running) => {
-            let (port, is_open) = port_open(node, linked).await;
+            let (port, is_open) = port_open(node, is_connected).await;
             vec![alive(&state, &members, is_open), port]
         }
         Some(Life::Paused) => vec![alive(&state, &members, false), paused(&members)],
@@ -113,10 +115,10 @@ fn alive(state: &State, members: &[Member], is_open: bool) -> Finding {
     let pid = process.pid.as_raw_nonzero();
     let stopped = stopped_threads(process.pid).0;
     match process.ended() {
-        Some(how) if is_open => {
-            confirmed(format!("process {pid} ended ({how}), and another one runs"))
+        Some(exit) if is_open => {
+            confirmed(format!("process {pid} ended ({exit}), and another one runs"))
         }
-        Some(how) => refuted(format!("process {pid} died unexpectedly: {how}")),
+        Some(exit) => refuted(format!("process {pid} died unexpectedly: {exit}")),
         None if !members.iter().any(|m| m.pid == process.pid) => {
             refuted(format!("process {pid} does not exist"))
         }
@@ -143,13 +145,13 @@ fn gone(members: &[Member]) -> Finding {
 }
 
 /// Also returns whether the port accepts connections.
-async fn port_open(node: &LocalNode, linked: bool) -> (Finding, bool) {
-    let began = Instant::now();
+async fn port_open(node: &LocalNode, is_connected: bool) -> (Finding, bool) {
+    let started_at = Instant::now();
     let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
-    let (took, is_open) = (ms(began.elapsed()), matches!(answer, Ok(Ok(_))));
+    let (took, is_open) = (ms(started_at.elapsed()), matches!(answer, Ok(Ok(_))));
     let finding = match answer {
         Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
-        Ok(Err(e)) if !linked => {
+        Ok(Err(e)) if !is_connected => {
             confirmed(format!("{e}: not ready, because its links have faults"))
         }
         Ok(Err(e)) => refuted(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
@@ -159,9 +161,9 @@ async fn port_open(node: &LocalNode, linked: bool) -> (Finding, bool) {
 }
 
 async fn port_closed(node: &LocalNode) -> Finding {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
-    let took = ms(began.elapsed());
+    let took = ms(started_at.elapsed());
     match answer {
         Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => {
             confirmed(format!("connection refused after {took}"))
@@ -182,7 +184,7 @@ mod tests {
     use firedrill_core::condition::Delivery;
 
     /// Proxies, links and probes of two nodes that are never started.
-    fn up(folder: &std::path::Path) -> RunningTarget {
+    fn target(folder: &std::path::Path) -> RunningTarget {
         let options = Options {
             run: "none".into(),
             folder: folder.into(),
@@ -200,15 +202,15 @@ mod tests {
         Local::new(options).unwrap().prepare().unwrap()
     }
 
-    /// Returns the finding for `n1 -> n2` if `asked` is requested, but the proxy does `done`.
-    async fn verdict(asked: Link, done: Link) -> (String, bool) {
+    /// Returns the finding for `n1 -> n2` if `request` is requested, but the proxy does `done`.
+    async fn verdict(request: Link, done: Link) -> (String, bool) {
         let folder = tempfile::tempdir().unwrap();
-        let up = up(folder.path());
+        let target = target(folder.path());
         let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
-        let links = Links { from: [(n1.clone(), asked)].into(), ..Links::default() };
-        up.board.set(&"n2".into(), &links);
-        up.board.sabotage(&n1, &n2, done);
-        let findings = up.prove_links(&"n2".into(), true).await;
+        let links = Links { from: [(n1.clone(), request)].into(), ..Links::default() };
+        target.switchboard.set(&"n2".into(), &links);
+        target.switchboard.sabotage(&n1, &n2, done);
+        let findings = target.prove_links(&"n2".into(), true).await;
         let finding = findings.into_iter().find(|f| f.text.starts_with("n1 -> n2")).unwrap();
         (finding.text, finding.is_confirmed)
     }
@@ -235,7 +237,7 @@ mod tests {
     #[tokio::test]
     async fn proxy_with_a_weaker_fault_is_unproven() {
         let fine = Link::default();
-        for (asked, done, why) in [
+        for (request, done, why) in [
             (Link::CUT, fine, "expected none"),
             (Link::CUT, late(20), "expected none"),
             (delivery(Delivery::Reset), fine, "no reset within"),
@@ -244,25 +246,27 @@ mod tests {
             (slow(1_000_000), fine, "limit 1mbit"),
             (slow(1_000_000), slow(2_000_000), "limit 1mbit"),
         ] {
-            let (text, is_confirmed) = verdict(asked, done).await;
-            assert!(!is_confirmed && text.contains(why), "{asked:?}, but {done:?}: {text}");
+            let (text, is_confirmed) = verdict(request, done).await;
+            assert!(!is_confirmed && text.contains(why), "{request:?}, but {done:?}: {text}");
         }
     }
 
     #[tokio::test]
     async fn link_with_a_fault_after_its_heal_is_unproven() {
         let folder = tempfile::tempdir().unwrap();
-        let up = up(folder.path());
+        let target = target(folder.path());
         let (n1, n2) = (Peer::Node("n1".into()), Peer::Node("n2".into()));
         let cut = Links { from: [(n1.clone(), Link::CUT)].into(), ..Links::default() };
         for injection_is_proven in [false, true] {
-            up.set_links(&"n2".into(), &cut);
+            target.set_links(&"n2".into(), &cut);
             if injection_is_proven {
-                assert!(up.prove_links(&"n2".into(), true).await.iter().all(|f| f.is_confirmed));
+                assert!(
+                    target.prove_links(&"n2".into(), true).await.iter().all(|f| f.is_confirmed)
+                );
             }
-            up.set_links(&"n2".into(), &Links::default());
-            up.board.sabotage(&n1, &n2, Link::CUT);
-            let findings = up.prove_links(&"n2".into(), true).await;
+            target.set_links(&"n2".into(), &Links::default());
+            target.switchboard.sabotage(&n1, &n2, Link::CUT);
+            let findings = target.prove_links(&"n2".into(), true).await;
             let wrong: Vec<_> = findings.iter().filter(|f| !f.is_confirmed).collect();
             assert_eq!(wrong.len(), 1);
             assert!(wrong[0].text.contains("n1 -> n2: no data within"), "{wrong:?}");
@@ -272,13 +276,13 @@ mod tests {
     #[tokio::test]
     async fn healthy_link_is_measured_only_if_the_node_has_a_process() {
         let folder = tempfile::tempdir().unwrap();
-        let up = up(folder.path());
+        let target = target(folder.path());
         let id = "n2".into();
-        assert_eq!(up.prove_links(&id, true).await.len(), 2, "there and back");
-        assert_eq!(up.prove_links(&id, false).await, []);
+        assert_eq!(target.prove_links(&id, true).await.len(), 2, "there and back");
+        assert_eq!(target.prove_links(&id, false).await, []);
         let cut = Links { from: [(Peer::Clients, Link::CUT)].into(), ..Links::default() };
-        up.board.set(&id, &cut);
-        assert_eq!(up.prove_links(&id, true).await.len(), 4);
-        assert_eq!(up.prove_links(&id, false).await.len(), 2);
+        target.switchboard.set(&id, &cut);
+        assert_eq!(target.prove_links(&id, true).await.len(), 4);
+        assert_eq!(target.prove_links(&id, false).await.len(), 2);
     }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::error::Error;
 use crate::{Local, Options};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Condition;
@@ -77,7 +78,7 @@ fn env_value(value: &EnvValue) -> Result<Template, TargetError> {
     match value {
         EnvValue::Text(text) => Ok(text.value.clone()),
         EnvValue::Secret(secret) => {
-            let unresolved = || TargetError::UnresolvedSecret(secret.to_string());
+            let unresolved = || Error::UnresolvedSecret(secret.to_string()).into();
             secret.reveal().map(Template::literal).ok_or_else(unresolved)
         }
     }

@@ -1,8 +1,9 @@
 //! The parts of a target that exist before and after its nodes: the channel for the nodes' events, the clients' address
 //! book, and the state of the target while its nodes run.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{Notice, TargetError};
@@ -16,10 +17,6 @@ pub struct Handle<Up> {
     listener: Mutex<Option<mpsc::UnboundedReceiver<Notice>>>,
     book: Mutex<AddressBook>,
     up: Mutex<Option<Arc<Up>>>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl<Up> Default for Handle<Up> {
@@ -38,32 +35,32 @@ impl<Up> Handle<Up> {
 
     /// Returns the receiver of the nodes' events to the first caller, and a closed one to others.
     pub fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
-        lock(&self.listener).take().unwrap_or_else(|| mpsc::unbounded_channel().1)
+        self.listener.lock().take().unwrap_or_else(|| mpsc::unbounded_channel().1)
     }
 
     /// Sets the clients' address book.
     pub fn keep_addresses(&self, book: AddressBook) {
-        *lock(&self.book) = book;
+        *self.book.lock() = book;
     }
 
     /// The clients' address book.
     pub fn book(&self) -> AddressBook {
-        lock(&self.book).clone()
+        self.book.lock().clone()
     }
 
     /// The state of the target, if its nodes run.
     pub fn up(&self) -> Result<Arc<Up>, TargetError> {
-        let up = lock(&self.up).clone();
-        up.ok_or_else(|| TargetError::Other("the nodes are not started".into()))
+        let up = self.up.lock().clone();
+        up.ok_or(TargetError::NotStarted)
     }
 
     /// Sets the state of the target, when its nodes run.
     pub fn begin(&self, up: Arc<Up>) {
-        *lock(&self.up) = Some(up);
+        *self.up.lock() = Some(up);
     }
 
     /// Removes the state of the target, and returns it.
     pub fn end(&self) -> Option<Arc<Up>> {
-        lock(&self.up).take()
+        self.up.lock().take()
     }
 }

@@ -1,15 +1,19 @@
-//! Targets: the platforms on which nodes run, and the code that applies conditions there. A target does not depend on
-//! faults, plans, checks or reports, nor on another target.
+//! Targets: the platforms on which nodes run, and the code that applies conditions there. A target knows
+//! conditions, but neither faults nor another target.
+//!
+//! [`Target`] is a running drill's view of a platform. [`provider`] is the view before that: it inspects the platform
+//! for a scenario, and creates the target. The journal's entries of all targets are in every build (`restore*`), so that
+//! each build can say how to revert them by hand.
 
 #[cfg(feature = "agents")]
 pub mod api;
 pub mod docker_client;
+mod error;
 pub mod handle;
 #[cfg(feature = "agents")]
 pub mod managed;
 pub mod node_log;
 pub mod provider;
-mod refused;
 mod restore;
 pub mod restore_docker;
 pub mod restore_kubernetes;
@@ -24,10 +28,9 @@ use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
-use firedrill_core::event::{Event, EventKind};
-use firedrill_scenario::TargetKind;
+use firedrill_core::event::Event;
 
-pub use refused::Refused;
+pub use error::{Refused, TargetError};
 pub use restore::{PlatformChange, Restore};
 
 /// The result of measuring whether a node's condition is in effect.
@@ -44,9 +47,9 @@ pub struct Proof {
 impl Proof {
     /// Combines the measurements of a node.
     pub fn of(findings: Vec<Finding>, lapses: Vec<String>) -> Proof {
-        let wrong = findings.iter().filter(|found| !found.is_confirmed);
-        let wrong: Vec<&str> = wrong.map(|found| found.text.as_str()).collect();
-        let unproven = (!wrong.is_empty()).then(|| wrong.join("; "));
+        let refuted = findings.iter().filter(|found| !found.is_confirmed);
+        let refuted: Vec<&str> = refuted.map(|found| found.text.as_str()).collect();
+        let unproven = (!refuted.is_empty()).then(|| refuted.join("; "));
         Proof { measured: findings.into_iter().map(|found| found.text).collect(), unproven, lapses }
     }
 }
@@ -67,77 +70,27 @@ pub struct Notice {
     pub node: NodeId,
     /// The kind of event.
     pub kind: NodeEventKind,
+    /// How the process ended, if it died and the platform gives no further cause, such as a lack of memory.
+    pub exit: Option<Exit>,
 }
 
-/// An error of a target.
-#[derive(Debug, thiserror::Error)]
-pub enum TargetError {
-    /// A node could not be started or did not become ready.
-    #[error("node {node}: {why}")]
-    Node {
-        /// The node.
-        node: NodeId,
-        /// What happened, the end of the node's log, and the remedy.
-        why: String,
-    },
-    /// This build does not contain the target.
-    #[error(
-        "this firedrill was built without {}: build it with `cargo build --release`, which \
-         includes all targets",
-        platform_name(*.0)
-    )]
-    NotBuilt(TargetKind),
-    /// A secret was not read before the target was created.
-    #[error("the secret {0} was not resolved")]
-    UnresolvedSecret(String),
-    /// The drill cannot run.
-    #[error(transparent)]
-    Refused(#[from] Refused),
-    /// An error of the target's own type.
-    #[error(transparent)]
-    Platform(Box<dyn std::error::Error + Send + Sync>),
-    /// Any other error.
-    #[error("{0}")]
-    Other(String),
-}
-
-fn platform_name(kind: TargetKind) -> &'static str {
-    match kind {
-        TargetKind::Local => "local processes",
-        TargetKind::Docker => "Docker",
-        TargetKind::Kubernetes => "Kubernetes",
-    }
-}
-
-impl TargetError {
-    /// Wraps an error of the target's own type.
-    pub fn platform(error: impl std::error::Error + Send + Sync + 'static) -> TargetError {
-        TargetError::Platform(Box::new(error))
-    }
+/// How a node's process ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    /// With this exit code.
+    Code(i32),
+    /// By this signal.
+    Signal(i32),
+    /// Its pod was deleted.
+    Deleted,
 }
 
 /// Returns the node with this name.
 pub fn node<'a, N>(nodes: &'a BTreeMap<NodeId, N>, id: &NodeId) -> Result<&'a N, TargetError> {
-    nodes.get(id).ok_or_else(|| {
-        let known: Vec<&str> = nodes.keys().map(NodeId::as_str).collect();
-        TargetError::Other(format!("unknown node `{id}`; the nodes are {}", known.join(", ")))
+    nodes.get(id).ok_or_else(|| TargetError::UnknownNode {
+        node: id.clone(),
+        known: nodes.keys().map(NodeId::to_string).collect(),
     })
-}
-
-/// News about a fault, for users who watch the nodes on their own platform.
-#[derive(Debug, Clone)]
-pub struct News {
-    /// The affected nodes.
-    pub nodes: Vec<NodeId>,
-    /// The index of the fault in the drill, from 0.
-    pub fault: u32,
-    /// A description of the fault's effect.
-    pub what: String,
-    /// The condition that the fault requests for each node, including its Kubernetes node and its controller. Empty
-    /// after the fault has healed.
-    pub conditions: BTreeMap<NodeId, Condition>,
-    /// Whether the fault has healed. Otherwise it has just begun.
-    pub healed: bool,
 }
 
 /// A platform on which nodes run.
@@ -167,10 +120,11 @@ pub trait Target: Send + Sync {
     fn keep_addresses(&self, _book: AddressBook) {}
     /// Prepares for the conditions in the plan, so that applying them is fast. This does not affect the nodes. If a
     /// part cannot be prepared, `apply` reports the error later. An error from this function means that the drill
-    /// cannot run, and ends it before any fault.
+    /// cannot run, and ends it before any fault. Called again for each fault that is admitted during the drill, with
+    /// only its conditions; an error then rejects that fault.
     fn prepare(
         &self,
-        _foreseen: BTreeMap<NodeId, Condition>,
+        _upcoming: BTreeMap<NodeId, Condition>,
     ) -> BoxFuture<'_, Result<(), TargetError>> {
         async { Ok(()) }.boxed()
     }
@@ -200,26 +154,9 @@ pub trait Target: Send + Sync {
     fn stop_request(&self) -> Option<String> {
         None
     }
-    /// Informs users who watch the nodes on their own platform that a fault of the drill has begun or healed. Never
-    /// waits, and the drill does not depend on it.
-    fn announce(&self, _news: &News) {}
-    /// Receives the drill's events, except for its measurements. Never waits.
-    fn observe(&self, event: &Event) {
-        let (fault, conditions) = match &event.kind {
-            EventKind::Injected { fault, conditions: Some(conditions) } => {
-                (fault, Some(conditions))
-            }
-            EventKind::Healed(fault) => (fault, None),
-            _ => return,
-        };
-        self.announce(&News {
-            nodes: fault.nodes.clone(),
-            fault: fault.id,
-            what: fault.what.clone(),
-            healed: conditions.is_none(),
-            conditions: conditions.cloned().unwrap_or_default(),
-        });
-    }
+    /// Receives the drill's events, except for its measurements, to show them to users who watch the nodes on their own
+    /// platform. Never waits, and the drill does not depend on it.
+    fn observe(&self, _event: &Event) {}
     /// Heals all faults, and removes everything that `start` created. Returns the changes that could not be reverted,
     /// each with the command that reverts it.
     fn stop(&self) -> BoxFuture<'_, Vec<String>>;

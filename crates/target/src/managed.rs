@@ -1,5 +1,5 @@
 //! What targets have in common if a platform manages their nodes, and may restart, move or replace them: Docker and
-//! Kubernetes. `control/` has the agents' part of it.
+//! Kubernetes. `firedrill_agent::control` has the agents' part of it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,21 +34,9 @@ pub fn as_planned<'a>(
     planned: &'a [(NodeId, String)],
     found: impl Iterator<Item = (&'a NodeId, &'a String)>,
 ) -> Result<(), TargetError> {
-    let found: BTreeMap<&NodeId, &String> = found.collect();
-    let planned: BTreeMap<&NodeId, &String> = planned.iter().map(|(n, z)| (n, z)).collect();
-    if found == planned {
-        return Ok(());
-    }
-    let show = |nodes: &BTreeMap<&NodeId, &String>| {
-        let all: Vec<String> =
-            nodes.iter().map(|(node, zone)| format!("{node} ({zone})")).collect();
-        if all.is_empty() { "none".to_string() } else { all.join(", ") }
-    };
-    Err(TargetError::Other(format!(
-        "the set of nodes changed since planning: planned {}, found {}",
-        show(&planned),
-        show(&found)
-    )))
+    let found: BTreeMap<_, _> = found.map(|(node, zone)| (node.clone(), zone.clone())).collect();
+    let planned = planned.iter().cloned().collect();
+    if found == planned { Ok(()) } else { Err(TargetError::NodesChanged { planned, found }) }
 }
 
 /// How long a node may take to become ready. `linked`: its links have no faults.
@@ -58,14 +46,14 @@ pub fn ready_within(timeout: Duration, linked: bool) -> Duration {
 
 /// Calls `lost` with the node of each agent that is gone, so that a new one can start.
 pub async fn watch_agents(mut agents: mpsc::UnboundedReceiver<NewAgent>, lost: impl Fn(&NodeId)) {
-    let mut there = FuturesUnordered::new();
+    let mut running = FuturesUnordered::new();
     loop {
         tokio::select! {
-            Some((id, gone)) = agents.recv() => there.push(async move {
+            Some((id, gone)) = agents.recv() => running.push(async move {
                 gone.cancelled().await;
                 id
             }),
-            Some(id) = there.next() => lost(&id),
+            Some(id) = running.next() => lost(&id),
             else => return,
         }
     }
@@ -73,9 +61,9 @@ pub async fn watch_agents(mut agents: mpsc::UnboundedReceiver<NewAgent>, lost: i
 
 /// Describes a gap in the faults that a lost agent held. `why`: how it was lost.
 pub fn gap(why: &str, held: Vec<String>) -> impl Iterator<Item = String> {
-    let whole =
+    let describe =
         move |what| format!("{why}: {what} were unaffected until a new agent applied the faults");
-    held.into_iter().map(whole)
+    held.into_iter().map(describe)
 }
 
 /// Adds a lapse, unless the same one is there already: while a platform is away, attempts fail repeatedly.

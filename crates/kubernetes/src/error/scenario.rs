@@ -25,6 +25,11 @@ pub(crate) enum UnsupportedFault {
     NoCommands(Power),
     #[error("the controller is unknown: select the pods by `statefulset` or `deployment`")]
     NoController,
+    #[error(
+        "the drill has not prepared for this kind of fault, because the scenario has none: \
+         add one to `faults`"
+    )]
+    NotPrepared,
 }
 
 /// The name in the clients' URL does not resolve.

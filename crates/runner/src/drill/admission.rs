@@ -29,24 +29,24 @@ fn plan_fault(
 }
 
 impl Drill {
-    /// Checks that the target can apply a fault, and prepares it. `known`: all faults of the drill so far.
+    /// Checks that the target can apply a fault, and prepares it. `id`: the ID that it will get.
     pub(super) async fn prepare_unplanned(
         &self,
         injection: Injection,
-        known: Vec<PlannedFault>,
+        id: u32,
     ) -> (Injection, Result<(), Rejection>) {
         let prepared = self.options.admission.clone();
         let (spec, length) = (injection.fault.clone(), injection.length);
         let check = move || {
             let prepared = prepared.ok_or(Rejection::PlanEnded)?;
-            let fault =
-                Unplanned { spec: &spec, id: known.len() as u32, at: Duration::ZERO, length };
+            let fault = Unplanned { spec: &spec, id, at: Duration::ZERO, length };
             let faults = plan_fault(&prepared, &[], &fault)?;
-            let mut plan = Plan { faults, ..prepared.plan.clone() };
-            let accepted = prepared.platform.accept_unplanned(&prepared, &plan.upcoming());
-            accepted.map_err(TargetError::from)?;
-            plan.faults.extend(known);
-            Ok::<_, Rejection>(plan.upcoming())
+            let conditions = Plan { faults, ..prepared.plan.clone() }.upcoming();
+            prepared
+                .platform
+                .accept_unplanned(&prepared, &conditions)
+                .map_err(TargetError::from)?;
+            Ok::<_, Rejection>(conditions)
         };
         let prepare = async {
             let upcoming =

@@ -12,6 +12,7 @@ use firedrill_check::history::{NodeEvent, NodeEventKind};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_target::Exit;
 use firedrill_workload::client::Driver;
 
 /// How often to query the leader.
@@ -19,9 +20,12 @@ pub(super) const LEADER_PERIOD: Duration = Duration::from_millis(500);
 
 /// Whether a command may have ended a node in this way. A crash has another exit code or signal. `is_named`: the fault
 /// names the node, so the command may also have killed it or deleted its pod.
-fn looks_requested(how: &str, is_named: bool) -> bool {
-    let is_killed = || how == "signal 9" || how.starts_with("pod ") && how.ends_with(" is gone");
-    ["exit code 0", "exit code 143", "signal 15"].contains(&how) || is_named && is_killed()
+fn looks_requested(exit: Exit, is_named: bool) -> bool {
+    match exit {
+        Exit::Code(0 | 143) | Exit::Signal(15) => true,
+        Exit::Signal(9) | Exit::Deleted => is_named,
+        Exit::Code(_) | Exit::Signal(_) => false,
+    }
 }
 
 impl Drill {
@@ -30,11 +34,11 @@ impl Drill {
         let mut notices = self.target.notices();
         let (bus, clock) = (self.bus.clone(), self.clock);
         let (dead, command_targets) = (self.dead.clone(), self.command_targets.clone());
-        let is_requested = move |node: &NodeId, how: &str| {
+        let is_requested = move |node: &NodeId, exit: Exit| {
             let command_targets = command_targets.lock();
             let by = |nodes: &Vec<NodeId>| {
                 let is_named = nodes.contains(node);
-                (is_named || nodes.is_empty()) && looks_requested(how, is_named)
+                (is_named || nodes.is_empty()) && looks_requested(exit, is_named)
             };
             command_targets.values().any(by)
         };
@@ -42,7 +46,7 @@ impl Drill {
             while let Some(mut notice) = notices.recv().await {
                 let at = clock.at(notice.at);
                 if let NodeEventKind::Died(how) = &notice.kind
-                    && is_requested(&notice.node, how)
+                    && notice.exit.is_some_and(|exit| is_requested(&notice.node, exit))
                 {
                     notice.kind = NodeEventKind::Ended(how.clone());
                 }

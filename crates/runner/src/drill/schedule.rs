@@ -91,7 +91,7 @@ impl Drill {
         changes: &mut Changes<'a>,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        // One at a time, so that each preparation includes the faults that were admitted before.
+        // One at a time, because the ID of a fault selects its random nodes.
         let mut admission = FuturesUnordered::new();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -114,7 +114,7 @@ impl Drill {
                 }
                 Some(done) = changes.next(), if !changes.is_empty() => self.complete_change(timeline, done),
                 Some(injection) = commands.injections.recv(), if admission.is_empty() => {
-                    admission.push(self.prepare_unplanned(injection, timeline.faults.clone()));
+                    admission.push(self.prepare_unplanned(injection, timeline.faults.len() as u32));
                 }
                 Some((injection, prepared)) = admission.next(), if !admission.is_empty() => {
                     let Injection { fault, length, reply } = injection;

@@ -34,7 +34,8 @@ pub(super) struct DnsState {
 impl NodeNetwork {
     /// Looks up the names before they are affected, and stores the results.
     pub async fn record_dns_baseline(&mut self, place: &NetworkLocation, dns: &Dns) {
-        let Some(agent) = self.alive().cloned() else { return };
+        // During another fault of DNS, lookups do not show the normal state.
+        let Some(agent) = self.alive().filter(|_| self.dns.is_healthy()).cloned() else { return };
         for pattern in dns.names.keys() {
             let name = name_to_look_up(pattern, &place.name);
             if let Ok((how, _)) = look_up(&agent, &name).await {

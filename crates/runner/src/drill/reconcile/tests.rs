@@ -35,7 +35,7 @@ impl Target for Partial {
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         self.applied.lock().push(condition.life);
-        let failed = || Err(TargetError::Other("the second half failed".into()));
+        let failed = || Err(TargetError::platform(std::io::Error::other("the second half failed")));
         let done = if condition.life == Life::Running { Ok(()) } else { failed() };
         async move { done }.boxed()
     }

@@ -1,0 +1,92 @@
+//! The errors of this crate.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use firedrill_agent::AgentError;
+use firedrill_agent::process::ProcessExit;
+use firedrill_check::inventory::NodeId;
+use firedrill_target::TargetError;
+
+/// Why the target cannot start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("no nodes are defined; name at least one")]
+    NoNodes,
+    #[error("expected at most {limit} nodes, found {found}")]
+    TooManyNodes { limit: usize, found: usize },
+    #[error("two nodes have the same name")]
+    DuplicateNode,
+    #[error("invalid name for a node, `{0}`: use letters, digits, `-`, `_` and `.`")]
+    InvalidName(NodeId),
+    #[error("expected at most {limit} ports, all with different names")]
+    InvalidPorts { limit: usize },
+    #[error("the nodes' command is empty; name a program")]
+    EmptyCommand,
+    #[error("the ready port `{port}` is not one of the ports: {}", ports.join(", "))]
+    UnknownReadyPort { port: String, ports: Vec<String> },
+    #[error("the secret {0} was not resolved")]
+    UnresolvedSecret(String),
+    #[error("the nodes are already started")]
+    AlreadyStarted,
+    #[error("cannot start the thread that starts nodes: {0}")]
+    Spawner(io::Error),
+    #[error(
+        "found no free loopback addresses after {attempts} attempts: {last}; check that \
+         127.0.0.0/8 is available, and that the limit of open files is high enough (`ulimit -n`)"
+    )]
+    NoAddresses { attempts: usize, last: Box<Error> },
+    #[error("{address}: {source}")]
+    Occupied { address: SocketAddr, source: io::Error },
+    #[error(transparent)]
+    Proxy(AgentError),
+}
+
+impl From<Error> for TargetError {
+    fn from(error: Error) -> TargetError {
+        TargetError::platform(error)
+    }
+}
+
+/// Why a node does not start or end.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodeError {
+    #[error("cannot create its folder {}: {source}", path.display())]
+    Folder { path: PathBuf, source: io::Error },
+    #[error("no ready port is defined")]
+    NoReadyPort,
+    #[error("the run is ending")]
+    RunEnding,
+    #[error("its process ended, but its exit status cannot be read")]
+    NoExitStatus,
+    /// `log_end`: the last lines of its log, indented.
+    #[error("`{command}` {cause}; {}", describe_log(log, log_end))]
+    NotReady { command: String, cause: NotReady, log: PathBuf, log_end: String },
+}
+
+/// Why a node's process is not ready, with the remedy.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotReady {
+    #[error("ended ({0}) before it was ready; check its output, and correct its command")]
+    Exited(ProcessExit),
+    #[error("ended ({0}) before it was ready; {IN_BACKGROUND}")]
+    InBackground(ProcessExit),
+    #[error(
+        "is running, but did not accept a connection on its port `{port}` ({address}) within \
+         {timeout:?}; configure it to listen on {{listen.{port}}}, or set a longer `ready: \
+         {{timeout: ...}}`"
+    )]
+    Timeout { port: String, address: SocketAddr, timeout: Duration },
+}
+
+pub(crate) const IN_BACKGROUND: &str =
+    "the server put itself into the background: run it in the foreground";
+
+fn describe_log(log: &std::path::Path, end: &str) -> String {
+    match end {
+        "" => format!("its log {} is empty", log.display()),
+        end => format!("the end of its log {}:\n{end}", log.display()),
+    }
+}

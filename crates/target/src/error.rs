@@ -1,0 +1,118 @@
+//! The errors that all targets have in common. Each target wraps those of its own type.
+
+use std::collections::BTreeMap;
+
+use firedrill_check::inventory::NodeId;
+use firedrill_scenario::{Diagnostic, Scenario, TargetKind};
+
+/// An error of a target.
+#[derive(Debug, thiserror::Error)]
+pub enum TargetError {
+    /// A node could not be started or did not become ready.
+    #[error("node {node}: {why}")]
+    Node {
+        /// The node.
+        node: NodeId,
+        /// What happened, the end of the node's log, and the remedy.
+        why: String,
+    },
+    /// This build does not contain the target.
+    #[error(
+        "this firedrill was built without {}: build it with `cargo build --release`, which \
+         includes all targets",
+        platform_name(*.0)
+    )]
+    NotBuilt(TargetKind),
+    /// The target is used before [`Target::start`] or after [`Target::stop`].
+    #[error("the nodes are not started")]
+    NotStarted,
+    /// The target has no such node.
+    #[error("unknown node `{node}`; the nodes are {}", known.join(", "))]
+    UnknownNode {
+        /// The name.
+        node: NodeId,
+        /// The names of the target's nodes.
+        known: Vec<String>,
+    },
+    /// The plan does not match the nodes.
+    #[error(
+        "the set of nodes changed since planning: planned {}, found {}",
+        list_nodes(planned),
+        list_nodes(found)
+    )]
+    NodesChanged {
+        /// The zone of each node in the plan.
+        planned: BTreeMap<NodeId, String>,
+        /// The zone of each node now.
+        found: BTreeMap<NodeId, String>,
+    },
+    /// The drill cannot run.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// An error of the target's own type.
+    #[error(transparent)]
+    Platform(Box<dyn std::error::Error + Send + Sync>),
+}
+
+fn list_nodes(zones: &BTreeMap<NodeId, String>) -> String {
+    let all: Vec<String> = zones.iter().map(|(node, zone)| format!("{node} ({zone})")).collect();
+    if all.is_empty() { "none".to_string() } else { all.join(", ") }
+}
+
+fn platform_name(kind: TargetKind) -> &'static str {
+    match kind {
+        TargetKind::Local => "local processes",
+        TargetKind::Docker => "Docker",
+        TargetKind::Kubernetes => "Kubernetes",
+    }
+}
+
+impl TargetError {
+    /// Creates the error of a node.
+    pub fn of_node(node: &NodeId, cause: impl ToString) -> TargetError {
+        TargetError::Node { node: node.clone(), why: cause.to_string() }
+    }
+
+    /// Wraps an error of the target's own type.
+    pub fn platform(error: impl std::error::Error + Send + Sync + 'static) -> TargetError {
+        TargetError::Platform(Box::new(error))
+    }
+}
+
+/// Why the drill cannot run, and the remedy.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{why}{}", help.as_ref().map(|help| format!("\n{help}")).unwrap_or_default())]
+pub struct Refused {
+    /// The failed request and its answer: a lower-case fragment, possibly with several lines.
+    pub why: String,
+    /// The remedy, possibly a manifest to apply.
+    pub help: Option<String>,
+}
+
+impl Refused {
+    /// Creates a refusal without a remedy.
+    pub fn because(why: impl Into<String>) -> Refused {
+        Refused { why: why.into(), help: None }
+    }
+
+    /// Creates a refusal with a remedy.
+    pub fn for_want(why: impl Into<String>, help: impl Into<String>) -> Refused {
+        Refused { why: why.into(), help: Some(help.into()) }
+    }
+
+    /// Reports it at the scenario's target.
+    pub fn diagnose(self, scenario: &Scenario) -> Vec<Diagnostic> {
+        vec![scenario.sources.diagnose(scenario.target.place, self.why, self.help)]
+    }
+
+    /// The same refusal, as an error of a drill that has begun.
+    pub fn into_error(self) -> TargetError {
+        self.into()
+    }
+}
+
+impl From<TargetError> for Refused {
+    fn from(error: TargetError) -> Refused {
+        Refused::because(error.to_string())
+    }
+}
