@@ -224,14 +224,14 @@ fn mentioned(code: &str) -> Vec<Path> {
 
 /// The groups of files that import each other in a circle, in all packages.
 fn cycles(files: &[(String, String)]) -> Vec<Vec<String>> {
-    let (only_tests, targets) = (only_for_tests(files), BTreeSet::new());
+    let only_tests = only_for_tests(files);
     let mut packages: BTreeMap<&str, Package> = BTreeMap::new();
     for (path, text) in files.iter().filter(|(path, _)| !is_within(path, &only_tests)) {
         let Some((package, in_src)) = path.split_once("src/") else { continue };
         if !package.is_empty() && !package.starts_with("crates/") {
             continue;
         }
-        let source = Source { path, text, only_tests: false, targets: &targets };
+        let source = Source { path, text, only_tests: false };
         let code = source.code().into_iter().filter(|line| !line.in_test);
         let code: Vec<&str> = code.map(|line| line.text).collect();
         packages.entry(package).or_default().add(path, in_src, &code.join("\n"));

@@ -1,6 +1,6 @@
-//! Finds checks that describe their findings outside of a module named `words`.
+//! Finds checks that describe their findings outside of a module named `text`.
 
-use super::{Breach, Code, Source, is_within, only_for_tests, repository};
+use super::{Code, Source, Violation, is_within, only_for_tests, repository};
 
 /// What gives a finding its summary: the text that begins it, and the one that ends it.
 const SUMMARIES: &[(&str, &str)] = &[
@@ -11,9 +11,10 @@ const SUMMARIES: &[(&str, &str)] = &[
     (".summary +=", ";"),
 ];
 
-fn breaches(source: &Source) -> Vec<Breach> {
+fn violations(source: &Source) -> Vec<Violation> {
     let is_check = source.path.starts_with("crates/check/src/check/");
-    if !is_check || source.only_tests || source.path.ends_with("/text.rs") {
+    let is_text = ["/text.rs", "/words.rs"].iter().any(|name| source.path.ends_with(name));
+    if !is_check || source.only_tests || is_text {
         return vec![];
     }
     let code = source.code();
@@ -25,8 +26,8 @@ fn breaches(source: &Source) -> Vec<Breach> {
         });
         for (rest, end) in starts {
             if has_literal(rest, &code[at + 1..], end) {
-                let rule = "a sentence about a finding belongs into a module named `words`";
-                found.push(source.breach(line.number, rule));
+                let rule = "a sentence about a finding belongs in a module named `text`";
+                found.push(source.violation(line.number, rule));
             }
         }
     }
@@ -50,30 +51,29 @@ fn has_literal(first: &str, others: &[Code], end: &str) -> bool {
 }
 
 #[test]
-fn checks_describe_findings_in_words() {
+fn checks_describe_findings_in_text_modules() {
     let files = repository();
     let rust: Vec<_> = files.into_iter().filter(|(path, _)| path.ends_with(".rs")).collect();
-    let (only_tests, targets) = (only_for_tests(&rust), Default::default());
+    let only_tests = only_for_tests(&rust);
     let found = rust.iter().flat_map(|(path, text)| {
         let only_tests = is_within(path, &only_tests);
-        breaches(&Source { path, text, only_tests, targets: &targets })
+        violations(&Source { path, text, only_tests })
     });
-    let list: Vec<String> = found.map(|breach| breach.to_string()).collect();
-    assert!(list.is_empty(), "{} sentences outside `words`:\n{}", list.len(), list.join("\n"));
+    let list: Vec<String> = found.map(|violation| violation.to_string()).collect();
+    assert!(list.is_empty(), "{} sentences outside `text`:\n{}", list.len(), list.join("\n"));
 }
 
 #[test]
-fn sentence_outside_of_words_is_reported() {
+fn sentence_outside_of_a_text_module_is_reported() {
     let lines = |path: &str, text: &str| {
-        let targets = Default::default();
-        let found = breaches(&Source { path, text, only_tests: false, targets: &targets });
-        found.iter().map(|breach| breach.line).collect::<Vec<_>>()
+        let found = violations(&Source { path, text, only_tests: false });
+        found.iter().map(|violation| violation.line).collect::<Vec<_>>()
     };
     let check = "crates/check/src/check/a.rs";
     let long = "fn f() {\n    Finding::new(\n        Code::Ok,\n        format!(\"x\"),\n    )\n}";
     assert_eq!(lines(check, long), [2]);
     assert_eq!(lines(check, "finding.summary += &format!(\"; {n} more\");"), [1]);
-    assert_eq!(lines(check, "Finding::new(code(a), words::all(n)).about(\"k0\")"), [0; 0]);
+    assert_eq!(lines(check, "Finding::new(code(a), text::all(n)).about(\"k0\")"), [0; 0]);
     assert_eq!(lines("crates/check/src/check/a/text.rs", long), [0; 0]);
     assert_eq!(lines("src/cli/a.rs", long), [0; 0]);
 }
