@@ -86,9 +86,9 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
         lease: Duration::from_secs(10),
         binary: env!("CARGO_BIN_EXE_firedrill").into(),
     });
-    let began = Instant::now();
+    let started_at = Instant::now();
     docker.start().await?;
-    Ok((docker, began.elapsed()))
+    Ok((docker, started_at.elapsed()))
 }
 
 /// Separates the first half of the nodes from the second half. A single node is separated from the clients.
@@ -114,9 +114,9 @@ async fn apply(
     ids: &[NodeId],
     all: &[Condition],
 ) -> Result<Duration, TargetError> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     try_join_all(ids.iter().zip(all).map(|(id, condition)| docker.apply(id, condition))).await?;
-    Ok(began.elapsed())
+    Ok(started_at.elapsed())
 }
 
 fn quantile(times: &mut [Duration], percent: usize) -> f64 {
@@ -169,9 +169,9 @@ async fn partitions(folder: &Path) -> Outcome<()> {
 
 /// The time until a closed port refuses a connection: one round trip.
 fn round_trip(to: SocketAddr) -> Duration {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let _ = TcpStream::connect_timeout(&to, Duration::from_secs(5));
-    began.elapsed()
+    started_at.elapsed()
 }
 
 async fn accuracy(folder: &Path) -> Outcome<()> {
@@ -185,29 +185,30 @@ async fn accuracy(folder: &Path) -> Outcome<()> {
         links: Links { to: BTreeMap::from([(peer, link)]), ..Links::default() },
         ..Condition::default()
     };
-    for asked in [0, 10, 50, 200] {
-        let late = Link { latency: Span::millis(asked), ..Link::default() };
+    for requested in [0, 10, 50, 200] {
+        let late = Link { latency: Span::millis(requested), ..Link::default() };
         docker.apply(&ids[0], &link(Peer::Clients, late)).await?;
         let mut trips: Vec<Duration> = (0..TRIPS).map(|_| round_trip(to)).collect();
         let (median, p99) = (quantile(&mut trips, 50), quantile(&mut trips, 99));
-        println!("latency {asked} ms: a round trip takes {median:.2}, p99 {p99:.2}");
+        println!("latency {requested} ms: a round trip takes {median:.2}, p99 {p99:.2}");
     }
     docker.apply(&ids[0], &Condition::default()).await?;
     let [from, to] = [Peer::Node(ids[0].clone()), Peer::Node(ids[1].clone())];
     let lossy = [0.01, 0.1, 0.3].map(|loss| Link { loss: Ratio::new(loss), ..Link::default() });
     let narrow = [1_000_000, 10_000_000]
         .map(|bits| Link { bandwidth: Some(Bandwidth::bits(bits)), ..Link::default() });
-    for asked in lossy.into_iter().chain(narrow) {
+    for requested in lossy.into_iter().chain(narrow) {
         // As in a drill, both ends get the condition. The receiving end measures it.
-        let arriving = Links { from: BTreeMap::from([(from.clone(), asked)]), ..Links::default() };
-        let sent = link(to.clone(), asked);
+        let arriving =
+            Links { from: BTreeMap::from([(from.clone(), requested)]), ..Links::default() };
+        let sent = link(to.clone(), requested);
         let arriving = Condition { links: arriving, ..Condition::default() };
         let both = [sent, arriving];
         apply(&docker, &ids, &both).await?;
         let proof = docker.prove(&ids[1]).await;
-        let what = match asked.bandwidth {
+        let what = match requested.bandwidth {
             Some(most) => format!("bandwidth {most}"),
-            None => format!("loss {}", asked.loss),
+            None => format!("loss {}", requested.loss),
         };
         let toward = format!("{from} -> ");
         for line in proof.measured.iter().filter(|line| line.contains(&toward)) {
@@ -220,7 +221,7 @@ async fn accuracy(folder: &Path) -> Outcome<()> {
 }
 
 /// Every part of a condition that does not belong to a link, with its name.
-fn taken() -> Outcome<Vec<(&'static str, Condition)>> {
+fn resource_faults() -> Outcome<Vec<(&'static str, Condition)>> {
     let load = |load| Condition { load, ..Condition::default() };
     let half = Resources { cpu_limit: Some("0.5".parse()?), ..Resources::default() };
     let stress = Resources { cpu_workers: 2, cpu_share: Ratio::ALL, ..half.clone() };
@@ -251,21 +252,21 @@ async fn resources(folder: &Path) -> Outcome<()> {
     let (docker, _) = target("bench-resources", &containers.names, folder).await?;
     let ids: Vec<NodeId> = docker.inventory().nodes().iter().map(|node| node.id.clone()).collect();
     let id = &ids[0];
-    let all = taken()?;
+    let all = resource_faults()?;
     let joined = all.iter().fold(Condition::default(), |sum, (_, part)| sum.join(part.clone()));
     docker.prepare(BTreeMap::from([(id.clone(), joined)])).await?;
     for (what, condition) in &all {
-        let (mut told, mut healed) = (vec![], vec![]);
+        let (mut applied, mut healed) = (vec![], vec![]);
         for _ in 0..ROUNDS / 4 {
-            told.push(apply(&docker, &ids, std::slice::from_ref(condition)).await?);
+            applied.push(apply(&docker, &ids, std::slice::from_ref(condition)).await?);
             healed.push(apply(&docker, &ids, &[Condition::default()]).await?);
         }
         docker.apply(id, condition).await?;
         let proof = docker.prove(id).await;
         println!(
             "{what}: holds after {:.2} (p99 {:.2}), healed after {:.2} (p99 {:.2})",
-            quantile(&mut told, 50),
-            quantile(&mut told, 99),
+            quantile(&mut applied, 50),
+            quantile(&mut applied, 99),
             quantile(&mut healed, 50),
             quantile(&mut healed, 99),
         );
@@ -273,10 +274,10 @@ async fn resources(folder: &Path) -> Outcome<()> {
             println!("    {}", line.replace(&containers.prefix, "node"));
         }
         if condition.load.write_limit.is_some() {
-            let began = Instant::now();
+            let started_at = Instant::now();
             let write = ["dd", "if=/dev/zero", "of=/written", "bs=64k", "count=48", "oflag=direct"];
             self::docker(&[&["exec", &containers.names[0]], &write[..]].concat())?;
-            println!("    3 MiB were written in {:.2} s", began.elapsed().as_secs_f64());
+            println!("    3 MiB were written in {:.2} s", started_at.elapsed().as_secs_f64());
         }
         docker.apply(id, &Condition::default()).await?;
     }

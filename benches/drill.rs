@@ -12,7 +12,7 @@ use firedrill::history::{NodeEventKind, Record, Time, file};
 const DRILLS: usize = 3;
 /// The number of faults in a drill, and the time between their starts.
 const FAULTS: u64 = 60;
-const APART: Duration = Duration::from_millis(200);
+const INTERVAL: Duration = Duration::from_millis(200);
 
 /// Five nodes, a steady-state phase, and many short faults in a row.
 fn scenario() -> String {
@@ -24,7 +24,7 @@ fn scenario() -> String {
          faults:\n",
     );
     for i in 0..FAULTS {
-        let at = 4000 + APART.as_millis() as u64 * i;
+        let at = 4000 + INTERVAL.as_millis() as u64 * i;
         let node = i % 5 + 1;
         let fault = format!("latency: {{nodes: n{node}, latency: 2ms}}");
         text += &format!("  - {{at: {at}ms, for: 100ms, inject: {{{fault}}}}}\n");
@@ -47,7 +47,7 @@ fn drill(folder: &Path) -> Result<Record, Box<dyn Error>> {
     let history = report["runs"][0]["attachment"].as_str().ok_or("the report names no record")?;
     let record = file::read(Path::new(history))?;
     match record.end.as_ref().and_then(|end| end.aborted.clone()) {
-        Some(why) => Err(format!("the drill ended early: {why}").into()),
+        Some(reason) => Err(format!("the drill ended early: {reason}").into()),
         None => Ok(record),
     }
 }
@@ -55,10 +55,10 @@ fn drill(folder: &Path) -> Result<Record, Box<dyn Error>> {
 /// How much later than planned each change started. Injections are compared with the plan, heals with the time when
 /// the injection took effect plus the duration of the fault.
 fn lateness(record: &Record) -> (Vec<Duration>, Vec<Duration>) {
-    let began = record.load.map_or(Time(0), |load| load.began);
+    let started_at = record.load.map_or(Time(0), |load| load.began);
     let injected = record.faults.iter().filter_map(|f| {
         let change = f.injected.as_ref()?;
-        Some(change.issued.since(began + f.planned_at))
+        Some(change.issued.since(started_at + f.planned_at))
     });
     let healed = record.faults.iter().filter_map(|f| {
         let (injected, healed) = (f.injected.as_ref()?, f.healed.as_ref()?);
@@ -86,13 +86,13 @@ fn percentile(sorted: &[Duration], percent: usize) -> Duration {
         .unwrap_or_default()
 }
 
-fn tell_late(what: &str, mut late: Vec<Duration>) {
+fn print_lateness(what: &str, mut late: Vec<Duration>) {
     late.sort();
     let (median, p99) = (percentile(&late, 50).as_micros(), percentile(&late, 99).as_micros());
     println!("{what}, late by: median {median} us, p99 {p99} us ({} of them)", late.len());
 }
 
-fn tell_took(what: &str, mut took: Vec<Duration>) {
+fn print_durations(what: &str, mut took: Vec<Duration>) {
     took.sort();
     let median = percentile(&took, 50).as_secs_f64() * 1e3;
     println!("{what} of five nodes: median {median:.1} ms ({} drills)", took.len());
@@ -109,9 +109,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         ups.push(set_up(&record));
         downs.extend(tear_down(&record));
     }
-    tell_late("injections", injections);
-    tell_late("heals", heals);
-    tell_took("set-up", ups);
-    tell_took("tear-down", downs);
+    print_lateness("injections", injections);
+    print_lateness("heals", heals);
+    print_durations("set-up", ups);
+    print_durations("tear-down", downs);
     Ok(())
 }

@@ -113,9 +113,9 @@ fn partition(ids: &[NodeId]) -> Vec<Condition> {
 }
 
 async fn apply(target: &Kubernetes, ids: &[NodeId], all: &[Condition]) -> Outcome<Duration> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     try_join_all(ids.iter().zip(all).map(|(id, condition)| target.apply(id, condition))).await?;
-    Ok(began.elapsed())
+    Ok(started_at.elapsed())
 }
 
 fn quantile(times: &mut [Duration], percent: usize) -> f64 {
@@ -173,9 +173,9 @@ async fn partitions(cluster: &'static Cluster) -> Outcome<()> {
         let target = Kubernetes::new(Options { nodes, ..namespace.options(selector) });
         target.start().await?;
         let (cut, healthy) = (partition(&ids), vec![Condition::default(); count]);
-        let began = Instant::now();
+        let started_at = Instant::now();
         target.prepare(ids.iter().cloned().zip(cut.iter().cloned()).collect()).await?;
-        let agents = began.elapsed();
+        let agents = started_at.elapsed();
         let (mut cuts, mut heals) = (vec![], vec![]);
         for _ in 0..ROUNDS {
             cuts.push(apply(&target, &ids, &cut).await?);
@@ -199,27 +199,27 @@ async fn partitions(cluster: &'static Cluster) -> Outcome<()> {
 }
 
 /// The number of requests for pods that the API server has received.
-fn asked(cluster: &Cluster) -> f64 {
+fn request_count(cluster: &Cluster) -> f64 {
     let metrics = cluster.kubectl("get --raw /metrics");
-    let of_pods = |line: &&str| {
+    let pod_requests = |line: &&str| {
         line.starts_with("apiserver_request_total{") && line.contains("resource=\"pods\"")
     };
     let count = |line: &str| line.rsplit(' ').next().and_then(|n| n.parse::<f64>().ok());
-    metrics.lines().filter(of_pods).filter_map(count).sum()
+    metrics.lines().filter(pod_requests).filter_map(count).sum()
 }
 
 /// Prints the rate of requests for pods while a drill is idle. This includes requests of kubelets and controllers.
 fn requests(cluster: &Cluster, pods: usize) -> Outcome<()> {
-    let before = asked(cluster);
+    let before = request_count(cluster);
     std::thread::sleep(QUIET);
-    let a_minute = (asked(cluster) - before) / QUIET.as_secs_f64() * 60.0;
-    println!("requests about pods a minute, by all, while {pods} are held: {a_minute:.0}");
+    let per_minute = (request_count(cluster) - before) / QUIET.as_secs_f64() * 60.0;
+    println!("requests about pods a minute, by all, while {pods} are held: {per_minute:.0}");
     Ok(())
 }
 
 /// Pods on fake nodes: they never run, but the API server lists them.
 fn many() -> (serde_json::Value, serde_json::Value) {
-    let machine = |n: usize| {
+    let kube_node = |n: usize| {
         json!({
             "apiVersion": "v1", "kind": "Node",
             "metadata": {"name": format!("fake-{n}"), "labels": {
@@ -239,19 +239,19 @@ fn many() -> (serde_json::Value, serde_json::Value) {
             },
         })
     };
-    ((0..20).map(machine).collect(), (0..MANY).map(pod).collect())
+    ((0..20).map(kube_node).collect(), (0..MANY).map(pod).collect())
 }
 
 async fn plan(cluster: &'static Cluster) -> Outcome<()> {
     let namespace = Namespace::make(cluster);
-    let (machines, objects) = many();
-    namespace.apply(machines);
+    let (kube_nodes, objects) = many();
+    namespace.apply(kube_nodes);
     namespace.apply(objects);
-    let (before, began) = (asked(cluster), Instant::now());
+    let (before, started_at) = (request_count(cluster), Instant::now());
     let selector = PodSelector::Labels("app=many".into());
     let found = survey(&namespace.which(), &pods(selector), ClientAccess::Direct, vec![]).await;
     let found = found.map_err(|refused| refused.why)?;
-    let (took, calls) = (began.elapsed(), asked(cluster) - before);
+    let (took, calls) = (started_at.elapsed(), request_count(cluster) - before);
     println!(
         "inventory of {} pods: {:.0} ms, {calls} requests about pods, by all",
         found.nodes().count(),
@@ -264,7 +264,7 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
         namespace.name
     );
     namespace.home.write("many.yaml", &scenario);
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut command = namespace.home.command("plan many.yaml");
     command.env("KUBECONFIG", cluster.kubeconfig()).stdout(std::process::Stdio::null());
     let mut child = command.spawn()?;
@@ -279,7 +279,7 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
         most = most.max(size.unwrap_or_default());
         std::thread::sleep(Duration::from_millis(2));
     }
-    let took = began.elapsed();
+    let took = started_at.elapsed();
     if !child.wait()?.success() {
         return Err("`firedrill plan` failed".into());
     }

@@ -140,7 +140,7 @@ fn header() -> Header {
 
 fn recording(writer: &Writer) {
     const N: u64 = 200_000;
-    let began = Instant::now();
+    let started_at = Instant::now();
     for i in 0..N {
         let at = Time(i * 1_000_000);
         let id = writer.invoked(Invocation {
@@ -153,7 +153,7 @@ fn recording(writer: &Writer) {
         });
         writer.returned(id, at, Outcome::Ok(Reply::Done));
     }
-    let each = began.elapsed().as_nanos() as u64 / N;
+    let each = started_at.elapsed().as_nanos() as u64 / N;
     println!("recording one operation (its start and its outcome, two writes): {each} ns");
 }
 

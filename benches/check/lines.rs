@@ -7,7 +7,7 @@ use std::process::Command;
 use firedrill::history::{Call, Operation, Outcome, Reply};
 
 /// One operation per line, in the format of `firedrill check --format jsonl`.
-pub fn written(operations: &[Operation]) -> String {
+pub fn to_json_lines(operations: &[Operation]) -> String {
     let mut text = String::new();
     for o in operations {
         let ok = matches!(&o.outcome, Outcome::Ok(reply) if *reply != Reply::Swapped(false));
@@ -15,13 +15,13 @@ pub fn written(operations: &[Operation]) -> String {
             Outcome::Ok(Reply::Value(found)) => *found,
             _ => None,
         };
-        let told = |value: Option<i64>| value.map_or("null".into(), |value| value.to_string());
-        let (key, what) = match &o.call {
-            Call::Read { key } => (*key, format!("\"r\",\"v\":{}", told(found))),
+        let to_json = |value: Option<i64>| value.map_or("null".into(), |value| value.to_string());
+        let (key, operation) = match &o.call {
+            Call::Read { key } => (*key, format!("\"r\",\"v\":{}", to_json(found))),
             Call::Write { key, value } => (*key, format!("\"w\",\"v\":{value}")),
             Call::Cas { key, from, to } => (*key, format!("\"cas\",\"v\":{from},\"v2\":{to}")),
             Call::Enqueue { key, element } => (*key, format!("\"enq\",\"v\":{element}")),
-            Call::Dequeue { key } => (*key, format!("\"deq\",\"v\":{}", told(found))),
+            Call::Dequeue { key } => (*key, format!("\"deq\",\"v\":{}", to_json(found))),
             _ => continue,
         };
         let (end, outcome) = match (o.returned, ok) {
@@ -32,7 +32,7 @@ pub fn written(operations: &[Operation]) -> String {
         let (process, from) = (o.process, o.invoked.0);
         let _ = writeln!(
             text,
-            "{{\"c\":{process},\"k\":{key},\"f\":{what},\"t0\":{from},\"t1\":{end},\"s\":\"{outcome}\"}}"
+            "{{\"c\":{process},\"k\":{key},\"f\":{operation},\"t0\":{from},\"t1\":{end},\"s\":\"{outcome}\"}}"
         );
     }
     text
@@ -40,6 +40,8 @@ pub fn written(operations: &[Operation]) -> String {
 
 /// Porcupine's verdict, time and memory.
 pub fn porcupine(file: &Path) -> String {
-    let ran = Command::new("porcupine").arg(file).output();
-    ran.map_or("not on the PATH".into(), |ran| String::from_utf8_lossy(&ran.stdout).trim().into())
+    let output = Command::new("porcupine").arg(file).output();
+    output.map_or("not on the PATH".into(), |output| {
+        String::from_utf8_lossy(&output.stdout).trim().into()
+    })
 }

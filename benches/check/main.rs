@@ -17,13 +17,13 @@ use firedrill::check::isolation::{self, IsolationRequirement, Level, Model, Opti
 use firedrill::check::{Budget, Check, Fifo, Linearizable, Verdict, objects};
 use firedrill::history::transactions::Transactions;
 use firedrill::history::{Operation, Record, foreign};
-use others::On;
+use others::ObjectKind;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use registers::{History, Kind, high, low};
 
 /// The kind of history, and how it is checked.
-enum What {
+enum Benchmark {
     /// Registers, from memory.
     Registers(Kind),
     /// Registers, from a file of JSON lines, with the firedrill binary.
@@ -31,15 +31,15 @@ enum What {
     Queue(u64),
     Stack(u64),
     /// Transactions; the time includes reading the file.
-    Transactions(On, u64, Model),
+    Transactions(ObjectKind, u64, Model),
     /// Transactions at a weak isolation level; the time excludes reading the file.
     Weak(u64, Level),
     /// Recorded runs of etcd, with the firedrill binary.
     Etcd,
 }
 
-fn rows() -> Vec<(&'static str, What)> {
-    use What::{Etcd, File, Queue, Registers, Stack, Weak};
+fn rows() -> Vec<(&'static str, Benchmark)> {
+    use Benchmark::{Etcd, File, Queue, Registers, Stack, Weak};
     let unknown = |kind: Kind| Kind { unknown: 0.05, ..kind };
     let broken = |kind: Kind| Kind { broken: true, ..kind };
     let many = Kind { clients: 50, keys: 100, ..high(1_000_000, true) };
@@ -73,11 +73,11 @@ fn rows() -> Vec<(&'static str, What)> {
         ("stack, 100,000", Stack(100_000)),
         (
             "list-append, 100,000, strict serializable, with reading",
-            What::Transactions(On::Lists, 100_000, Model::StrongSerializable),
+            Benchmark::Transactions(ObjectKind::Lists, 100_000, Model::StrongSerializable),
         ),
         (
             "rw-register, 10,000, strict serializable, with reading",
-            What::Transactions(On::Registers, 10_000, Model::StrongSerializable),
+            Benchmark::Transactions(ObjectKind::Registers, 10_000, Model::StrongSerializable),
         ),
         ("rw-register, 100,000, read committed", Weak(100_000, Level::ReadCommitted)),
         ("rw-register, 100,000, read atomic", Weak(100_000, Level::ReadAtomic)),
@@ -99,9 +99,9 @@ fn timed(once: impl FnMut()) {
 fn median(mut once: impl FnMut()) {
     let mut times: Vec<_> = (0..5)
         .map(|_| {
-            let began = Instant::now();
+            let started_at = Instant::now();
             once();
-            began.elapsed()
+            started_at.elapsed()
         })
         .collect();
     times.sort_unstable();
@@ -115,28 +115,28 @@ fn program(model: &str, files: &[PathBuf]) -> Option<i32> {
 }
 
 /// Measures one row, and runs Porcupine on the same history.
-fn row(what: &What, folder: &Path) {
+fn row(benchmark: &Benchmark, folder: &Path) {
     let mut rng = ChaCha8Rng::seed_from_u64(42);
     let file = folder.join("history.jsonl");
     let expected = |kind: &Kind| if kind.broken { Verdict::Fail } else { Verdict::Pass };
-    let beside = |operations: &[Operation]| {
-        std::fs::write(&file, lines::written(operations)).unwrap();
+    let default_folder = |operations: &[Operation]| {
+        std::fs::write(&file, lines::to_json_lines(operations)).unwrap();
         println!("   {}", lines::porcupine(&file));
     };
-    match what {
-        What::Registers(kind) => {
-            let record = Record::of_operations("register", History::of(kind));
+    match benchmark {
+        Benchmark::Registers(kind) => {
+            let record = Record::of_operations("register", History::generate(kind));
             timed(|| {
                 let verdict = Linearizable::default().check(&record).verdict;
                 // With 5% unknown outcomes among five values at low contention, the check may exceed its budget.
                 assert!(verdict == expected(kind) || (kind.broken && kind.unknown > 0.0));
             });
-            beside(&record.operations);
+            default_folder(&record.operations);
         }
-        What::File(kind) => {
+        Benchmark::File(kind) => {
             // Another process writes the file, so that its memory is not counted.
-            let own = std::env::current_exe().unwrap();
-            let written = Command::new(own).env("FIREDRILL_WRITES", &file).status().unwrap();
+            let executable = std::env::current_exe().unwrap();
+            let written = Command::new(executable).env("FIREDRILL_WRITES", &file).status().unwrap();
             assert!(written.success());
             // Reads the file in this process to measure the memory, then with the binary to measure the time.
             let read = foreign::read(&file, None).unwrap().operations;
@@ -146,46 +146,46 @@ fn row(what: &What, folder: &Path) {
             timed(|| assert_eq!(program("register", std::slice::from_ref(&file)), Some(0)));
             println!();
         }
-        What::Queue(n) => {
+        Benchmark::Queue(n) => {
             let record = Record::of_operations("queue", others::queue(&mut rng, *n));
             timed(|| assert_eq!(Fifo::default().check(&record).verdict, Verdict::Pass));
-            beside(&record.operations);
+            default_folder(&record.operations);
         }
-        What::Stack(n) => {
+        Benchmark::Stack(n) => {
             let read = objects::read(others::stack(&mut rng, *n).as_bytes(), None, None).unwrap();
             timed(|| {
                 assert_eq!(objects::finding(&read, Budget::default()).verdict, Verdict::Pass);
             });
             println!();
         }
-        What::Transactions(on, n, model) => {
+        Benchmark::Transactions(on, n, model) => {
             let text = others::transactions(&mut rng, *on, *n);
             let workload =
-                if *on == On::Lists { Workload::ListAppend } else { Workload::RwRegister };
-            let wanted = IsolationRequirement::Models(workload, Options::model(*model));
+                if *on == ObjectKind::Lists { Workload::ListAppend } else { Workload::RwRegister };
+            let filter = IsolationRequirement::Models(workload, Options::model(*model));
             timed(|| {
                 let history = Transactions::read(text.as_bytes(), None).unwrap();
-                assert_eq!(isolation::finding(&history, &wanted).verdict, Verdict::Pass);
+                assert_eq!(isolation::finding(&history, &filter).verdict, Verdict::Pass);
             });
             println!();
         }
-        What::Weak(n, level) => {
-            let text = others::transactions(&mut rng, On::Registers, *n);
+        Benchmark::Weak(n, level) => {
+            let text = others::transactions(&mut rng, ObjectKind::Registers, *n);
             let history = Transactions::read(text.as_bytes(), None).unwrap();
             drop(text);
-            let wanted = IsolationRequirement::Level(*level, Budget::default());
-            timed(|| assert_eq!(isolation::finding(&history, &wanted).verdict, Verdict::Pass));
+            let filter = IsolationRequirement::Level(*level, Budget::default());
+            timed(|| assert_eq!(isolation::finding(&history, &filter).verdict, Verdict::Pass));
             println!();
         }
-        What::Etcd => etcd(),
+        Benchmark::Etcd => etcd(),
     }
 }
 
 /// Checks all recorded runs with one call of the binary. They belong to another project, so this repository does not
 /// contain them.
 fn etcd() {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories");
-    let folder = std::env::var_os("FIREDRILL_HISTORIES").map_or(beside, PathBuf::from);
+    let default_folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories");
+    let folder = std::env::var_os("FIREDRILL_HISTORIES").map_or(default_folder, PathBuf::from);
     let Ok(files) = std::fs::read_dir(folder.join("porcupine-etcd-jsonl")) else {
         println!("   skipped: no recorded runs of etcd (FIREDRILL_HISTORIES)");
         return;
@@ -198,24 +198,25 @@ fn etcd() {
 fn main() {
     if let Some(file) = std::env::var_os("FIREDRILL_WRITES") {
         let kind = Kind { clients: 50, keys: 100, ..high(1_000_000, true) };
-        std::fs::write(file, lines::written(&History::of(&kind))).unwrap();
+        std::fs::write(file, lines::to_json_lines(&History::generate(&kind))).unwrap();
         return;
     }
     if let Some(number) = std::env::var("FIREDRILL_ROW_NUMBER").ok().and_then(|n| n.parse().ok()) {
         let folder = tempfile::tempdir().unwrap();
-        let rows: Vec<(&str, What)> = rows();
+        let rows: Vec<(&str, Benchmark)> = rows();
         let number: usize = number;
         return row(&rows[number].1, folder.path());
     }
-    let wanted = std::env::var("FIREDRILL_ROW").unwrap_or_default();
+    let filter = std::env::var("FIREDRILL_ROW").unwrap_or_default();
     println!("{:56} {:>12} {:>9}   Porcupine", "history", "median", "memory");
     for (number, (name, _)) in rows().iter().enumerate() {
-        if name.contains(&wanted) {
+        if name.contains(&filter) {
             print!("{name:56} ");
             let _ = std::io::Write::flush(&mut std::io::stdout());
-            let own = std::env::current_exe().unwrap();
-            let ran = Command::new(own).env("FIREDRILL_ROW_NUMBER", number.to_string()).status();
-            assert!(ran.unwrap().success(), "{name}");
+            let executable = std::env::current_exe().unwrap();
+            let output =
+                Command::new(executable).env("FIREDRILL_ROW_NUMBER", number.to_string()).status();
+            assert!(output.unwrap().success(), "{name}");
         }
     }
 }

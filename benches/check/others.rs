@@ -53,14 +53,14 @@ pub fn stack(rng: &mut ChaCha8Rng, n: u64) -> String {
 
 /// The objects that transactions read and write.
 #[derive(Clone, Copy, PartialEq)]
-pub enum On {
+pub enum ObjectKind {
     /// Lists: transactions append to them and read them.
     Lists,
     /// Registers: transactions write each value once, and read them.
     Registers,
 }
 
-pub fn transactions(rng: &mut ChaCha8Rng, on: On, n: u64) -> String {
+pub fn transactions(rng: &mut ChaCha8Rng, object_kind: ObjectKind, n: u64) -> String {
     let mut text = String::new();
     let mut held: Vec<Vec<usize>> = vec![vec![]; 10];
     let (mut first_key, mut next) = (0, 0);
@@ -72,9 +72,9 @@ pub fn transactions(rng: &mut ChaCha8Rng, on: On, n: u64) -> String {
             if rng.random_bool(0.5) {
                 next += 1;
                 held[place].push(next);
-                let write = if on == On::Lists { "append" } else { "w" };
+                let write = if object_kind == ObjectKind::Lists { "append" } else { "w" };
                 steps.push(format!("[\"{write}\",{key},{next}]"));
-            } else if on == On::Lists {
+            } else if object_kind == ObjectKind::Lists {
                 steps.push(format!("[\"r\",{key},{:?}]", held[place]));
             } else {
                 let value = held[place].last().map_or("null".into(), usize::to_string);

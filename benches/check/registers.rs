@@ -40,11 +40,11 @@ enum Event {
 }
 
 /// A scheduled event: time, tie-breaker, process, operation, kind of event.
-type Due = (u64, u64, Process, usize, u8);
+type Scheduled = (u64, u64, Process, usize, u8);
 
 pub struct History {
     rng: ChaCha8Rng,
-    next: BinaryHeap<Reverse<Due>>,
+    next: BinaryHeap<Reverse<Scheduled>>,
     count: u64,
     operations: Vec<Operation>,
     /// The current value of each register.
@@ -68,8 +68,8 @@ impl History {
         (-share.ln() * kind.pause * 1000.0) as u64
     }
 
-    pub fn of(kind: &Kind) -> Vec<Operation> {
-        let mut own = History {
+    pub fn generate(kind: &Kind) -> Vec<Operation> {
+        let mut history = History {
             rng: ChaCha8Rng::seed_from_u64(42),
             next: BinaryHeap::new(),
             count: 0,
@@ -79,34 +79,34 @@ impl History {
         };
         let mut fresh = kind.clients;
         for process in 0..kind.clients {
-            let pause = own.pause(kind);
-            own.at(pause, process, Event::Invoke);
+            let pause = history.pause(kind);
+            history.at(pause, process, Event::Invoke);
         }
-        while let Some(Reverse((now, _, process, place, what))) = own.next.pop() {
+        while let Some(Reverse((now, _, process, place, what))) = history.next.pop() {
             match what {
-                0 if own.operations.len() < kind.operations => {
-                    let unknown = own.rng.random_bool(kind.unknown);
-                    own.invoke(kind, now, process, unknown);
+                0 if history.operations.len() < kind.operations => {
+                    let unknown = history.rng.random_bool(kind.unknown);
+                    history.invoke(kind, now, process, unknown);
                     if unknown {
                         // After an unknown outcome, the client continues with a new process ID.
-                        let pause = own.pause(kind);
-                        own.at(now + 5_000_000 + pause, fresh, Event::Invoke);
+                        let pause = history.pause(kind);
+                        history.at(now + 5_000_000 + pause, fresh, Event::Invoke);
                         fresh += 1;
                     }
                 }
-                1 => own.effect(place),
+                1 => history.effect(place),
                 2 => {
-                    own.returns(place, now);
-                    let pause = own.pause(kind);
-                    own.at(now + pause, process, Event::Invoke);
+                    history.returns(place, now);
+                    let pause = history.pause(kind);
+                    history.at(now + pause, process, Event::Invoke);
                 }
                 _ => {}
             }
         }
         if kind.broken {
-            own.breaks();
+            history.breaks();
         }
-        own.operations
+        history.operations
     }
 
     fn invoke(&mut self, kind: &Kind, now: u64, process: Process, unknown: bool) {

@@ -53,8 +53,8 @@ checks: [{{recovery: {{within: 2s}}}}]
 "
     );
     home.write("s.yaml", &scenario);
-    let ran = home.run("run s.yaml --yes --json j.json");
-    assert!(matches!(ran.code, Some(1 | 3)), "{ran:?}");
+    let output = home.run("run s.yaml --yes --json j.json");
+    assert!(matches!(output.code, Some(1 | 3)), "{output:?}");
     let recovery = case(&home, "recovery");
     assert_ne!(recovery["status"], "pass", "{recovery}");
     // On a busy machine the other request may be late, too.
@@ -104,7 +104,7 @@ fn slow_start_of_clients_is_not_charged_to_the_system() {
     let answer = format!(r#"if [ $i = 2 ]; then say '"unknown":"reset"'; else {PAGE}; fi"#);
     let check = "{availability: {at_least: 45%}}, {latency: {max: 1900ms}}";
     let home = exec_drill("sleep 2", &answer, "model: requests, rate: 5/s, timeout: 1s", check);
-    home.conclusive(|| home.command("run s.yaml")).expect(0, &["PASS"]);
+    home.run_until_conclusive(|| home.command("run s.yaml")).expect(0, &["PASS"]);
     home.assert_nothing_left();
 }
 
@@ -113,7 +113,7 @@ fn drops_of_a_slow_system_fail() {
     let workload = "model: requests, rate: 20/s, workers: 2, timeout: 10s";
     let check = "{availability: {at_least: 60%}}";
     let home = exec_drill(":", &format!("sleep 1; {PAGE}"), workload, check);
-    home.conclusive(|| home.command("run s.yaml --json j.json")).expect(1, &[]);
+    home.run_until_conclusive(|| home.command("run s.yaml --json j.json")).expect(1, &[]);
     assert_eq!(case(&home, "availability")["code"], "availability-too-low");
 }
 

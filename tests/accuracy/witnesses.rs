@@ -7,11 +7,17 @@
 use std::path::Path;
 
 use firedrill_testkit::witness::{Witness, assert_agrees, figure, file};
-use firedrill_testkit::{Home, Ran, eventually, exists};
+use firedrill_testkit::{Home, RunOutput, eventually, exists};
 
 /// Kills a single node for 3 s, longer than the clients wait, with an independent observer. The command gets the node's
 /// address and data folder as its first arguments.
-fn killed(client: &str, protocol: &str, model: &str, command: &str, checks: &str) -> (Home, Ran) {
+fn killed(
+    client: &str,
+    protocol: &str,
+    model: &str,
+    command: &str,
+    checks: &str,
+) -> (Home, RunOutput) {
     let home = Home::new();
     // After the restart, half of the keys are overwritten unread. With few keys, that can hide every lost write.
     let scenario = format!(
@@ -29,27 +35,27 @@ recover: 4s
 "
     );
     home.write("s.yaml", &scenario);
-    let ran = witnessed(&home, protocol);
-    (home, ran)
+    let output = witnessed(&home, protocol);
+    (home, output)
 }
 
 /// Runs the drill `s.yaml` and a witness, and asserts that they agree. On a busy machine, the drill may end before
 /// the fault, and is repeated then.
-fn witnessed(home: &Home, protocol: &str) -> Ran {
+fn witnessed(home: &Home, protocol: &str) -> RunOutput {
     let address = home.path("address");
     for attempt in 1.. {
         // A witness that started after the servers could miss the outage on a busy machine.
         let witness = Witness::start(&[], protocol, &format!("@{}", address.display()));
-        let ran = home.run("run s.yaml --json j.json");
-        let seen = witness.end();
-        if ran.code == Some(3) && attempt < 5 {
-            println!("again: {}", ran.out);
+        let output = home.run("run s.yaml --json j.json");
+        let observed = witness.end();
+        if output.code == Some(3) && attempt < 5 {
+            println!("again: {}", output.out);
             std::fs::remove_file(&address).unwrap();
             continue;
         }
-        assert!(seen.least > 500.0, "the witness saw no outage: {seen:?}\n{}", ran.out);
-        assert_agrees(home, &seen, &ran);
-        return ran;
+        assert!(observed.min_ms > 500.0, "the witness saw no outage: {observed:?}\n{}", output.out);
+        assert_agrees(home, &observed, &output);
+        return output;
     }
     unreachable!("the last attempt returns")
 }
@@ -60,53 +66,53 @@ const REDIS: &str =
 #[test]
 fn redis_without_persistence_loses_writes() {
     let command = format!("{REDIS} --save \"\"");
-    let (_, ran) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
-    ran.expect(1, &["FAIL"]);
+    let (_, output) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
+    output.expect(1, &["FAIL"]);
 }
 
 #[test]
 fn redis_that_syncs_each_write_loses_none() {
     let command = format!("{REDIS} --appendonly yes --appendfsync always");
-    let (_, ran) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
-    ran.expect(0, &["PASS"]);
+    let (_, output) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
+    output.expect(0, &["PASS"]);
 }
 
 /// Requests to a dead server count as failed, so they must not explain a lost element.
 #[test]
 fn queue_without_persistence_loses_elements() {
     let command = format!("{REDIS} --save \"\"");
-    let (_, ran) = killed("redis", "redis", "queue", &command, ", queue");
-    let before = ran.out.split_once(" unknown, ").unwrap().0;
+    let (_, output) = killed("redis", "redis", "queue", &command, ", queue");
+    let before = output.out.split_once(" unknown, ").unwrap().0;
     let unknown: u64 = before.rsplit(' ').next().unwrap().parse().unwrap();
-    assert!(unknown < 10, "{}", ran.out);
-    ran.expect(1, &["FAIL"]);
+    assert!(unknown < 10, "{}", output.out);
+    output.expect(1, &["FAIL"]);
 }
 
 #[test]
 fn postgresql_keeps_acknowledged_writes() {
     let program = format!("exec {} \"$@\"", file("postgres.sh").display());
-    let (_, ran) = killed("postgres", "postgres", "register", &program, ", linearizable");
-    ran.expect(0, &["PASS"]);
+    let (_, output) = killed("postgres", "postgres", "register", &program, ", linearizable");
+    output.expect(0, &["PASS"]);
 }
 
 #[test]
 fn etcd_keeps_acknowledged_writes() {
     let command = "exec etcd --data-dir $2/db --listen-client-urls http://$1 --advertise-client-urls http://$1 \
         --listen-peer-urls http://{listen.client.host}:0 --log-level error";
-    let (_, ran) = killed("etcd", "etcd", "register", command, ", linearizable");
-    ran.expect(0, &["PASS"]);
+    let (_, output) = killed("etcd", "etcd", "register", command, ", linearizable");
+    output.expect(0, &["PASS"]);
 }
 
 /// Runs the drill `s.yaml` and returns the outage in ms that the server has logged. The server answers or refuses each
 /// request at once. If requests time out nevertheless, the machine is too busy, and the drill is repeated.
-fn logged_outage(home: &Home) -> (Ran, f64) {
+fn logged_outage(home: &Home) -> (RunOutput, f64) {
     for attempt in 1.. {
-        let ran = home.at_work("run s.yaml --json j.json").expect(0, &["PASS"]);
+        let output = home.run_with_retries("run s.yaml --json j.json").expect(0, &["PASS"]);
         eventually("the server has logged its outage", || exists(&home.path("outage")));
-        if !ran.out.contains(": time-out\n") || attempt == 5 {
-            return (ran, home.read("outage").parse().unwrap());
+        if !output.out.contains(": time-out\n") || attempt == 5 {
+            return (output, home.read("outage").parse().unwrap());
         }
-        println!("again: {}", ran.out);
+        println!("again: {}", output.out);
         std::fs::remove_file(home.path("outage")).unwrap();
     }
     unreachable!("the last attempt returns")
@@ -137,8 +143,8 @@ recover: 6s
 "
         );
         home.write("s.yaml", &scenario);
-        let (ran, outage) = logged_outage(&home);
-        let [reported, by] = ["longest_outage_ms", "outage_resolution_ms"]
+        let (output, outage) = logged_outage(&home);
+        let [reported, resolution] = ["longest_outage_ms", "outage_resolution_ms"]
             .map(|name| figure(&home, "recovery", name));
         let [ok, all] =
             ["successful", "operations"].map(|name| figure(&home, "availability", name));
@@ -146,9 +152,13 @@ recover: 6s
         // When the outage begins, the server has not answered the latest requests yet.
         let unanswered = f64::from(rate) * figure(&home, "latency", "latency_p99_ms") / 1000.0;
         let agrees = (100.0 * ok / all - available).abs() <= 100.0 * (3.0 + unanswered) / all;
-        assert!(agrees, "{rate}{how}: {ok} of {all}, not {available}%\n{}", ran.out);
-        let agrees = (reported - outage).abs() <= by;
-        assert!(agrees, "{rate}{how}: {reported} \u{b1} {by}, not {outage}\n{}", ran.out);
+        assert!(agrees, "{rate}{how}: {ok} of {all}, not {available}%\n{}", output.out);
+        let agrees = (reported - outage).abs() <= resolution;
+        assert!(
+            agrees,
+            "{rate}{how}: {reported} \u{b1} {resolution}, not {outage}\n{}",
+            output.out
+        );
     }
 }
 
@@ -174,7 +184,7 @@ recover: 6s
 "
     );
     home.write("s.yaml", &scenario);
-    home.at_work("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
 }
 
 /// The user's commands stop the service, and start another process for it.
@@ -208,7 +218,7 @@ checks: [{recovery: {within: 60s}}, set]
 recover: 4s
 ";
     home.write("s.yaml", scenario);
-    home.at_work("run s.yaml").expect(0, &["r ended as intended: exit code 0", "PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["r ended as intended: exit code 0", "PASS"]);
 }
 
 /// The clients' own timeout must not affect how fast they switch from a silent server to the other one.
@@ -233,17 +243,17 @@ recover: 3s
         home.write("s.yaml", &scenario);
         // When a busy machine drops operations, the recovery time is uncertain by seconds.
         let precise = || figure(&home, "recovery", "recovery_resolution_ms") < 1_000.0;
-        let ran = (0..5).find_map(|attempt| {
-            let ran = home.at_work("run s.yaml --json j.json").expect(0, &["PASS"]);
-            (precise() || attempt == 4).then_some(ran)
+        let output = (0..5).find_map(|attempt| {
+            let output = home.run_with_retries("run s.yaml --json j.json").expect(0, &["PASS"]);
+            (precise() || attempt == 4).then_some(output)
         });
         let took = figure(&home, "recovery", "recovery_ms");
-        assert!(took < 5_000.0, "{settings}: {took}\n{}", ran.unwrap().out);
+        assert!(took < 5_000.0, "{settings}: {took}\n{}", output.unwrap().out);
     }
 }
 
 /// The service stays down after the heal. `recovers`: the test repairs it when the plan is complete.
-fn late_recovery(options: &str, recovers: bool) -> Ran {
+fn late_recovery(options: &str, recovers: bool) -> RunOutput {
     let home = Home::new();
     let web = file("web.py").display().to_string();
     let folder = home.path("").display().to_string();
@@ -270,12 +280,12 @@ faults: [{{at: 4s, for: 1s, inject: {{command: {{inject: [touch, down, fault], p
 
 #[test]
 fn load_continues_until_service_recovers_or_the_limit_has_passed() {
-    let ran = late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m}}]", true);
-    ran.expect(0, &["PASS", "recovery"]);
-    let ran = late_recovery("recover: 2s\nchecks: [{recovery: {within: 6s}}]", false);
-    ran.expect(1, &["FAIL", "allowed 6s"]);
-    let ran = late_recovery("duration: 7s\nchecks: [{recovery: {within: 5m}}]", false);
-    ran.expect(3, &["INCONCLUSIVE"]);
+    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m}}]", true);
+    output.expect(0, &["PASS", "recovery"]);
+    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 6s}}]", false);
+    output.expect(1, &["FAIL", "allowed 6s"]);
+    let output = late_recovery("duration: 7s\nchecks: [{recovery: {within: 5m}}]", false);
+    output.expect(3, &["INCONCLUSIVE"]);
 }
 
 mod long {
@@ -313,7 +323,7 @@ recover: 12s
 "
         );
         home.write("s.yaml", &scenario);
-        let ran = witnessed(&home, "amqp");
-        ran.expect(0, &["PASS"]);
+        let output = witnessed(&home, "amqp");
+        output.expect(0, &["PASS"]);
     }
 }

@@ -20,7 +20,7 @@ use firedrill::quantity::Ratio;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::namespaces::PATIENCE;
+use crate::namespaces::WAIT_TIMEOUT;
 
 /// The agent's binary, on the disk whose throughput is limited.
 const AGENT: &str = "/disk/firedrill";
@@ -53,7 +53,7 @@ impl Node {
         );
         let maker = Command::new("sh").args(["-c", &enter]).spawn().unwrap();
         let children = format!("/proc/{0}/task/{0}/children", maker.id());
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         let pid = loop {
             let pid = read_to_string(&children).unwrap_or_default().trim().parse::<u32>();
             // The node is ready when its file system is mounted.
@@ -67,28 +67,28 @@ impl Node {
         Some(Node { group, maker, pid })
     }
 
-    fn says(&self, file: &str) -> String {
+    fn read_file(&self, file: &str) -> String {
         read_to_string(self.group.join(file)).unwrap_or_else(|e| panic!("{file}: {e}"))
     }
 
     /// A value from a file with one `name value` pair per line.
     fn figure(&self, file: &str, name: &str) -> u64 {
-        let text = self.says(file);
+        let text = self.read_file(file);
         let line = text.lines().find_map(|line| line.strip_prefix(&format!("{name} ")));
         line.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
     }
 
     /// The exact contents of the files that contain limits.
     fn limits(&self) -> [String; 3] {
-        FILES.map(|file| self.says(file))
+        FILES.map(|file| self.read_file(file))
     }
 
     /// How many processors the node uses, on average.
-    fn computes(&self) -> f64 {
-        let (began, before) = (Instant::now(), self.figure("cpu.stat", "usage_usec"));
+    fn cpu_usage(&self) -> f64 {
+        let (started_at, before) = (Instant::now(), self.figure("cpu.stat", "usage_usec"));
         std::thread::sleep(Duration::from_secs(2));
         let used = self.figure("cpu.stat", "usage_usec") - before;
-        used as f64 / began.elapsed().as_micros() as f64
+        used as f64 / started_at.elapsed().as_micros() as f64
     }
 
     /// How long a process of the node takes to read `bytes` from the disk, without the page cache.
@@ -104,9 +104,9 @@ impl Node {
         // The time starts after the first answer, to exclude the start of the process.
         input.write_all(b"go\n").unwrap();
         lines.next().unwrap().unwrap();
-        let began = Instant::now();
+        let started_at = Instant::now();
         assert!(lines.count() > 1, "nothing is read");
-        let took = began.elapsed();
+        let took = started_at.elapsed();
         assert!(reader.wait().unwrap().success());
         took
     }
@@ -155,13 +155,13 @@ impl Agent {
 
     fn own_limits(&mut self) -> Limits {
         match self.order(Order::Limits) {
-            Ok(Done::Limits(own)) => own,
+            Ok(Done::Limits(original)) => original,
             other => panic!("{other:?}"),
         }
     }
 
-    fn load(&mut self, load: &Resources, own: &Limits) -> Result<(), String> {
-        let order = Order::Load { load: load.clone(), own: own.clone() };
+    fn load(&mut self, load: &Resources, original: &Limits) -> Result<(), String> {
+        let order = Order::Load { load: load.clone(), own: original.clone() };
         match self.order(order)? {
             Done::Held { lapses, .. } if lapses.is_empty() => Ok(()),
             other => panic!("{other:?}"),
@@ -200,19 +200,19 @@ fn cgroup_limits_are_applied_and_restored_exactly() {
     write(node.group.join("cpu.max"), "40000 200000").unwrap();
     write(node.group.join("io.max"), "254:0 wbps=1000000").unwrap();
     let before = node.limits();
-    let asked = load(["0.5", "64MiB", "1MiB/s", "2MiB/s"]);
+    let requested = load(["0.5", "64MiB", "1MiB/s", "2MiB/s"]);
     let expected =
         ["40000 200000\n", "67108864\n", "254:0 rbps=1048576 wbps=1000000 riops=max wiops=max\n"];
     for how in ["healed", "end of input", "killed, and given back by whoever is left"] {
         let mut agent = node.agent();
-        let own = agent.own_limits();
-        agent.load(&asked, &own).unwrap();
+        let original = agent.own_limits();
+        agent.load(&requested, &original).unwrap();
         assert_eq!(node.limits(), expected, "{how}");
         let measured = agent.measure();
         assert_eq!(measured.limits, measured.asked, "{how}");
         match how {
             "healed" => {
-                agent.load(&Resources::default(), &own).unwrap();
+                agent.load(&Resources::default(), &original).unwrap();
                 assert_eq!(node.limits(), before, "{how}");
                 agent.close();
             }
@@ -222,7 +222,7 @@ fn cgroup_limits_are_applied_and_restored_exactly() {
                 agent.process.kill().unwrap();
                 let ended = agent.process.wait().unwrap();
                 assert!(ended.signal().is_some(), "{ended}");
-                node.give_back(&own);
+                node.restore(&original);
             }
         }
         assert_eq!(node.limits(), before, "{how}");
@@ -231,10 +231,10 @@ fn cgroup_limits_are_applied_and_restored_exactly() {
 
 impl Node {
     /// Restores the limits in the way that the watchdog's helper does.
-    fn give_back(&self, own: &Limits) {
+    fn restore(&self, original: &Limits) {
         let mut helper = Command::new("nsenter");
         helper.args(["--target", &self.pid.to_string(), "--mount", "--pid", "--", AGENT]);
-        helper.args(["agent-limits", &serde_json::to_string(own).unwrap(), "0"]);
+        helper.args(["agent-limits", &serde_json::to_string(original).unwrap(), "0"]);
         assert!(helper.status().unwrap().success());
     }
 }
@@ -242,15 +242,15 @@ impl Node {
 #[test]
 fn quota_covers_the_node_and_its_cpu_stress() {
     let Some(node) = Node::start(BUSY) else { return };
-    let free = node.computes();
+    let free = node.cpu_usage();
     let mut agent = node.agent();
-    let own = agent.own_limits();
-    agent.load(&load(["0.2", "", "", ""]), &own).unwrap();
-    let limited = node.computes();
+    let original = agent.own_limits();
+    agent.load(&load(["0.2", "", "", ""]), &original).unwrap();
+    let limited = node.cpu_usage();
     let stress = Resources { cpu_workers: 2, cpu_share: Ratio::ALL, ..load(["0.2", "", "", ""]) };
-    agent.load(&stress, &own).unwrap();
+    agent.load(&stress, &original).unwrap();
     let stressed = agent.measure().stress_cpus;
-    let together = node.computes();
+    let together = node.cpu_usage();
     println!(
         "computes on {free:.2}, limited {limited:.2}, with a stress {together:.2}, of it {stressed:?}"
     );
@@ -259,8 +259,8 @@ fn quota_covers_the_node_and_its_cpu_stress() {
         assert!((0.02..0.25).contains(&computed), "{computed}");
     }
     assert!(stressed.is_some_and(|cpus| cpus < 0.3), "{stressed:?}");
-    agent.load(&Resources::default(), &own).unwrap();
-    assert!(node.computes() > limited, "it computes again");
+    agent.load(&Resources::default(), &original).unwrap();
+    assert!(node.cpu_usage() > limited, "it computes again");
     agent.close();
 }
 
@@ -268,22 +268,22 @@ fn quota_covers_the_node_and_its_cpu_stress() {
 fn memory_hog_counts_toward_the_nodes_limit() {
     let Some(node) = Node::start(IDLE) else { return };
     let mut agent = node.agent();
-    let own = agent.own_limits();
+    let original = agent.own_limits();
     let held = |memory_limit: &str| Resources {
         memory: "48MiB".parse().ok(),
         ..load(["", memory_limit, "", ""])
     };
-    agent.load(&held(""), &own).unwrap();
-    let current = node.says("memory.current").trim().parse::<u64>().unwrap();
+    agent.load(&held(""), &original).unwrap();
+    let current = node.read_file("memory.current").trim().parse::<u64>().unwrap();
     assert!(current >= 48 << 20, "{current} are charged to it");
     assert!(agent.measure().stress_memory >= Some(48 << 20));
-    agent.load(&Resources::default(), &own).unwrap();
+    agent.load(&Resources::default(), &original).unwrap();
     let killed = node.figure("memory.events", "oom_kill");
-    let why = agent.load(&held("24MiB"), &own).unwrap_err();
-    assert!(why.contains("memory limit is too low for it"), "{why}");
+    let reason = agent.load(&held("24MiB"), &original).unwrap_err();
+    assert!(reason.contains("memory limit is too low for it"), "{reason}");
     assert!(node.figure("memory.events", "oom_kill") > killed, "the kernel's own word");
-    agent.load(&Resources::default(), &own).unwrap();
-    assert_eq!(node.says("memory.max"), "max\n");
+    agent.load(&Resources::default(), &original).unwrap();
+    assert_eq!(node.read_file("memory.max"), "max\n");
     agent.close();
 }
 
@@ -291,10 +291,10 @@ fn memory_hog_counts_toward_the_nodes_limit() {
 fn disk_limit_is_enforced_and_measured() {
     let Some(node) = Node::start(IDLE) else { return };
     let mut agent = node.agent();
-    let own = agent.own_limits();
+    let original = agent.own_limits();
     let mebibyte = load(["", "", "1MiB/s", ""]);
     let free = node.reads(4 << 20);
-    agent.load(&mebibyte, &own).unwrap();
+    agent.load(&mebibyte, &original).unwrap();
     let limited = node.reads(2 << 20);
     // On a busy host, the guest may be too slow to complete a read in one of the measurements.
     let mut measured = (0..20).map(|_| agent.measure().reads.unwrap().unwrap());
@@ -305,7 +305,7 @@ fn disk_limit_is_enforced_and_measured() {
     assert!(reads.is_within(mebibyte.read_limit.unwrap()), "{reads:?}");
     // The agent measures the node's real throughput, so it exceeds the limit after the limit is removed.
     write(node.group.join("io.max"), "254:0 rbps=max").unwrap();
-    let seen: Vec<_> = (0..20)
+    let samples: Vec<_> = (0..20)
         .map_while(|_| {
             let measured = agent.measure();
             assert_ne!(measured.limits, measured.asked);
@@ -314,7 +314,7 @@ fn disk_limit_is_enforced_and_measured() {
             reads.is_within(mebibyte.read_limit.unwrap()).then_some(reads)
         })
         .collect();
-    assert!(seen.len() < 20, "{seen:?}");
+    assert!(samples.len() < 20, "{samples:?}");
     agent.close();
 }
 
@@ -325,8 +325,8 @@ fn file_system_stays_full_until_the_agent_ends() {
     let mut agent = node.agent();
     let full = [("/full".to_string(), "64MiB".parse().unwrap())].into();
     let Ok(Done::Held { rooms, .. }) = agent.order(Order::Disk(Disk { full })) else { panic!() };
-    let room = rooms["/full"];
-    assert!(room.refused && room.filled > 7 << 20, "{room:?}");
+    let free_space = rooms["/full"];
+    assert!(free_space.refused && free_space.filled > 7 << 20, "{free_space:?}");
     assert!(write(&file, [1; 8192]).is_err(), "there is room");
     agent.close();
     write(&file, [1; 8192]).unwrap();

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::clocks::{Subject, can, clocks as program, installed, skewer, truth, vdso};
+use crate::clocks::{Subject, clocks as program, installed, is_supported, skewer, true_time, vdso};
 use firedrill::agent::node_process::clock::{ClockSkewer, Released, Witness};
 use firedrill::condition::ClockSkew;
 use rustix::process::{Pid, Signal, kill_process};
@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 /// Set if this test binary runs as a child process with the given role.
 const ROLE: &str = "FIREDRILL_CLOCK_ROLE";
 const LONG: Duration = Duration::from_secs(600);
-const PATIENCE: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 fn skew(text: &str) -> ClockSkew {
     text.parse().unwrap()
@@ -25,7 +25,7 @@ fn hold(skewer: &ClockSkewer, text: &str, lease: Duration) {
 }
 
 fn release(skewer: &ClockSkewer) -> usize {
-    let Released { exact, inert, failed } = skewer.release(PATIENCE).unwrap();
+    let Released { exact, inert, failed } = skewer.release(WAIT_TIMEOUT).unwrap();
     assert!(inert.is_empty() && failed.is_empty(), "{inert:?} {failed:?}");
     exact
 }
@@ -54,8 +54,8 @@ fn role() {
 const LEASE: Duration = Duration::from_secs(2);
 
 fn as_role(role: &str) -> Vec<String> {
-    let own = std::env::current_exe().unwrap().display().to_string();
-    [&own, "--exact", "clock_skew::role", "--nocapture", "--quiet"]
+    let executable = std::env::current_exe().unwrap().display().to_string();
+    [&executable, "--exact", "clock_skew::role", "--nocapture", "--quiet"]
         .map(String::from)
         .into_iter()
         .chain([role.into()])
@@ -65,7 +65,7 @@ fn as_role(role: &str) -> Vec<String> {
 
 #[test]
 fn all_wall_clock_reads_are_skewed_and_no_others() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     for (mark, linked) in [("dynamic", &[][..]), ("static", &["-static"][..])] {
@@ -78,7 +78,7 @@ fn all_wall_clock_reads_are_skewed_and_no_others() {
             hold(&skewer, &text, LONG);
             let clocks = subject.clocks("\n");
             clocks.are_off_by(skew(&text).nanoseconds()).unwrap();
-            clocks.assert_manners();
+            clocks.assert_consistent();
             assert!(
                 clocks.are_off_by(0).is_err() || text == "-1ns",
                 "this test sees no skew of {text}"
@@ -93,19 +93,19 @@ fn all_wall_clock_reads_are_skewed_and_no_others() {
         assert_eq!(release(&skewer), 1);
         let clocks = subject.clocks("\n");
         clocks.are_off_by(0).unwrap();
-        clocks.assert_manners();
+        clocks.assert_consistent();
         subject.end();
     }
 }
 
 #[test]
 fn release_restores_every_byte() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
     let (mut subject, skewer) = (Subject::start("exact", program, &["ask"]), skewer("exact"));
-    subject.ask("\n");
+    subject.request("\n");
     let before = vdso(subject.pid());
     for _ in 0..3 {
         hold(&skewer, "-1h", LONG);
@@ -123,12 +123,12 @@ fn release_restores_every_byte() {
 
 #[test]
 fn skew_expires_with_the_lease_after_its_holder_is_killed() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
     let mut subject = Subject::start("killed", program, &["ask"]);
-    subject.ask("\n");
+    subject.request("\n");
     let hour = skew("+1h").nanoseconds();
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(&as_role("")[1..]).env(ROLE, "hold killed").stdout(Stdio::null());
@@ -140,20 +140,20 @@ fn skew_expires_with_the_lease_after_its_holder_is_killed() {
     holder.kill().unwrap();
     holder.wait().unwrap();
     let killed = Instant::now();
-    let at_once = subject.clocks("\n").are_off_by(hour);
+    let immediate = subject.clocks("\n").are_off_by(hour);
     // Directly after the kill, the skew is still active: it ends by expiry, not by a clean-up.
-    assert!(at_once.is_ok() || killed.elapsed() > LEASE / 2, "{at_once:?}");
+    assert!(immediate.is_ok() || killed.elapsed() > LEASE / 2, "{immediate:?}");
     std::thread::sleep((killed + LEASE).saturating_duration_since(Instant::now()));
     let clocks = subject.clocks("\n");
     clocks.are_off_by(0).unwrap();
-    clocks.assert_manners();
+    clocks.assert_consistent();
     // Any later release removes the expired patch.
     assert_eq!(release(&skewer("killed")), 1);
 }
 
 #[test]
 fn forked_children_are_renewed_and_expire_and_exec_is_followed() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
@@ -173,9 +173,9 @@ fn forked_children_are_renewed_and_expire_and_exec_is_followed() {
 
     hold(&skewer, "-1h", LONG);
     parent.clocks("\n").are_off_by(skew("-1h").nanoseconds()).unwrap();
-    parent.say("exec\n");
-    let anew = parent.clocks("\n");
-    anew.are_off_by(0).unwrap();
+    parent.send_line("exec\n");
+    let fresh = parent.clocks("\n");
+    fresh.are_off_by(0).unwrap();
     assert_eq!(skewer.hold(skew("-1h"), LONG).unwrap().fresh, 1, "the program is new");
     parent.clocks("\n").are_off_by(skew("-1h").nanoseconds()).unwrap();
     assert_eq!(release(&skewer), 2);
@@ -184,14 +184,14 @@ fn forked_children_are_renewed_and_expire_and_exec_is_followed() {
 
 #[test]
 fn short_lived_processes_are_not_reported_as_refused() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let script = "while :; do /bin/true; (exec /bin/true) & wait; done";
     let (shell, skewer) =
         (Subject::start("come and go", "sh", &["-c", script]), skewer("come and go"));
-    let (began, mut most, mut rounds) = (Instant::now(), 0, 0);
-    while rounds < 400 || most < 2 && began.elapsed() < PATIENCE {
+    let (started_at, mut most, mut rounds) = (Instant::now(), 0, 0);
+    while rounds < 400 || most < 2 && started_at.elapsed() < WAIT_TIMEOUT {
         let held = skewer.hold(skew("+1h"), LONG).unwrap();
         assert_eq!(held.refused, [], "the shell, or a child of its");
         (most, rounds) = (most.max(held.skewed), rounds + 1);
@@ -200,18 +200,18 @@ fn short_lived_processes_are_not_reported_as_refused() {
     assert!(most > 1, "no child was ever met");
     kill_process(Pid::from_raw(shell.pid() as i32).unwrap(), Signal::STOP).unwrap();
     // Stopped processes are released as well, and exited ones are ignored.
-    let released = skewer.release(PATIENCE).unwrap();
+    let released = skewer.release(WAIT_TIMEOUT).unwrap();
     assert!(released.exact >= 1 && released.inert.is_empty(), "{released:?}");
 }
 
 #[test]
 fn vdso_changed_by_another_program_is_refused_and_left_alone() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
     let (mut subject, skewer) = (Subject::start("foreign", program, &["ask"]), skewer("foreign"));
-    subject.ask("\n");
+    subject.request("\n");
     // The last byte of the last page is neither executed nor read.
     let at = vdso(subject.pid()).len() - 1;
     crate::clocks::write_vdso(subject.pid(), at, 1);
@@ -228,23 +228,23 @@ fn vdso_changed_by_another_program_is_refused_and_left_alone() {
 
 /// The counters with this name in the program's output, one for each way to read the clock.
 fn counted(lines: &[String], name: &str) -> Vec<u64> {
-    let of = |line: &String| {
+    let parse = |line: &String| {
         let word = line.split(' ').find_map(|w| w.strip_prefix(name)?.strip_prefix('='));
         word.unwrap().parse().unwrap()
     };
-    lines.iter().map(of).collect()
+    lines.iter().map(parse).collect()
 }
 
 #[test]
 fn threads_reading_clocks_see_only_true_or_skewed_time() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     for (mark, linked) in [("hammer", &[][..]), ("static hammer", &["-static"][..])] {
         let Some(program) = program(linked) else { return };
         let (text, arguments) = ("+1h 123456789ns", ["hammer", "3600", "123456789"]);
         let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
-        assert_eq!(subject.hear(), "hammering");
+        assert_eq!(subject.receive(), "hammering");
         let before = vdso(subject.pid());
         for round in 0..300_u32 {
             hold(&skewer, text, LONG);
@@ -253,8 +253,8 @@ fn threads_reading_clocks_see_only_true_or_skewed_time() {
             }
             std::thread::sleep(Duration::from_micros(u64::from(round % 7) * 300));
             // In one of 20 rounds, the release waits until no thread runs in the stub, and removes the stub as well.
-            let patience = Duration::from_millis(if round % 20 == 0 { 30 } else { 0 });
-            let released = skewer.release(patience).unwrap();
+            let timeout = Duration::from_millis(if round % 20 == 0 { 30 } else { 0 });
+            let released = skewer.release(timeout).unwrap();
             assert!(released.failed.is_empty(), "{released:?}");
             std::thread::sleep(Duration::from_micros(u64::from(round % 5) * 300));
         }
@@ -270,7 +270,7 @@ fn threads_reading_clocks_see_only_true_or_skewed_time() {
                     }
                 }
             });
-            let released = skewer.release(firedrill_testkit::PATIENCE);
+            let released = skewer.release(firedrill_testkit::WAIT_TIMEOUT);
             over.store(true, Ordering::Relaxed);
             released.unwrap()
         });
@@ -288,13 +288,13 @@ fn threads_reading_clocks_see_only_true_or_skewed_time() {
 
 #[test]
 fn reader_detects_an_unexpected_offset() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
     let (mut subject, skewer) =
         (Subject::start("mistold", program, &["hammer", "3600", "0"]), skewer("mistold"));
-    subject.hear();
+    subject.receive();
     hold(&skewer, "+1h 2s", LONG);
     std::thread::sleep(Duration::from_millis(300));
     skewer.release(Duration::ZERO).unwrap();
@@ -305,14 +305,14 @@ fn reader_detects_an_unexpected_offset() {
 /// Without mutual exclusion, jumps to removed code crashed 82 of 300 processes. Each thread has its own skewer here.
 #[test]
 fn concurrent_hold_and_release_crash_no_process() {
-    let Some(program) = can().then(|| program(&[])).flatten() else { return };
+    let Some(program) = is_supported().then(|| program(&[])).flatten() else { return };
     let (skewer, other) = (skewer("both"), skewer("both"));
     for _ in 0..100 {
         let mut subject = Subject::start("both", &program, &["ask"]);
         subject.clocks("\n").are_off_by(0).unwrap(); // waits for the process to start
         std::thread::scope(|scope| {
             scope.spawn(|| (0..8).for_each(|_| hold(&other, "+1h", LONG)));
-            (0..8).for_each(|_| drop(skewer.release(PATIENCE).unwrap()));
+            (0..8).for_each(|_| drop(skewer.release(WAIT_TIMEOUT).unwrap()));
         });
         release(&skewer);
         subject.clocks("\n").are_off_by(0).unwrap(); // fails if the process has died
@@ -321,8 +321,8 @@ fn concurrent_hold_and_release_crash_no_process() {
 
 /// `entry` relies on this: the kernel copies eight bytes within a cache line with a single store.
 #[test]
-fn a_word_is_written_whole() {
-    if !can() {
+fn machine_word_is_written_atomically() {
+    if !is_supported() {
         return;
     }
     let Some(program) = program(&[]) else { return };
@@ -336,41 +336,41 @@ fn a_word_is_written_whole() {
 
 #[test]
 fn programs_in_several_languages_are_skewed() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let seconds = |answer: &str| (answer.parse::<f64>().unwrap() * 1e9) as i64;
     let python = "import sys, time\nfor line in sys.stdin: print('%.9f' % time.time(), flush=True)";
     let perl =
         "use Time::HiRes; $| = 1; while (<STDIN>) { printf \"%.9f\\n\", Time::HiRes::time() }";
-    let asked = [
+    let programs = [
         ("date", "stdbuf", vec!["-oL", "date", "-f", "-", "+%s.%N"]),
         ("python", "python3", vec!["-c", python]),
         ("perl", "perl", vec!["-e", perl]),
     ];
-    for (mark, program, arguments) in asked {
+    for (mark, program, arguments) in programs {
         if !installed(program) {
             continue;
         }
         let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
-        subject.ask("now\n");
+        subject.request("now\n");
         hold(&skewer, "-2h", LONG);
-        let low = truth() + skew("-2h").nanoseconds();
-        let said = seconds(&subject.ask("now\n"));
-        let high = truth() + skew("-2h").nanoseconds();
+        let low = true_time() + skew("-2h").nanoseconds();
+        let readings_by_name = seconds(&subject.request("now\n"));
+        let high = true_time() + skew("-2h").nanoseconds();
         // A 64-bit float represents the current time to about a microsecond.
         assert!(
-            said >= low - 2_000 && said <= high + 2_000,
-            "{mark}: {said} is not in {low}..{high}"
+            readings_by_name >= low - 2_000 && readings_by_name <= high + 2_000,
+            "{mark}: {readings_by_name} is not in {low}..{high}"
         );
         release(&skewer);
-        assert!(seconds(&subject.ask("now\n")) >= high, "{mark}");
+        assert!(seconds(&subject.request("now\n")) >= high, "{mark}");
     }
 }
 
 #[test]
 fn etcd_written_in_go_logs_the_skewed_time() {
-    if !can() || !installed("etcd") {
+    if !is_supported() || !installed("etcd") {
         return;
     }
     let folder = tempfile::tempdir().unwrap();
@@ -385,40 +385,40 @@ fn etcd_written_in_go_logs_the_skewed_time() {
         .current_dir(folder.path())
         .stderr(File::create(&log).unwrap());
     etcd.env("FIREDRILL_CLOCK_TEST", "etcd");
-    let subject = Subject::of(etcd);
-    let said = || fs::read_to_string(&log).unwrap();
+    let subject = Subject::spawn(etcd);
+    let readings_by_name = || fs::read_to_string(&log).unwrap();
     firedrill_testkit::eventually("etcd is ready", || {
-        match said().contains("serving client traffic") {
+        match readings_by_name().contains("serving client traffic") {
             true => Ok(()),
-            false => Err(said()),
+            false => Err(readings_by_name()),
         }
     });
     let skewer = skewer("etcd");
     hold(&skewer, "+3h", LONG);
-    let before = said().len();
+    let before = readings_by_name().len();
     kill_process(Pid::from_raw(subject.pid() as i32).unwrap(), Signal::TERM).unwrap();
     firedrill_testkit::eventually("etcd says that it ends", || {
-        match said()[before..].contains("\"ts\":\"") {
+        match readings_by_name()[before..].contains("\"ts\":\"") {
             true => Ok(()),
-            false => Err(said()[before..].to_string()),
+            false => Err(readings_by_name()[before..].to_string()),
         }
     });
-    let after = said()[before..].to_string();
+    let after = readings_by_name()[before..].to_string();
     let stamp = after.split("\"ts\":\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
     let stamp: jiff::Timestamp = stamp.parse().unwrap();
-    let ahead = (stamp.as_nanosecond() as i64 - truth() - skew("+3h").nanoseconds()).abs();
-    assert!(ahead < PATIENCE.as_nanos() as i64, "{stamp} is not 3 h ahead");
+    let ahead = (stamp.as_nanosecond() as i64 - true_time() - skew("+3h").nanoseconds()).abs();
+    assert!(ahead < WAIT_TIMEOUT.as_nanos() as i64, "{stamp} is not 3 h ahead");
 }
 
 #[test]
 fn pid_1_of_a_namespace_is_skewed_from_inside() {
-    if !can() || !installed("unshare") || !rustix::process::getuid().is_root() {
+    if !is_supported() || !installed("unshare") || !rustix::process::getuid().is_root() {
         return;
     }
     let Some(program) = program(&[]) else { return };
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]).arg(program).arg("ask");
-    let mut first = Subject::of(command);
+    let mut first = Subject::spawn(command);
     let clocks = first.clocks("\n");
     if clocks.number("pid") != 1 {
         panic!("{clocks:?}");
@@ -431,18 +431,19 @@ fn pid_1_of_a_namespace_is_skewed_from_inside() {
         .env(ROLE, "once -1h");
     let out = once.output().unwrap();
     assert!(out.status.success(), "{out:?}");
-    let said = String::from_utf8(out.stdout).unwrap();
+    let readings_by_name = String::from_utf8(out.stdout).unwrap();
     // The process that applies the skew is in the same namespace, and skips itself.
     assert!(
-        said.contains("pid: 1, name: \"clocks") && said.matches("pid: ").count() == 1,
-        "{said}"
+        readings_by_name.contains("pid: 1, name: \"clocks")
+            && readings_by_name.matches("pid: ").count() == 1,
+        "{readings_by_name}"
     );
     first.clocks("\n").are_off_by(skew("-1h").nanoseconds()).unwrap();
 }
 
 #[test]
 fn witness_measures_the_skew_and_its_cost() {
-    if !can() {
+    if !is_supported() {
         return;
     }
     let start = || {
@@ -473,12 +474,12 @@ fn witness_measures_the_skew_and_its_cost() {
         // Matches only this process, so that the time does not depend on the number of processes on the machine.
         let pid = witness.pid();
         let skewer = ClockSkewer::new("/proc", move |other| other == pid).unwrap();
-        let began = Instant::now();
+        let started_at = Instant::now();
         hold(&skewer, "+1h", LONG);
-        patched.push(began.elapsed());
-        let began = Instant::now();
+        patched.push(started_at.elapsed());
+        let started_at = Instant::now();
         hold(&skewer, "+1h", LONG);
-        renewed.push(began.elapsed());
+        renewed.push(started_at.elapsed());
         release(&skewer);
     }
     patched.sort();

@@ -15,8 +15,8 @@ use rustix::time::{ClockId, clock_gettime};
 const MARK: &str = "FIREDRILL_CLOCK_TEST";
 
 /// Whether clocks can be skewed on this machine. Otherwise prints the reason; in CI, it fails.
-pub fn can() -> bool {
-    let lacks = match (
+pub fn is_supported() -> bool {
+    let reason = match (
         cfg!(target_arch = "x86_64"),
         fs::File::options().write(true).open("/proc/self/mem"),
     ) {
@@ -24,8 +24,8 @@ pub fn can() -> bool {
         (true, Err(e)) => format!("skipped: /proc/self/mem cannot be written: {e}"),
         (true, Ok(_)) => return true,
     };
-    assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must be able to: {lacks}");
-    println!("{lacks}");
+    assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must be able to: {reason}");
+    println!("{reason}");
     false
 }
 
@@ -54,23 +54,23 @@ pub fn clocks(arguments: &'static [&'static str]) -> Option<PathBuf> {
 
 /// Whether a program is installed. Prints a message if not.
 pub fn installed(program: &str) -> bool {
-    let there = Command::new(program).arg("--version").output().is_ok();
-    if !there {
+    let is_installed = Command::new(program).arg("--version").output().is_ok();
+    if !is_installed {
         println!("skipped: {program} is not installed");
     }
-    there
+    is_installed
 }
 
 /// Skews all processes with this mark.
 pub fn skewer(mark: &str) -> ClockSkewer {
     let entry = format!("{MARK}={mark}");
-    let whom = move |pid: u32| {
+    let is_marked = move |pid: u32| {
         // The environment of a running process may be empty for a moment, while the kernel migrates its page.
         let read = || fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();
         let environment = (0..3).map(|_| read()).find(|read| !read.is_empty()).unwrap_or_default();
         environment.split(|b| *b == 0).any(|e| e == entry.as_bytes())
     };
-    ClockSkewer::new("/proc", whom).unwrap()
+    ClockSkewer::new("/proc", is_marked).unwrap()
 }
 
 /// A program that answers each input line with one line; killed on drop.
@@ -84,9 +84,9 @@ impl Subject {
     pub fn start(mark: &str, program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> Subject {
         let mut command = Command::new(program);
         command.args(arguments).env(MARK, mark);
-        Subject::of(command)
+        Subject::spawn(command)
     }
-    pub fn of(mut command: Command) -> Subject {
+    pub fn spawn(mut command: Command) -> Subject {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (lines, answers) = (child.stdin.take(), child.stdout.take().unwrap());
         Subject { child, lines, answers: BufReader::new(answers) }
@@ -94,34 +94,35 @@ impl Subject {
     pub fn pid(&self) -> u32 {
         self.child.id()
     }
-    pub fn say(&mut self, line: &str) {
+    pub fn send_line(&mut self, line: &str) {
         self.lines.as_mut().unwrap().write_all(line.as_bytes()).unwrap();
     }
-    pub fn hear(&mut self) -> String {
+    pub fn receive(&mut self) -> String {
         let mut answer = String::new();
         self.answers.read_line(&mut answer).unwrap();
         assert!(!answer.is_empty(), "it ended: {:?}", self.child.wait());
         answer.trim_end().to_string()
     }
-    pub fn ask(&mut self, line: &str) -> String {
-        self.say(line);
-        self.hear()
+    pub fn request(&mut self, line: &str) -> String {
+        self.send_line(line);
+        self.receive()
     }
     /// Closes the program's input, and returns the rest of its output.
     pub fn end(mut self) -> Vec<String> {
         self.lines = None;
-        let said = self.answers.by_ref().lines().map(Result::unwrap).collect();
+        let readings_by_name = self.answers.by_ref().lines().map(Result::unwrap).collect();
         let ended = self.child.wait().unwrap();
-        assert!(ended.success(), "{ended:?}: {said:?}");
-        said
+        assert!(ended.success(), "{ended:?}: {readings_by_name:?}");
+        readings_by_name
     }
     /// Asks the program for all its clocks.
     pub fn clocks(&mut self, line: &str) -> Clocks {
-        let before = truth();
-        let answer = self.ask(line);
-        let said = answer.split_whitespace().map(|word| word.split_once('=').unwrap());
-        let said = said.map(|(k, v)| (k.to_string(), v.to_string())).collect();
-        Clocks { before, after: truth(), said }
+        let before = true_time();
+        let answer = self.request(line);
+        let readings_by_name = answer.split_whitespace().map(|word| word.split_once('=').unwrap());
+        let readings_by_name =
+            readings_by_name.map(|(k, v)| (k.to_string(), v.to_string())).collect();
+        Clocks { before, after: true_time(), readings_by_name }
     }
 }
 
@@ -137,7 +138,7 @@ impl Drop for Subject {
 pub struct Clocks {
     before: i64,
     after: i64,
-    said: HashMap<String, String>,
+    readings_by_name: HashMap<String, String>,
 }
 
 const SECOND: i64 = 1_000_000_000;
@@ -146,7 +147,7 @@ const TICK: i64 = SECOND / 2;
 
 impl Clocks {
     pub fn number(&self, name: &str) -> i64 {
-        self.said[name].parse().unwrap()
+        self.readings_by_name[name].parse().unwrap()
     }
     /// Whether every reading of the wall clock is off by `offset` nanoseconds, and no other clock is.
     pub fn are_off_by(&self, offset: i64) -> Result<(), String> {
@@ -167,9 +168,9 @@ impl Clocks {
             ("monotonic", monotonic, monotonic + 10 * SECOND),
         ];
         for (name, low, high) in bounds {
-            let said = self.number(name);
-            if said < low || said > high {
-                let off = said - self.before;
+            let readings_by_name = self.number(name);
+            if readings_by_name < low || readings_by_name > high {
+                let off = readings_by_name - self.before;
                 return Err(format!("{name} is off by {off} ns, not by {offset}: {self:?}"));
             }
         }
@@ -180,10 +181,10 @@ impl Clocks {
         self.number("true_after") - self.number("true_before")
     }
     /// Checks the properties that do not depend on the offset.
-    pub fn assert_manners(&self) {
-        assert_eq!(self.said["codes"], "0,0,0,0,-1", "{self:?}");
+    pub fn assert_consistent(&self) {
+        assert_eq!(self.readings_by_name["codes"], "0,0,0,0,-1", "{self:?}");
         assert_eq!(
-            (self.said["untouched"].as_str(), self.said["zone"].as_str()),
+            (self.readings_by_name["untouched"].as_str(), self.readings_by_name["zone"].as_str()),
             ("1", "1"),
             "{self:?}"
         );
@@ -194,7 +195,7 @@ impl Clocks {
 }
 
 /// The true wall clock in nanoseconds. This process is never skewed.
-pub fn truth() -> i64 {
+pub fn true_time() -> i64 {
     let now = clock_gettime(ClockId::Realtime);
     now.tv_sec * SECOND + now.tv_nsec
 }

@@ -17,7 +17,7 @@ fn connection_stalls_during_cut_and_resumes_after_heal() {
     let mut agent = lab.agent();
     for address in FAR {
         let (mut near, mut far) = lab.connect(&lab.listener(address)).unwrap();
-        assert_says(&mut near, &mut far, b"before");
+        assert_transfers(&mut near, &mut far, b"before");
         agent.hold(&cut());
         near.write_all(b"from near").unwrap();
         far.write_all(b"from far").unwrap();
@@ -25,11 +25,11 @@ fn connection_stalls_during_cut_and_resumes_after_heal() {
         assert_silent(&mut near);
         agent.hold(&[]);
         for (stream, what) in [(&mut far, &b"from near"[..]), (&mut near, &b"from far"[..])] {
-            let mut came = vec![0; what.len()];
-            std::io::Read::read_exact(stream, &mut came).unwrap();
-            assert_eq!(came, what);
+            let mut received = vec![0; what.len()];
+            std::io::Read::read_exact(stream, &mut received).unwrap();
+            assert_eq!(received, what);
         }
-        assert_says(&mut near, &mut far, b"after");
+        assert_transfers(&mut near, &mut far, b"after");
     }
 }
 
@@ -39,18 +39,18 @@ fn one_way_cut_leaves_the_other_direction() {
     let mut agent = lab.agent();
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         agent.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
         assert!(!passes(&near, &far));
-        passes_at_last(&far, &near);
+        wait_until_passes(&far, &near);
         agent.hold(&[link(&FAR, Direction::In, Link::CUT)]);
         assert!(!passes(&far, &near));
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         agent.hold(&cut());
         assert!(!passes(&far, &near) && !passes(&near, &far));
         agent.hold(&[]);
-        passes_at_last(&near, &far);
-        passes_at_last(&far, &near);
+        wait_until_passes(&near, &far);
+        wait_until_passes(&far, &near);
     }
 }
 
@@ -62,8 +62,8 @@ fn cut_affects_only_the_listed_addresses() {
     near.connect(other.local_addr().unwrap()).unwrap();
     other.connect(near.local_addr().unwrap()).unwrap();
     agent.hold(&cut());
-    passes_at_last(&near, &other);
-    passes_at_last(&other, &near);
+    wait_until_passes(&near, &other);
+    wait_until_passes(&other, &near);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn replacing_a_cut_leaves_no_gap() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
     let (near, far) = lab.udp_pair(0);
-    passes_at_last(&near, &far);
+    wait_until_passes(&near, &far);
     agent.hold(&cut());
     let all: Vec<_> =
         cut().into_iter().chain([link(&[OTHER], Direction::Out, Link::CUT)]).collect();
@@ -109,9 +109,9 @@ fn replacing_a_cut_leaves_no_gap() {
     });
     assert!(sent > 1000, "only {sent} were sent");
     far.set_read_timeout(Some(SILENCE)).unwrap();
-    assert!(far.hear(&mut [0; 64]).is_err(), "one came through");
+    assert!(far.receive(&mut [0; 64]).is_err(), "one came through");
     agent.hold(&[]);
-    passes_at_last(&near, &far);
+    wait_until_passes(&near, &far);
 }
 
 #[test]
@@ -152,17 +152,17 @@ fn loss_drops_the_requested_share() {
         let arrived = (0..2000).filter(|_| {
             from.send(b"x").unwrap();
             to.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
-            to.hear(&mut [0; 8]).is_ok()
+            to.receive(&mut [0; 8]).is_ok()
         });
         let arrived = arrived.count();
         // Within twelve standard deviations.
         assert!((1150..1650).contains(&arrived), "{arrived} of 2000 arrived, {way:?}");
         agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(1.0), ..kind })]);
         to.set_read_timeout(Some(SILENCE)).unwrap();
-        while to.hear(&mut [0; 8]).is_ok() {} // skip packets that were only late
+        while to.receive(&mut [0; 8]).is_ok() {} // skip packets that were only late
         assert!(!passes(from, to));
         agent.hold(&[]);
-        passes_at_last(from, to);
+        wait_until_passes(from, to);
     }
 }
 
@@ -177,12 +177,12 @@ fn cut_applies_to_interfaces_added_later() {
         run(&format!("ip -n {side} link set late up"));
         run(&format!("ip -n {side} addr add {address} dev late"));
     }
-    let (here, there) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
-    here.connect(there.local_addr().unwrap()).unwrap();
+    let (near_end, far_end) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
+    near_end.connect(far_end.local_addr().unwrap()).unwrap();
     agent.order(Order::Beat).unwrap();
-    assert!(!passes(&here, &there));
+    assert!(!passes(&near_end, &far_end));
     agent.hold(&[]);
-    passes_at_last(&here, &there);
+    wait_until_passes(&near_end, &far_end);
     run(&format!("ip -n {near} link del late"));
     agent.order(Order::Beat).unwrap();
     agent.hold(&cut());
@@ -200,7 +200,7 @@ fn port_cut_leaves_other_ports() {
         let listens = lab.listener(address);
         let (mut near, mut far) = lab.connect(&listens).unwrap();
         let one = lab.udp_pair(family);
-        passes_at_last(&one.0, &one.1);
+        wait_until_passes(&one.0, &one.1);
         // For UDP, the cut names the port of the near end, which is a local port there.
         let ports = [&listens.local_addr(), &one.0.local_addr()].map(port);
         // Each end may have any free port of its side, also one that is cut on the other side.
@@ -220,13 +220,13 @@ fn port_cut_leaves_other_ports() {
         near.write_all(b"from near").unwrap();
         assert_silent(&mut far);
         assert!(!passes(&one.0, &one.1) && !passes(&one.1, &one.0));
-        assert_says(&mut spared, &mut spared_far, b"another port");
-        passes_at_last(&another.0, &another.1);
+        assert_transfers(&mut spared, &mut spared_far, b"another port");
+        wait_until_passes(&another.0, &another.1);
         agent.hold(&[]);
-        let mut came = [0; 9];
-        std::io::Read::read_exact(&mut far, &mut came).unwrap();
-        assert_eq!(&came, b"from near");
-        passes_at_last(&one.0, &one.1);
+        let mut received = [0; 9];
+        std::io::Read::read_exact(&mut far, &mut received).unwrap();
+        assert_eq!(&received, b"from near");
+        wait_until_passes(&one.0, &one.1);
     }
 }
 
@@ -250,15 +250,15 @@ fn confined_node_reaches_only_the_allowed_addresses() {
     };
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         confine(Some(OTHER));
         near.send(b"a loss is not an error for the sender").unwrap();
         assert!(!passes(&near, &far) && !passes(&far, &near));
         for allowed in [Some(FAR[family]), None] {
             confine(Some(OTHER));
             confine(allowed);
-            passes_at_last(&near, &far);
-            passes_at_last(&far, &near);
+            wait_until_passes(&near, &far);
+            wait_until_passes(&far, &near);
         }
     }
 }

@@ -20,8 +20,8 @@ fn devices(lab: &Lab) -> Vec<String> {
 }
 
 /// Waits until the agent's devices are gone.
-fn gone_at_last(lab: &Lab, how: &str) {
-    let until = Instant::now() + PATIENCE;
+fn await_removal(lab: &Lab, how: &str) {
+    let until = Instant::now() + WAIT_TIMEOUT;
     while !devices(lab).is_empty() {
         assert!(Instant::now() < until, "{how}: {:?} are left", devices(lab));
         std::thread::sleep(Duration::from_millis(20));
@@ -31,9 +31,9 @@ fn gone_at_last(lab: &Lab, how: &str) {
 fn sweep(lab: &Lab) -> String {
     let sweep = [env!("CARGO_BIN_EXE_firedrill"), "agent-sweep"];
     let swept = Command::new("ip").args(["netns", "exec", &lab.near]).args(sweep).output().unwrap();
-    let said = String::from_utf8_lossy(&swept.stderr).into_owned();
-    assert!(swept.status.success(), "{said}");
-    said
+    let output = String::from_utf8_lossy(&swept.stderr).into_owned();
+    assert!(swept.status.success(), "{output}");
+    output
 }
 
 fn late(latency: Span) -> Link {
@@ -51,26 +51,26 @@ fn killed_agent_stops_shaping_and_its_devices_are_removed() {
         assert!(!held.is_empty(), "nothing shapes");
         agent.signal(Signal::KILL);
         agent.wait();
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         let left = if agent.hello.shaping == Shaping::Netem { held } else { vec![] };
         assert_eq!(devices(&lab), left);
         if how == "the sweep" {
-            let said = sweep(&lab);
-            assert_eq!(said.contains("removed 2 network devices"), !left.is_empty(), "{said}");
+            let output = sweep(&lab);
+            assert_eq!(output.contains("removed 2 network devices"), !left.is_empty(), "{output}");
             assert_eq!(sweep(&lab), "", "there is nothing left to say");
             assert_eq!(devices(&lab), [""; 0], "{how}");
         }
         agent = lab.agent();
         assert_eq!(devices(&lab), [""; 0], "{how}");
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
     }
 }
 
 #[test]
 fn no_device_remains_however_the_agent_ends() {
     let Some((lab, _)) = shaping() else { return };
-    type Strike = fn(&mut Agent);
-    let ends: [(&str, Strike); 4] = [
+    type EndAgent = fn(&mut Agent);
+    let ends: [(&str, EndAgent); 4] = [
         ("told", |agent| agent.signal(Signal::TERM)),
         ("end of input", Agent::close),
         ("lease", |_| {}),
@@ -86,7 +86,7 @@ fn no_device_remains_however_the_agent_ends() {
         if how == "healed" && agent.hello.shaping != Shaping::Netem {
             agent.close();
         }
-        gone_at_last(&lab, how);
+        await_removal(&lab, how);
     }
 }
 
@@ -115,7 +115,7 @@ fn changing_an_active_link_loses_no_packet() {
     ];
     agent.hold(&shaped(kinds[0]));
     let held = devices(&lab);
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let mut number = 0_u32;
     for kind in kinds.iter().chain(&kinds) {
         // In total, as many datagrams as fit into a socket's buffer.
@@ -129,21 +129,21 @@ fn changing_an_active_link_loses_no_packet() {
     }
     for expected in 0..number {
         let mut bytes = [0; 4];
-        far.hear(&mut bytes).unwrap();
+        far.receive(&mut bytes).unwrap();
         assert_eq!(u32::from_be_bytes(bytes), expected);
     }
     // Effects of an earlier condition must not persist.
-    let spoils = Ratio::new(1.0);
-    let all = Link { corrupt: spoils, duplicate: spoils, reorder: spoils, ..kinds[2] };
+    let always = Ratio::new(1.0);
+    let all = Link { corrupt: always, duplicate: always, reorder: always, ..kinds[2] };
     for kind in [all, late(Span::millis(1))] {
         agent.hold(&shaped(kind));
     }
     near.send(b"once").unwrap();
     let mut bytes = [0; 64];
-    let length = far.hear(&mut bytes).unwrap();
+    let length = far.receive(&mut bytes).unwrap();
     assert_eq!(&bytes[..length], b"once");
     far.set_read_timeout(Some(SILENCE)).unwrap();
-    far.hear(&mut bytes).unwrap_err();
+    far.receive(&mut bytes).unwrap_err();
 }
 
 #[test]
@@ -155,17 +155,17 @@ fn delayed_packets_survive_the_heal() {
         near.send(&[number]).unwrap();
     }
     agent.hold(&[]);
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     for number in 0..50_u8 {
         let mut bytes = [0];
-        far.hear(&mut bytes).unwrap();
+        far.receive(&mut bytes).unwrap();
         assert_eq!(bytes, [number]);
     }
 }
 
 fn received(lab: &Lab) -> u64 {
-    let shown = run(&format!("ip -n {} -s link show wire", lab.far));
-    let figures = shown.lines().skip_while(|line| !line.trim().starts_with("RX:")).nth(1);
+    let statistics = run(&format!("ip -n {} -s link show wire", lab.far));
+    let figures = statistics.lines().skip_while(|line| !line.trim().starts_with("RX:")).nth(1);
     figures.unwrap().split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
@@ -187,11 +187,11 @@ fn offloaded_segments_are_split_before_shaping() {
 }
 
 /// How long a datagram takes to arrive.
-fn takes(near: &UdpSocket, far: &UdpSocket) -> Duration {
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+fn transit_time(near: &UdpSocket, far: &UdpSocket) -> Duration {
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let sent = Instant::now();
     near.send(b"x").unwrap();
-    far.hear(&mut [0; 8]).unwrap();
+    far.receive(&mut [0; 8]).unwrap();
     sent.elapsed()
 }
 
@@ -205,8 +205,8 @@ fn each_interface_has_its_own_delay() {
         run(&format!("ip -n {side} addr add {address} dev second"));
     }
     let (first_near, first_far) = lab.udp_pair(0);
-    let (here, there) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
-    here.connect(there.local_addr().unwrap()).unwrap();
+    let (near_end, far_end) = (lab.udp(near, "10.8.0.1"), lab.udp(far, "10.8.0.2"));
+    near_end.connect(far_end.local_addr().unwrap()).unwrap();
     let other = lab.udp(far, OTHER);
     let unshaped = lab.udp(near, NEAR[0]);
     unshaped.connect(other.local_addr().unwrap()).unwrap();
@@ -222,8 +222,8 @@ fn each_interface_has_its_own_delay() {
         // A busy machine can delay any datagram, so the test takes the minimum of ten.
         let mut least = [Duration::MAX; 3];
         for _ in 0..10 {
-            let sockets = [(&first_near, &first_far), (&here, &there), (&unshaped, &other)];
-            let took = sockets.map(|(from, to)| takes(from, to));
+            let sockets = [(&first_near, &first_far), (&near_end, &far_end), (&unshaped, &other)];
+            let took = sockets.map(|(from, to)| transit_time(from, to));
             println!("asked {first:?}, {second:?} and nothing, measured {took:?}");
             assert!(took[0] >= first && took[1] >= second, "{took:?}");
             (0..3).for_each(|link| least[link] = took[link].min(least[link]));
@@ -233,20 +233,20 @@ fn each_interface_has_its_own_delay() {
     }
     // One link over both interfaces.
     agent.hold(&[link(&[FAR[0], "10.8.0.2"], Direction::Out, late(Span(fast)))]);
-    for (from, to) in [(&first_near, &first_far), (&here, &there)] {
+    for (from, to) in [(&first_near, &first_far), (&near_end, &far_end)] {
         // Each datagram still leaves through its own interface; otherwise the connected socket on the far side would
         // reject it.
-        assert!(takes(from, to) >= fast);
+        assert!(transit_time(from, to) >= fast);
     }
     // Only one of the two addresses is cut.
     near_cut(&mut agent, fast);
-    there.set_read_timeout(Some(SILENCE)).unwrap();
-    assert!(!passes(&here, &there));
-    assert!(takes(&first_near, &first_far) >= fast);
+    far_end.set_read_timeout(Some(SILENCE)).unwrap();
+    assert!(!passes(&near_end, &far_end));
+    assert!(transit_time(&first_near, &first_far) >= fast);
     // Removing an interface does not affect the others.
     run(&format!("ip -n {near} link del second"));
     agent.order(Order::Beat).unwrap();
-    assert!(takes(&first_near, &first_far) >= fast);
+    assert!(transit_time(&first_near, &first_far) >= fast);
 }
 
 /// Cuts the second address. The link that covers both addresses stays shaped.

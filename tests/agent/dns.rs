@@ -73,11 +73,11 @@ fn found(addresses: &[&str]) -> LookUp {
 }
 
 /// Waits until the agent's DNS rules are gone, then compares the NAT rules.
-fn assert_rules_at_last(lab: &Lab, rules: &str) {
-    let until = Instant::now() + PATIENCE;
+fn await_rules(lab: &Lab, rules: &str) {
+    let until = Instant::now() + WAIT_TIMEOUT;
     // The agent's table and its empty chains remain.
-    while lab.rules_of_questions().contains("53") {
-        assert!(Instant::now() < until, "{}", lab.rules_of_questions());
+    while lab.dns_rules().contains("53") {
+        assert!(Instant::now() < until, "{}", lab.dns_rules());
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(run(&format!("ip netns exec {} nft list table ip nat", lab.near)), rules);
@@ -89,47 +89,63 @@ fn dns_faults_match_by_pattern_at_every_resolver() {
     let (_resolvers, rules) = resolvers(&lab);
     let mut agent = lab.agent();
     for address in ALL {
-        let asker = Asker::of(&lab, address);
+        let dns_client = DnsClient::new(&lab, address);
         let heal = |agent: &mut Agent| {
             resolve(agent, &[]);
-            assert_eq!(asker.udp("db.example.com", A), truth(), "{address}");
-            assert_eq!(asker.tcp("db.example.com", A), truth(), "{address}");
+            assert_eq!(dns_client.udp("db.example.com", A), truth(), "{address}");
+            assert_eq!(dns_client.tcp("db.example.com", A), truth(), "{address}");
         };
         let others = || {
-            assert_eq!(asker.udp("example.com", A), truth(), "{address}");
-            assert_eq!(asker.tcp("example.com", A), truth(), "{address}");
-            assert_eq!(asker.udp("missing.net", A), Came::Code(NXDOMAIN), "{address}");
-            assert_eq!(asker.udp("example.com", AAAA), Came::Address(TRUE_V6.into()));
+            assert_eq!(dns_client.udp("example.com", A), truth(), "{address}");
+            assert_eq!(dns_client.tcp("example.com", A), truth(), "{address}");
+            assert_eq!(dns_client.udp("missing.net", A), QueryResult::Code(NXDOMAIN), "{address}");
+            assert_eq!(dns_client.udp("example.com", AAAA), QueryResult::Address(TRUE_V6.into()));
         };
         heal(&mut agent);
         resolve(&mut agent, &[("*.example.com", Resolution::Error)]);
-        assert_eq!(asker.udp("db.example.com", A), Came::Code(SERVFAIL), "{address}");
-        assert_eq!(asker.udp("a.b.Example.COM", AAAA), Came::Code(SERVFAIL), "{address}");
-        assert_eq!(asker.tcp("db.example.com", A), Came::Code(SERVFAIL), "{address}");
+        assert_eq!(dns_client.udp("db.example.com", A), QueryResult::Code(SERVFAIL), "{address}");
+        assert_eq!(
+            dns_client.udp("a.b.Example.COM", AAAA),
+            QueryResult::Code(SERVFAIL),
+            "{address}"
+        );
+        assert_eq!(dns_client.tcp("db.example.com", A), QueryResult::Code(SERVFAIL), "{address}");
         others();
         heal(&mut agent);
         resolve(&mut agent, &[("db.example.com", wrong(WRONG))]);
-        for ask in [Asker::udp, Asker::tcp] {
-            assert_eq!(ask(&asker, "db.example.com", A), Came::Address(WRONG.into()), "{address}");
-            assert_eq!(ask(&asker, "db.example.com", AAAA), Came::NoData, "{address}");
-            assert_eq!(ask(&asker, "db.example.com", HTTPS), Came::NoData, "{address}");
-            assert_eq!(ask(&asker, "a.db.example.com", A), truth(), "{address}");
+        for query in [DnsClient::udp, DnsClient::tcp] {
+            assert_eq!(
+                query(&dns_client, "db.example.com", A),
+                QueryResult::Address(WRONG.into()),
+                "{address}"
+            );
+            assert_eq!(
+                query(&dns_client, "db.example.com", AAAA),
+                QueryResult::NoData,
+                "{address}"
+            );
+            assert_eq!(
+                query(&dns_client, "db.example.com", HTTPS),
+                QueryResult::NoData,
+                "{address}"
+            );
+            assert_eq!(query(&dns_client, "a.db.example.com", A), truth(), "{address}");
         }
         others();
         resolve(&mut agent, &[("db.example.com", wrong("fd66::6"))]);
-        assert_eq!(asker.udp("db.example.com", A), Came::NoData, "{address}");
-        let came = asker.tcp("db.example.com", AAAA);
-        assert_eq!(came, Came::Address("fd66::6".into()), "{address}");
+        assert_eq!(dns_client.udp("db.example.com", A), QueryResult::NoData, "{address}");
+        let received = dns_client.tcp("db.example.com", AAAA);
+        assert_eq!(received, QueryResult::Address("fd66::6".into()), "{address}");
         resolve(&mut agent, &[("db.example.com", Resolution::Silence)]);
-        asker.assert_silent("db.example.com");
+        dns_client.assert_silent("db.example.com");
         others();
         heal(&mut agent);
         resolve(&mut agent, &[("*", Resolution::Silence), ("example.com", wrong(WRONG))]);
-        asker.assert_silent("db.example.com");
-        asker.assert_silent("example.com");
+        dns_client.assert_silent("db.example.com");
+        dns_client.assert_silent("example.com");
         heal(&mut agent);
     }
-    assert_rules_at_last(&lab, &rules);
+    await_rules(&lab, &rules);
 }
 
 #[test]
@@ -139,14 +155,18 @@ fn dns_fault_applies_to_reused_sockets_and_ends_at_the_heal() {
     let mut agent = lab.agent();
     for address in ALL {
         // Reuses one socket, whose connection is tracked by conntrack and, for Docker's resolver, translated.
-        let asker = Asker::of(&lab, address);
+        let dns_client = DnsClient::new(&lab, address);
         for _ in 0..3 {
-            assert_eq!(asker.udp("db.example.com", A), truth(), "{address}");
+            assert_eq!(dns_client.udp("db.example.com", A), truth(), "{address}");
             resolve(&mut agent, &[("*", Resolution::Error)]);
-            assert_eq!(asker.udp("db.example.com", A), Came::Code(SERVFAIL), "{address}");
+            assert_eq!(
+                dns_client.udp("db.example.com", A),
+                QueryResult::Code(SERVFAIL),
+                "{address}"
+            );
             resolve(&mut agent, &[]);
         }
-        assert_eq!(asker.udp("db.example.com", A), truth(), "{address}");
+        assert_eq!(dns_client.udp("db.example.com", A), truth(), "{address}");
     }
 }
 
@@ -156,18 +176,18 @@ fn true_answers_return_however_the_agent_ends() {
     let (_resolvers, rules) = resolvers(&lab);
     for signal in [Signal::KILL, Signal::TERM] {
         let mut agent = lab.agent();
-        let askers = ALL.map(|address| Asker::of(&lab, address));
+        let dns_clients = ALL.map(|address| DnsClient::new(&lab, address));
         resolve(&mut agent, &[("*", wrong(WRONG))]);
-        for asker in &askers {
-            assert_eq!(asker.udp("db.example.com", A), Came::Address(WRONG.into()));
-            assert_eq!(asker.tcp("db.example.com", A), Came::Address(WRONG.into()));
+        for dns_client in &dns_clients {
+            assert_eq!(dns_client.udp("db.example.com", A), QueryResult::Address(WRONG.into()));
+            assert_eq!(dns_client.tcp("db.example.com", A), QueryResult::Address(WRONG.into()));
         }
         agent.signal(signal);
         agent.wait();
         assert_eq!(lab.rules(), rules);
-        for asker in &askers {
-            assert_eq!(asker.udp("db.example.com", A), truth());
-            assert_eq!(asker.tcp("db.example.com", A), truth());
+        for dns_client in &dns_clients {
+            assert_eq!(dns_client.udp("db.example.com", A), truth());
+            assert_eq!(dns_client.tcp("db.example.com", A), truth());
         }
     }
 }
@@ -188,9 +208,9 @@ fn devices_without_checksum_offload_get_valid_checksums() {
     let mut agent = lab.agent();
     resolve(&mut agent, &[("*", Resolution::Error)]);
     for address in ["10.7.0.2", "fd07::2"] {
-        let asker = Asker::of(&lab, address);
-        assert_eq!(asker.udp("db.example.com", A), Came::Code(SERVFAIL), "{address}");
-        assert_eq!(asker.tcp("db.example.com", A), Came::Code(SERVFAIL), "{address}");
+        let dns_client = DnsClient::new(&lab, address);
+        assert_eq!(dns_client.udp("db.example.com", A), QueryResult::Code(SERVFAIL), "{address}");
+        assert_eq!(dns_client.tcp("db.example.com", A), QueryResult::Code(SERVFAIL), "{address}");
     }
 }
 
@@ -200,35 +220,40 @@ fn tcp_queries_continue_after_an_unanswered_one() {
     let (_resolvers, _) = resolvers(&lab);
     let mut agent = lab.agent();
     for address in ALL {
-        let asker = Asker::of(&lab, address);
-        let mut before = asker.connect();
-        assert_eq!(converse_once(&mut before, "db.example.com", A), truth());
+        let dns_client = DnsClient::new(&lab, address);
+        let mut before = dns_client.connect();
+        assert_eq!(exchange_once(&mut before, "db.example.com", A), truth());
         resolve(&mut agent, &[("*.example.com", Resolution::Silence)]);
-        let mut stream = asker.connect();
+        let mut stream = dns_client.connect();
         stream.set_read_timeout(Some(SILENCE)).unwrap();
-        assert_eq!(converse_once(&mut stream, "db.example.com", A), Came::Nothing, "{address}");
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        assert_eq!(converse_once(&mut stream, "one.net", A), truth(), "{address}");
+        assert_eq!(
+            exchange_once(&mut stream, "db.example.com", A),
+            QueryResult::Nothing,
+            "{address}"
+        );
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+        assert_eq!(exchange_once(&mut stream, "one.net", A), truth(), "{address}");
         // Several pipelined queries; the answers keep their order.
         for name in ["slow.one.net", "db.example.com", "two.net", "missing.net"] {
             say(&mut stream, &question(name.len() as u16, name, A)).unwrap();
         }
         for name in ["slow.one.net", "two.net", "missing.net"] {
-            let answer = hear(&mut stream).unwrap();
+            let answer = receive_all(&mut stream).unwrap();
             assert_eq!(answer[..2], (name.len() as u16).to_be_bytes(), "{address} {name}");
         }
         // An existing connection to the resolver must not bypass the fault.
         let _ = say(&mut before, &question(1, "db.example.com", A));
-        assert!(hear(&mut before).is_err(), "{address}");
+        assert!(receive_all(&mut before).is_err(), "{address}");
         resolve(&mut agent, &[]);
         // Either the agent closes the connection, or the resolver resets it when it receives the near side's packets
         // again.
-        let end = uninterrupted(|| stream.read(&mut [0; 8])).or_else(|why| match why.kind() {
-            ErrorKind::ConnectionReset => Ok(0),
-            _ => Err(why),
-        });
+        let end =
+            uninterrupted(|| stream.read(&mut [0; 8])).or_else(|reason| match reason.kind() {
+                ErrorKind::ConnectionReset => Ok(0),
+                _ => Err(reason),
+            });
         assert!(matches!(end, Ok(0)), "{address} {end:?}");
-        assert_eq!(asker.tcp("db.example.com", A), truth(), "{address}");
+        assert_eq!(dns_client.tcp("db.example.com", A), truth(), "{address}");
     }
 }
 
@@ -238,20 +263,20 @@ fn queries_in_flight_at_the_heal_are_answered() {
     let (_resolvers, rules) = resolvers(&lab);
     let mut agent = lab.agent();
     for address in ALL {
-        let asker = Asker::of(&lab, address);
+        let dns_client = DnsClient::new(&lab, address);
         resolve(&mut agent, &[("*.example.com", Resolution::Silence)]);
-        let mut stream = asker.connect();
+        let mut stream = dns_client.connect();
         say(&mut stream, &question(9, "slow.net", A)).unwrap();
-        let came = std::thread::scope(|scope| {
-            let came = scope.spawn(|| asker.udp("slow.net", A));
+        let received = std::thread::scope(|scope| {
+            let received = scope.spawn(|| dns_client.udp("slow.net", A));
             std::thread::sleep(SLOW / 4);
             resolve(&mut agent, &[]);
-            came.join().unwrap()
+            received.join().unwrap()
         });
-        assert_eq!(came, truth(), "{address}");
-        assert_eq!(hear(&mut stream).unwrap()[..2], [0, 9], "{address}");
+        assert_eq!(received, truth(), "{address}");
+        assert_eq!(receive_all(&mut stream).unwrap()[..2], [0, 9], "{address}");
     }
-    assert_rules_at_last(&lab, &rules);
+    await_rules(&lab, &rules);
 }
 
 #[test]
@@ -261,14 +286,14 @@ fn messages_that_are_not_queries_are_forwarded_unchanged() {
     let mut agent = lab.agent();
     resolve(&mut agent, &[("*", Resolution::Silence)]);
     for address in ALL {
-        let asker = Asker::of(&lab, address);
+        let dns_client = DnsClient::new(&lab, address);
         for bytes in [&b"x"[..], b"no message of DNS's, surely", &[7; 12], &[0xff; 1400]] {
-            assert_eq!(asker.raw(bytes), bytes, "{address}");
+            assert_eq!(dns_client.raw(bytes), bytes, "{address}");
         }
-        let mut stream = asker.connect();
+        let mut stream = dns_client.connect();
         for bytes in [&b""[..], b"x", &[0xff; 60_000]] {
             say(&mut stream, bytes).unwrap();
-            assert_eq!(hear(&mut stream).unwrap(), bytes, "{address}");
+            assert_eq!(receive_all(&mut stream).unwrap(), bytes, "{address}");
         }
     }
 }
@@ -279,26 +304,28 @@ fn silent_resolver_does_not_block_other_queries() {
     let (_resolvers, _) = resolvers(&lab);
     let mut agent = lab.agent();
     resolve(&mut agent, &[("*.example.com", Resolution::Error)]);
-    let asker = Asker::of(&lab, FAR[0]);
+    let dns_client = DnsClient::new(&lab, FAR[0]);
     // More queries than the agent keeps pending. Some are lost before they reach it.
     for _ in 0..5 {
-        (0..300).for_each(|_| asker.ask("mute.net"));
+        (0..300).for_each(|_| dns_client.ask("mute.net"));
         assert_eq!(agent.order(Order::Beat), Ok(Done::Beaten));
-        let until = Instant::now() + PATIENCE;
-        while asker.within(SILENCE, "db.example.com", A) != Came::Code(SERVFAIL) {
+        let until = Instant::now() + WAIT_TIMEOUT;
+        while dns_client.query_with_timeout(SILENCE, "db.example.com", A)
+            != QueryResult::Code(SERVFAIL)
+        {
             assert!(Instant::now() < until);
         }
     }
     // New queries displace pending ones. A query that was dropped by a full socket is retried, as real resolvers do.
-    let until = Instant::now() + PATIENCE;
-    while asker.within(SILENCE, "one.net", A) != truth() {
+    let until = Instant::now() + WAIT_TIMEOUT;
+    while dns_client.query_with_timeout(SILENCE, "one.net", A) != truth() {
         assert!(Instant::now() < until);
     }
     // An open connection delays the heal no longer than a single query does.
-    let mut stream = asker.connect();
+    let mut stream = dns_client.connect();
     say(&mut stream, &question(1, "mute.net", A)).unwrap();
     resolve(&mut agent, &[]);
-    assert_eq!(asker.udp("db.example.com", A), truth());
+    assert_eq!(dns_client.udp("db.example.com", A), truth());
 }
 
 #[test]
@@ -309,30 +336,33 @@ fn agent_resolves_names_like_a_process_of_the_node() {
     lab.resolv_conf(&server);
     let mut agent = lab.agent();
     let both = found(&[TRUE_V4, TRUE_V6]);
-    assert_eq!(look_up(&mut agent, "db.example.com", PATIENCE), both);
-    assert_eq!(look_up(&mut agent, "big.example.com", PATIENCE), both);
-    assert_eq!(look_up(&mut agent, "missing.example.com", PATIENCE), LookUp::Refused(NXDOMAIN));
+    assert_eq!(look_up(&mut agent, "db.example.com", WAIT_TIMEOUT), both);
+    assert_eq!(look_up(&mut agent, "big.example.com", WAIT_TIMEOUT), both);
+    assert_eq!(look_up(&mut agent, "missing.example.com", WAIT_TIMEOUT), LookUp::Refused(NXDOMAIN));
     assert_eq!(look_up(&mut agent, "mute.example.com", SILENCE), LookUp::Silent);
     resolve(&mut agent, &[("db.example.com", Resolution::Error), ("dark", Resolution::Silence)]);
-    assert_eq!(look_up(&mut agent, "db.example.com", PATIENCE), LookUp::Refused(SERVFAIL));
+    assert_eq!(look_up(&mut agent, "db.example.com", WAIT_TIMEOUT), LookUp::Refused(SERVFAIL));
     assert_eq!(look_up(&mut agent, "dark.", SILENCE), LookUp::Silent);
-    assert_eq!(look_up(&mut agent, "light.", PATIENCE), both);
+    assert_eq!(look_up(&mut agent, "light.", WAIT_TIMEOUT), both);
     resolve(&mut agent, &[("db.example.com", wrong(WRONG))]);
-    assert_eq!(look_up(&mut agent, "db.example.com", PATIENCE), found(&[WRONG]));
+    assert_eq!(look_up(&mut agent, "db.example.com", WAIT_TIMEOUT), found(&[WRONG]));
     // The search list applies to short names, not to names with a trailing dot.
     lab.resolv_conf(&format!("{server}search missing.net example.com\n"));
-    assert_eq!(look_up(&mut agent, "missing", PATIENCE), LookUp::Refused(NXDOMAIN));
-    assert_eq!(look_up(&mut agent, "db", PATIENCE), both);
+    assert_eq!(look_up(&mut agent, "missing", WAIT_TIMEOUT), LookUp::Refused(NXDOMAIN));
+    assert_eq!(look_up(&mut agent, "db", WAIT_TIMEOUT), both);
     lab.resolv_conf(&format!("{server}search example.com\n"));
-    assert_eq!(look_up(&mut agent, "db", PATIENCE), found(&[WRONG]));
-    assert_eq!(look_up(&mut agent, "db.", PATIENCE), both);
+    assert_eq!(look_up(&mut agent, "db", WAIT_TIMEOUT), found(&[WRONG]));
+    assert_eq!(look_up(&mut agent, "db.", WAIT_TIMEOUT), both);
     // If the first resolver fails, the next one is used.
     lab.resolv_conf(&format!("nameserver {OTHER}\n{server}"));
-    assert_eq!(look_up(&mut agent, "light", PATIENCE), both);
+    assert_eq!(look_up(&mut agent, "light", WAIT_TIMEOUT), both);
     lab.resolv_conf(&format!("nameserver {OTHER}\n"));
-    let came = look_up(&mut agent, "light", PATIENCE);
-    assert!(matches!(&came, LookUp::Unreachable(why) if why.contains("refused")), "{came:?}");
-    let order = Order::LookUp { name: "a..b".into(), wait: PATIENCE };
+    let received = look_up(&mut agent, "light", WAIT_TIMEOUT);
+    assert!(
+        matches!(&received, LookUp::Unreachable(reason) if reason.contains("refused")),
+        "{received:?}"
+    );
+    let order = Order::LookUp { name: "a..b".into(), wait: WAIT_TIMEOUT };
     let error = agent.order(order).unwrap_err();
     assert!(error.contains("invalid name `a..b`"), "{error}");
 }
@@ -387,17 +417,17 @@ fn link_faults_and_dns_faults_are_independent() {
     let Some(lab) = Lab::new() else { return };
     let (_resolvers, _) = resolvers(&lab);
     let mut agent = lab.agent();
-    let asker = Asker::of(&lab, FAR[0]);
+    let dns_client = DnsClient::new(&lab, FAR[0]);
     resolve(&mut agent, &[("*.example.com", wrong(WRONG))]);
     agent.hold(&cut());
-    assert_eq!(asker.udp("db.example.com", A), Came::Address(WRONG.into()));
-    asker.assert_silent("light.net");
+    assert_eq!(dns_client.udp("db.example.com", A), QueryResult::Address(WRONG.into()));
+    dns_client.assert_silent("light.net");
     resolve(&mut agent, &[]);
-    asker.assert_silent("db.example.com");
+    dns_client.assert_silent("db.example.com");
     resolve(&mut agent, &[("*.example.com", Resolution::Error)]);
     agent.hold(&[]);
-    assert_eq!(asker.udp("db.example.com", A), Came::Code(SERVFAIL));
-    assert_eq!(asker.udp("light.net", A), truth());
+    assert_eq!(dns_client.udp("db.example.com", A), QueryResult::Code(SERVFAIL));
+    assert_eq!(dns_client.udp("light.net", A), truth());
 }
 
 #[test]
@@ -406,20 +436,20 @@ fn changed_resolvers_are_picked_up_with_the_next_order() {
     let (_resolvers, _) = resolvers(&lab);
     lab.resolv_conf(&format!("nameserver {}\n", FAR[0]));
     let mut agent = lab.agent();
-    let [one, other] = FAR.map(|address| Asker::of(&lab, address));
+    let [one, other] = FAR.map(|address| DnsClient::new(&lab, address));
     let held = [("*", Resolution::Error)];
     resolve(&mut agent, &held);
-    assert_eq!(one.udp("db.net", A), Came::Code(SERVFAIL));
+    assert_eq!(one.udp("db.net", A), QueryResult::Code(SERVFAIL));
     assert_eq!(other.udp("db.net", A), truth());
     lab.resolv_conf(&format!("nameserver {}\n", FAR[1]));
     resolve(&mut agent, &held);
     assert_eq!(one.udp("db.net", A), truth());
-    assert_eq!(other.udp("db.net", A), Came::Code(SERVFAIL));
+    assert_eq!(other.udp("db.net", A), QueryResult::Code(SERVFAIL));
     // An order that cannot be applied is refused, and the active fault continues.
     lab.resolv_conf("nameserver fe80::1%wire\n");
     let error = agent.order(Order::Resolve(dns(&[("*", Resolution::Silence)]))).unwrap_err();
     assert!(error.contains("nameserver fe80::1%wire"), "{error}");
-    assert_eq!(other.udp("db.net", A), Came::Code(SERVFAIL));
+    assert_eq!(other.udp("db.net", A), QueryResult::Code(SERVFAIL));
     resolve(&mut agent, &[]);
     assert_eq!(other.udp("db.net", A), truth());
 }

@@ -2,9 +2,9 @@
 //! kernel in QEMU with this test executable in the initramfs. Its output, with the measured values, comes back over
 //! the serial console.
 //!
-//! Needs QEMU, busybox-static, and the kernel from `tests/lab/fetch-guest-kernel`. Without them, the test is skipped and prints
-//! the reason; in CI, it fails instead. CI may skip the test with an older kernel (`tests/lab/fetch-guest-kernel bullseye`),
-//! because that release may leave Debian's archive.
+//! Needs QEMU, busybox-static, and the kernel from `tests/lab/fetch-guest-kernel`. Without them, the test is skipped
+//! and prints the reason; in CI, it fails instead. CI may skip the test with an older kernel
+//! (`tests/lab/fetch-guest-kernel bullseye`), because that release may leave Debian's archive.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -15,7 +15,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 /// A guest that prints nothing for this long hangs. QEMU emulates every instruction, and the host may be busy.
-const PATIENCE: Duration = Duration::from_secs(600);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
 const QEMU: &str = "qemu-system-x86_64";
 /// Programs that the tests call, copied from the host.
 const PROGRAMS: [&str; 2] = ["ip", "nft"];
@@ -65,7 +65,7 @@ fn passed_in_guest((kernel, busybox): (PathBuf, PathBuf), tests: &str) -> usize 
 }
 
 /// The folder of the kernel and the path of busybox, or the reason why one is missing.
-fn parts(kernel: &str) -> Result<(PathBuf, PathBuf), String> {
+fn guest_files(kernel: &str) -> Result<(PathBuf, PathBuf), String> {
     if !cfg!(target_arch = "x86_64") {
         return Err("there is a guest for x86_64 only".into());
     }
@@ -75,15 +75,15 @@ fn parts(kernel: &str) -> Result<(PathBuf, PathBuf), String> {
     if !kernel.join("vmlinuz").is_file() {
         return Err(format!("there is no {folder}: run tests/lab/fetch-guest-kernel"));
     }
-    let busybox = found("busybox").filter(|path| libraries(path).is_empty());
+    let busybox = find_program("busybox").filter(|path| libraries(path).is_empty());
     let busybox = busybox.ok_or("busybox-static is not installed")?;
     for program in PROGRAMS.iter().chain(&[QEMU]) {
-        found(program).ok_or(format!("{program} is not installed"))?;
+        find_program(program).ok_or(format!("{program} is not installed"))?;
     }
     Ok((kernel, busybox))
 }
 
-fn found(program: &str) -> Option<PathBuf> {
+fn find_program(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
     folders.map(|folder| folder.join(program)).find(|file| file.is_file())
@@ -91,9 +91,9 @@ fn found(program: &str) -> Option<PathBuf> {
 
 /// The shared libraries and the loader of a program.
 fn libraries(program: &Path) -> BTreeSet<PathBuf> {
-    let told = Command::new("ldd").arg(program).output().unwrap();
-    let told = String::from_utf8_lossy(&told.stdout).into_owned();
-    told.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect()
+    let output = Command::new("ldd").arg(program).output().unwrap();
+    let output = String::from_utf8_lossy(&output.stdout).into_owned();
+    output.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect()
 }
 
 /// Builds the guest's initramfs.
@@ -102,7 +102,7 @@ fn contents(kernel: &Path, busybox: &Path, scratch: &Path, tests: &str) -> Vec<u
     let init = INIT.replace("GUEST_END", END).replace("THESE", tests);
     archive.file(Path::new("init"), init.as_bytes());
     archive.copy(busybox, Path::new("bin/busybox"));
-    for program in PROGRAMS.map(|program| found(program).unwrap()) {
+    for program in PROGRAMS.map(|program| find_program(program).unwrap()) {
         for library in libraries(&program) {
             archive.copy(&library, &library);
         }
@@ -139,17 +139,17 @@ fn boot(kernel: &Path, memory: &Path, disk: &Path) -> Vec<(Duration, String)> {
     let kernel = "console=ttyS0 panic=-1 quiet rcupdate.rcu_expedited=1 mitigations=off";
     command.args(["-append", &format!("{kernel} {timer}")]);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut guest = command.spawn().unwrap();
     let output = BufReader::new(guest.stdout.take().unwrap());
     let (sender, lines) = mpsc::channel();
     std::thread::spawn(move || {
         for line in output.split(b'\n').map_while(Result::ok) {
             let text = String::from_utf8_lossy(&line).trim_end().to_string();
-            let _ = sender.send((began.elapsed(), text)); // fails after the time limit
+            let _ = sender.send((started_at.elapsed(), text)); // fails after the time limit
         }
     });
-    let console = std::iter::from_fn(|| lines.recv_timeout(PATIENCE).ok()).collect();
+    let console = std::iter::from_fn(|| lines.recv_timeout(WAIT_TIMEOUT).ok()).collect();
     let _ = guest.kill();
     guest.wait().unwrap();
     console
@@ -206,15 +206,15 @@ mod long {
 
     #[test]
     fn shaping_and_cgroup_tests_pass_on_a_netem_kernel() {
-        match parts("target/guest-kernel") {
+        match guest_files("target/guest-kernel") {
             Ok(parts) => {
                 let tests =
-                    "shaping:: devices:: shaping_accuracy:: lifecycle::what_cannot cgroups::";
+                    "shaping:: devices:: shaping_accuracy:: lifecycle::unsupported_fault cgroups::";
                 let passed = passed_in_guest(parts, tests);
                 assert!(passed >= 25, "too few ran: {passed}");
             }
-            Err(why) => {
-                println!("skipped: {why}");
+            Err(reason) => {
+                println!("skipped: {reason}");
                 assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has QEMU and a kernel");
             }
         }
@@ -222,11 +222,11 @@ mod long {
 
     #[test]
     fn old_kernel_is_recognized() {
-        match parts("target/guest-kernel-bullseye") {
+        match guest_files("target/guest-kernel-bullseye") {
             Ok(parts) => {
                 assert_eq!(passed_in_guest(parts, "old_kernels::kernel_without --ignored"), 1)
             }
-            Err(why) => println!("skipped: {why}"),
+            Err(reason) => println!("skipped: {reason}"),
         }
     }
 }

@@ -13,8 +13,8 @@ fn hello_reports_version_and_addresses() {
     let Some(lab) = Lab::new() else { return };
     let agent = lab.agent();
     assert_eq!(agent.hello.version, env!("CARGO_PKG_VERSION"));
-    let own: Vec<String> = agent.hello.addresses.iter().map(ToString::to_string).collect();
-    assert_eq!(own, NEAR);
+    let addresses: Vec<String> = agent.hello.addresses.iter().map(ToString::to_string).collect();
+    assert_eq!(addresses, NEAR);
     assert_ne!(agent.hello.probe_port, 0);
 }
 
@@ -22,8 +22,8 @@ fn hello_reports_version_and_addresses() {
 fn traffic_resumes_however_the_agent_ends() {
     let Some(lab) = Lab::new() else { return };
     let (near, far) = lab.udp_pair(0);
-    type Strike = fn(&mut Agent);
-    let ends: [(&str, Strike); 4] = [
+    type EndAgent = fn(&mut Agent);
+    let ends: [(&str, EndAgent); 4] = [
         ("killed", |agent| agent.signal(Signal::KILL)),
         ("told", |agent| agent.signal(Signal::TERM)),
         ("end of input", Agent::close),
@@ -38,7 +38,7 @@ fn traffic_resumes_however_the_agent_ends() {
         }
         end(&mut agent);
         assert_eq!(agent.wait(), if how == "killed" { None } else { Some(0) }, "{how}");
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         assert_eq!(run(&format!("ip netns exec {} nft list ruleset", lab.near)), "", "{how}");
     }
 }
@@ -58,19 +58,19 @@ fn every_line_renews_the_lease() {
 fn every_input_line_gets_an_answer() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
-    for (line, id, says) in [
+    for (line, id, expected) in [
         ("", 0, "invalid request"),
         ("garbage", 0, "invalid request"),
         ("{\"id\":7}", 7, "missing field `order`"),
         ("{\"id\":8,\"order\":\"explode\"}", 8, "unknown variant `explode`"),
         ("[[[[[[[[", 0, "invalid request"),
     ] {
-        let answer = agent.say(line);
+        let answer = agent.send_line(line);
         let error = answer.result.unwrap_err();
         assert_eq!(answer.id, id, "{line}");
-        assert!(error.contains(says), "{line}: {error}");
+        assert!(error.contains(expected), "{line}: {error}");
     }
-    let error = agent.say(&"x".repeat(2 << 20)).result.unwrap_err();
+    let error = agent.send_line(&"x".repeat(2 << 20)).result.unwrap_err();
     assert!(error.contains("1048576 bytes"), "{error}");
     assert_eq!(agent.order(Order::Beat), Ok(Done::Beaten));
 }
@@ -91,9 +91,9 @@ fn probes_measure_both_directions_and_detect_a_cut() {
     let mut near = lab.agent();
     let mut far = {
         let Lab { near, far } = &lab;
-        let turned = Lab { near: far.clone(), far: near.clone() };
-        let agent = turned.agent();
-        std::mem::forget(turned);
+        let reversed = Lab { near: far.clone(), far: near.clone() };
+        let agent = reversed.agent();
+        std::mem::forget(reversed);
         agent
     };
     let mut number = 0;
@@ -109,7 +109,7 @@ fn probes_measure_both_directions_and_detect_a_cut() {
     };
     let port = far.hello.probe_port;
     for address in FAR {
-        let (number, round_trips) = probe(&mut near, port, address, PATIENCE);
+        let (number, round_trips) = probe(&mut near, port, address, WAIT_TIMEOUT);
         assert_eq!(round_trips.len(), 20);
         let Ok(Done::Heard { one_way, .. }) = far.order(Order::Heard { probe: number }) else {
             panic!("not heard");
@@ -120,8 +120,11 @@ fn probes_measure_both_directions_and_detect_a_cut() {
     let (number, round_trips) = probe(&mut near, port, FAR[0], SILENCE);
     assert_eq!(round_trips.len(), 0);
     // Only the return path is cut.
-    let heard = far.order(Order::Heard { probe: number });
-    assert!(matches!(&heard, Ok(Done::Heard { one_way, .. }) if one_way.len() == 20), "{heard:?}");
+    let response = far.order(Order::Heard { probe: number });
+    assert!(
+        matches!(&response, Ok(Done::Heard { one_way, .. }) if one_way.len() == 20),
+        "{response:?}"
+    );
     near.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
     let (number, round_trips) = probe(&mut near, port, FAR[0], SILENCE);
     assert_eq!(round_trips.len(), 0);
@@ -132,7 +135,7 @@ fn probes_measure_both_directions_and_detect_a_cut() {
 }
 
 #[test]
-fn what_cannot_be_applied_is_refused_and_changes_nothing() {
+fn unsupported_fault_is_refused_and_changes_nothing() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
     let (near, far) = lab.udp_pair(0);

@@ -52,7 +52,7 @@ fn paths(lab: &Lab, is_outgoing: bool) -> [(UdpSocket, UdpSocket); 3] {
     let paths = [turn((near.0, far.0)), turn(floating), (sender, receiver)];
     for (from, to) in &paths {
         to.set_read_timeout(Some(SILENCE)).unwrap();
-        passes_at_last(from, to);
+        wait_until_passes(from, to);
     }
     paths
 }
@@ -64,7 +64,7 @@ fn cut_drops_all_traffic_of_a_neighbour() {
     agent.hold(&[to_neighbour(&lab, Direction::In, Link::CUT, false)]);
     assert_eq!(paths.each_ref().map(|(from, to)| passes(from, to)), [false; 3]);
     agent.hold(&[]);
-    paths.iter().for_each(|(from, to)| passes_at_last(from, to));
+    paths.iter().for_each(|(from, to)| wait_until_passes(from, to));
 }
 
 #[test]
@@ -73,8 +73,8 @@ fn latency_delays_all_traffic_to_a_neighbour() {
     let (paths, latency) = (paths(&lab, true), Span::millis(150));
     agent.hold(&[to_neighbour(&lab, Direction::Out, Link { latency, ..Link::default() }, true)]);
     for (from, to) in paths {
-        while to.hear(&mut [0; 8]).is_ok() {} // skip datagrams that were only late
-        to.set_read_timeout(Some(PATIENCE)).unwrap();
+        while to.receive(&mut [0; 8]).is_ok() {} // skip datagrams that were only late
+        to.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let sent_at = Instant::now();
         assert!(passes(&from, &to));
         assert!(sent_at.elapsed() >= latency.0, "{to:?} after {:?}", sent_at.elapsed());
@@ -97,9 +97,9 @@ fn cut_off_node_does_not_announce_its_floating_addresses() {
     for family in [0, 1] {
         // Both sides ask for each other, so the far side could learn the address from a request or from a reply.
         let is_known = |address: &str| {
-            let (own, other) = (lab.udp(near, address), lab.udp(far, FAR[family]));
-            own.send_to(b"x", other.local_addr().unwrap()).unwrap();
-            other.send_to(b"x", own.local_addr().unwrap()).unwrap();
+            let (near_socket, other) = (lab.udp(near, address), lab.udp(far, FAR[family]));
+            near_socket.send_to(b"x", other.local_addr().unwrap()).unwrap();
+            other.send_to(b"x", near_socket.local_addr().unwrap()).unwrap();
             std::thread::sleep(Duration::from_millis(200));
             run(&format!("ip -n {far} neigh show {address}")).contains("lladdr")
         };

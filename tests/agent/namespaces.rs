@@ -20,7 +20,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use crate::old_kernels::WITHOUT_EGRESS;
 
 /// How long a test waits for an expected event.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// A lease that does not end during a test.
 pub const LONG_LEASE: Duration = Duration::from_secs(600);
 /// How long a test listens to conclude that nothing arrives.
@@ -33,8 +33,8 @@ pub const OTHER: &str = "10.9.0.3";
 
 /// Runs a program that must succeed, and returns its output.
 pub fn run(line: &str) -> String {
-    let mut words = line.split_whitespace();
-    let output = Command::new(words.next().unwrap()).args(words).output().unwrap();
+    let mut parts = line.split_whitespace();
+    let output = Command::new(parts.next().unwrap()).args(parts).output().unwrap();
     let error = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{line}: {error}");
     String::from_utf8(output.stdout).unwrap()
@@ -42,9 +42,9 @@ pub fn run(line: &str) -> String {
 
 /// Runs several iproute2 commands in one process, which saves time in the slow guest.
 fn batch(program: &str, commands: &str) {
-    let mut words = program.split_whitespace();
-    let mut ip = Command::new(words.next().unwrap());
-    let mut ip = ip.args(words).args(["-batch", "-"]).stdin(Stdio::piped()).spawn().unwrap();
+    let mut parts = program.split_whitespace();
+    let mut ip = Command::new(parts.next().unwrap());
+    let mut ip = ip.args(parts).args(["-batch", "-"]).stdin(Stdio::piped()).spawn().unwrap();
     ip.stdin.take().unwrap().write_all(commands.as_bytes()).unwrap();
     assert!(ip.wait().unwrap().success(), "{program}: {commands}");
 }
@@ -87,12 +87,12 @@ impl Lab {
 
     /// Runs a closure in the network namespace `side`.
     pub fn on<T: Send>(&self, side: &str, what: impl FnOnce() -> T + Send) -> T {
-        let there = || {
+        let in_namespace = || {
             let space = File::open(format!("/run/netns/{side}")).unwrap();
             move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).unwrap();
             what()
         };
-        std::thread::scope(|scope| scope.spawn(there).join().unwrap())
+        std::thread::scope(|scope| scope.spawn(in_namespace).join().unwrap())
     }
 
     pub fn agent(&self) -> Agent {
@@ -105,9 +105,9 @@ impl Lab {
 
     /// A lease of two seconds, or longer if this machine takes long to start an agent.
     pub fn short_lease(&self) -> Duration {
-        let began = Instant::now();
+        let started_at = Instant::now();
         self.agent().hold(&[]);
-        (5 * began.elapsed()).max(Duration::from_secs(2))
+        (5 * started_at.elapsed()).max(Duration::from_secs(2))
     }
 
     pub fn agent_with(&self, options: &[&str]) -> Agent {
@@ -143,7 +143,7 @@ impl Lab {
     }
 
     /// The agent's nftables rules that redirect DNS queries.
-    pub fn rules_of_questions(&self) -> String {
+    pub fn dns_rules(&self) -> String {
         run(&format!("ip netns exec {} nft list chain inet firedrill resolving", self.near))
     }
 
@@ -171,11 +171,11 @@ impl Lab {
     /// Connects from the near side, and returns both ends.
     pub fn connect(&self, listener: &TcpListener) -> std::io::Result<(TcpStream, TcpStream)> {
         let to = listener.local_addr().unwrap();
-        let near = self.on(&self.near, || TcpStream::connect_timeout(&to, PATIENCE))?;
+        let near = self.on(&self.near, || TcpStream::connect_timeout(&to, WAIT_TIMEOUT))?;
         let (far, _) = listener.accept()?;
         for end in [&near, &far] {
             end.set_nodelay(true).unwrap();
-            end.set_read_timeout(Some(PATIENCE)).unwrap();
+            end.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         }
         Ok((near, far))
     }
@@ -201,13 +201,13 @@ pub fn uninterrupted<T>(mut read: impl FnMut() -> std::io::Result<T>) -> std::io
     }
 }
 
-pub trait Hear {
+pub trait Receive {
     /// Waits for one datagram, up to the socket's timeout.
-    fn hear(&self, buffer: &mut [u8]) -> std::io::Result<usize>;
+    fn receive(&self, buffer: &mut [u8]) -> std::io::Result<usize>;
 }
 
-impl Hear for UdpSocket {
-    fn hear(&self, buffer: &mut [u8]) -> std::io::Result<usize> {
+impl Receive for UdpSocket {
+    fn receive(&self, buffer: &mut [u8]) -> std::io::Result<usize> {
         uninterrupted(|| self.recv(buffer))
     }
 }
@@ -220,9 +220,9 @@ pub fn passes(from: &UdpSocket, to: &UdpSocket) -> bool {
     if from.send(&sent).or_else(|_| from.send(&sent)).is_err() {
         return false;
     }
-    let mut came = [0; 64];
-    while let Ok(count) = to.hear(&mut came) {
-        if came[..count] == sent {
+    let mut received = [0; 64];
+    while let Ok(count) = to.receive(&mut received) {
+        if received[..count] == sent {
             return true;
         }
     }
@@ -230,8 +230,8 @@ pub fn passes(from: &UdpSocket, to: &UdpSocket) -> bool {
 }
 
 /// Retries until a datagram arrives.
-pub fn passes_at_last(from: &UdpSocket, to: &UdpSocket) {
-    let until = Instant::now() + PATIENCE;
+pub fn wait_until_passes(from: &UdpSocket, to: &UdpSocket) {
+    let until = Instant::now() + WAIT_TIMEOUT;
     while !passes(from, to) {
         assert!(Instant::now() < until, "nothing passes");
     }
@@ -242,15 +242,15 @@ pub fn assert_silent(stream: &mut TcpStream) {
     stream.set_read_timeout(Some(SILENCE)).unwrap();
     let error = uninterrupted(|| stream.read(&mut [0; 64])).unwrap_err();
     assert!(matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut), "{error}");
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
 }
 
 /// Asserts that `what` arrives.
-pub fn assert_says(from: &mut TcpStream, to: &mut TcpStream, what: &[u8]) {
+pub fn assert_transfers(from: &mut TcpStream, to: &mut TcpStream, what: &[u8]) {
     from.write_all(what).unwrap();
-    let mut came = vec![0; what.len()];
-    to.read_exact(&mut came).unwrap();
-    assert_eq!(came, what);
+    let mut received = vec![0; what.len()];
+    to.read_exact(&mut received).unwrap();
+    assert_eq!(received, what);
 }
 
 pub struct Agent {
@@ -264,12 +264,12 @@ pub struct Agent {
 impl Agent {
     fn start(mut command: Command) -> Agent {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (say, lines) = channel();
+        let (sender, lines) = channel();
         let output = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).all(|line| say.send(line).is_ok())
+            output.lines().map_while(Result::ok).all(|line| sender.send(line).is_ok())
         });
-        let hello = lines.recv_timeout(PATIENCE).expect("no hello");
+        let hello = lines.recv_timeout(WAIT_TIMEOUT).expect("no hello");
         let hello = serde_json::from_str(&hello).unwrap();
         Agent { input: child.stdin.take(), child, lines, hello, id: 0 }
     }
@@ -283,7 +283,7 @@ impl Agent {
     }
 
     /// Sends a line and reads the answer.
-    pub fn say(&mut self, line: &str) -> Answer {
+    pub fn send_line(&mut self, line: &str) -> Answer {
         self.write(line);
         self.read()
     }
@@ -294,14 +294,14 @@ impl Agent {
     }
 
     pub fn read(&self) -> Answer {
-        let answer = self.lines.recv_timeout(PATIENCE).expect("no answer");
+        let answer = self.lines.recv_timeout(WAIT_TIMEOUT).expect("no answer");
         serde_json::from_str(&answer).unwrap()
     }
 
     pub fn order(&mut self, order: Order) -> Result<Done, String> {
         self.id += 1;
         let line = serde_json::to_string(&Request { id: self.id, order }).unwrap();
-        let answer = self.say(&line);
+        let answer = self.send_line(&line);
         assert_eq!(answer.id, self.id);
         answer.result
     }
@@ -328,7 +328,7 @@ impl Agent {
     }
 
     pub fn wait(&mut self) -> Option<i32> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         loop {
             if let Some(status) = self.child.try_wait().unwrap() {
                 return status.code();
@@ -360,8 +360,8 @@ pub fn shaping() -> Option<(Lab, Agent)> {
         assert_eq!(agent.hello.shaping, Shaping::Netem);
     }
     match &agent.hello.shaping {
-        Shaping::Nothing(why) => {
-            println!("skipped: {why}");
+        Shaping::Nothing(reason) => {
+            println!("skipped: {reason}");
             assert_ne!(std::env::var("CI").as_deref(), Ok("true"), "CI has TAP devices");
             None
         }

@@ -16,8 +16,8 @@ fn faults_work_without_the_hook_for_outgoing_frames() {
     let mut tests = Command::new(std::env::current_exe().unwrap());
     tests.args(["cuts::", "refusals::", "lifecycle::", "resolver::", "dns::"]);
     let out = tests.env(WITHOUT_EGRESS, "true").output().unwrap();
-    let said = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success(), "{said}{}", String::from_utf8_lossy(&out.stderr));
+    let output = String::from_utf8_lossy(&out.stdout);
+    assert!(out.status.success(), "{output}{}", String::from_utf8_lossy(&out.stderr));
 }
 
 #[test]
@@ -25,10 +25,10 @@ fn lost_packets_are_no_error_for_the_sender() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent_with(&["--without-egress"]);
     let shaping = agent.hello.shaping.clone();
-    assert!(matches!(&shaping, Shaping::Nothing(why) if why.contains("5.16")), "{shaping:?}");
+    assert!(matches!(&shaping, Shaping::Nothing(reason) if reason.contains("5.16")), "{shaping:?}");
     for family in [0, 1] {
         let (near, far) = lab.udp_pair(family);
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
         agent.hold(&[link(&FAR, Direction::Out, Link::CUT)]);
         for _ in 0..3 {
             near.send(b"x").unwrap();
@@ -36,7 +36,7 @@ fn lost_packets_are_no_error_for_the_sender() {
         assert!(!passes(&near, &far));
         assert!(agent.count()[0] >= 3);
         agent.hold(&[]);
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
     }
     let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
     let error = agent.order(Order::Hold(shaped(late).to_vec())).unwrap_err();
@@ -50,14 +50,17 @@ fn kernel_without_owned_tables_is_recognized() {
     let lab = Lab::new().unwrap();
     let mut agent = lab.agent();
     let shaping = agent.hello.shaping.clone();
-    assert!(matches!(&shaping, Shaping::Unfiltered(why) if why.contains("5.12")), "{shaping:?}");
+    assert!(
+        matches!(&shaping, Shaping::Unfiltered(reason) if reason.contains("5.12")),
+        "{shaping:?}"
+    );
     let error = agent.order(Order::Hold(cut())).unwrap_err();
     assert!(error.contains("5.12"), "{error}");
     let (near, far) = lab.udp_pair(0);
-    passes_at_last(&near, &far);
+    wait_until_passes(&near, &far);
     // What `firedrill plan` reads.
-    let own = env!("CARGO_BIN_EXE_firedrill");
-    run(&format!("ip netns exec {} {own} agent-shaping /tmp/shaping", lab.far));
-    let said = std::fs::read_to_string("/tmp/shaping").unwrap();
-    assert_eq!(serde_json::from_str::<Shaping>(&said).unwrap(), shaping);
+    let binary = env!("CARGO_BIN_EXE_firedrill");
+    run(&format!("ip netns exec {} {binary} agent-shaping /tmp/shaping", lab.far));
+    let output = std::fs::read_to_string("/tmp/shaping").unwrap();
+    assert_eq!(serde_json::from_str::<Shaping>(&output).unwrap(), shaping);
 }

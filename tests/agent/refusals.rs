@@ -26,18 +26,18 @@ fn reset_closes_open_connections_and_refuses_new_ones() {
                 let listener = lab.listener(address);
                 let bystander = lab.listener(OTHER);
                 let (mut near, mut far) = lab.connect(&listener).unwrap();
-                let (mut here, mut there) = lab.connect(&bystander).unwrap();
+                let (mut near_end, mut far_end) = lab.connect(&bystander).unwrap();
                 let held: Vec<_> = ways.iter().map(|way| delivered(*way, delivery)).collect();
                 agent.hold(&held);
                 assert_reset(&mut near);
                 assert_reset(&mut far);
                 let refused = lab.connect(&listener).unwrap_err();
                 assert_eq!(refused.kind(), ErrorKind::ConnectionRefused, "{ways:?} {address}");
-                assert_says(&mut here, &mut there, b"unharmed");
+                assert_transfers(&mut near_end, &mut far_end, b"unharmed");
                 lab.connect(&bystander).unwrap();
                 agent.hold(&[]);
                 let (mut near, mut far) = lab.connect(&listener).unwrap();
-                assert_says(&mut near, &mut far, b"again");
+                assert_transfers(&mut near, &mut far, b"again");
             }
         }
     }
@@ -49,7 +49,7 @@ fn reset_also_refuses_connections_from_the_far_side() {
     let mut agent = lab.agent();
     let listener = lab.on(&lab.near, || std::net::TcpListener::bind((NEAR[0], 0)).unwrap());
     let to = listener.local_addr().unwrap();
-    let dial = || lab.on(&lab.far, || TcpStream::connect_timeout(&to, PATIENCE));
+    let dial = || lab.on(&lab.far, || TcpStream::connect_timeout(&to, WAIT_TIMEOUT));
     for way in [Direction::In, Direction::Out] {
         agent.hold(&[delivered(way, Delivery::Reset)]);
         let refused = dial().unwrap_err();
@@ -67,14 +67,14 @@ fn reset_affects_only_tcp_and_reject_affects_all_traffic() {
         let (near, far) = lab.udp_pair(family);
         let held = |delivery| [Direction::In, Direction::Out].map(|way| delivered(way, delivery));
         agent.hold(&held(Delivery::Reset));
-        passes_at_last(&near, &far);
-        passes_at_last(&far, &near);
+        wait_until_passes(&near, &far);
+        wait_until_passes(&far, &near);
         agent.hold(&held(Delivery::Reject));
         assert!(!passes(&near, &far) && !passes(&far, &near));
         // The far side gets an ICMP error, which a later call reports.
-        let told = (0..100).find_map(|_| far.send(b"x").err());
-        assert_eq!(told.map(|e| e.kind()), Some(ErrorKind::ConnectionRefused));
+        let error = (0..100).find_map(|_| far.send(b"x").err());
+        assert_eq!(error.map(|e| e.kind()), Some(ErrorKind::ConnectionRefused));
         agent.hold(&[]);
-        passes_at_last(&near, &far);
+        wait_until_passes(&near, &far);
     }
 }

@@ -92,24 +92,24 @@ fn answer(message: &[u8], over_udp: bool) -> Option<Vec<u8>> {
 
 /// The result of a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Came {
+pub enum QueryResult {
     Address(String),
     NoData,
     Code(u8),
     Nothing,
 }
 
-pub fn truth() -> Came {
-    Came::Address(TRUE_V4.into())
+pub fn truth() -> QueryResult {
+    QueryResult::Address(TRUE_V4.into())
 }
 
 /// Decodes the answer to a query.
-fn read(question: &[u8], answer: &[u8]) -> Came {
+fn read(question: &[u8], answer: &[u8]) -> QueryResult {
     assert_eq!(answer[..2], question[..2], "another number");
     assert_eq!(answer[12..question.len()], question[12..], "another question");
     assert_eq!(answer[2] & 0x80, 0x80, "no answer");
     match (answer[3] & 15, answer[7]) {
-        (0, 0) => Came::NoData,
+        (0, 0) => QueryResult::NoData,
         (0, _) => {
             // The name in the answer is either a compression pointer or written in full.
             let name = &answer[question.len()..];
@@ -123,9 +123,9 @@ fn read(question: &[u8], answer: &[u8]) -> Came {
                 4 => <[u8; 4]>::try_from(octets).unwrap().into(),
                 _ => <[u8; 16]>::try_from(octets).unwrap().into(),
             };
-            Came::Address(address.to_string())
+            QueryResult::Address(address.to_string())
         }
-        (code, _) => Came::Code(code),
+        (code, _) => QueryResult::Code(code),
     }
 }
 
@@ -145,8 +145,8 @@ impl Resolver {
         let (socket, listener) =
             lab.on(side, || (UdpSocket::bind(at).unwrap(), TcpListener::bind(at).unwrap()));
         let resolver = Resolver { over: Arc::default() };
-        let look = Duration::from_millis(50);
-        socket.set_read_timeout(Some(look)).unwrap();
+        let poll_interval = Duration::from_millis(50);
+        socket.set_read_timeout(Some(poll_interval)).unwrap();
         let over = resolver.over.clone();
         std::thread::spawn(move || {
             let mut bytes = [0; 2048];
@@ -162,7 +162,7 @@ impl Resolver {
         std::thread::spawn(move || {
             while !over.load(Ordering::Relaxed) {
                 match listener.accept() {
-                    Ok((stream, _)) => drop(std::thread::spawn(move || converse(stream))),
+                    Ok((stream, _)) => drop(std::thread::spawn(move || serve_connection(stream))),
                     Err(_) => std::thread::sleep(Duration::from_millis(2)),
                 }
             }
@@ -177,11 +177,11 @@ impl Drop for Resolver {
     }
 }
 
-fn converse(mut stream: TcpStream) -> std::io::Result<()> {
+fn serve_connection(mut stream: TcpStream) -> std::io::Result<()> {
     stream.set_nonblocking(false)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
     loop {
-        let message = hear(&mut stream)?;
+        let message = receive_all(&mut stream)?;
         if let Some(bytes) = answer(&message, false) {
             say(&mut stream, &bytes)?;
         }
@@ -193,7 +193,7 @@ pub fn say(stream: &mut TcpStream, message: &[u8]) -> std::io::Result<()> {
     stream.write_all(&[&length[..], message].concat())
 }
 
-pub fn hear(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+pub fn receive_all(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let mut message = vec![0; u16::from_be_bytes(length).into()];
@@ -202,70 +202,75 @@ pub fn hear(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 }
 
 /// A client of one resolver on the near side. All its UDP queries use the same socket.
-pub struct Asker<'a> {
+pub struct DnsClient<'a> {
     lab: &'a Lab,
     resolver: SocketAddr,
     socket: UdpSocket,
 }
 
-impl<'a> Asker<'a> {
-    pub fn of(lab: &'a Lab, resolver: &str) -> Asker<'a> {
+impl<'a> DnsClient<'a> {
+    pub fn new(lab: &'a Lab, resolver: &str) -> DnsClient<'a> {
         let resolver = SocketAddr::new(resolver.parse().unwrap(), 53);
         let any = if resolver.is_ipv4() { "0.0.0.0" } else { "::" };
         let socket = lab.udp(&lab.near, any);
         lab.on(&lab.near, || socket.connect(resolver).unwrap());
-        Asker { lab, resolver, socket }
+        DnsClient { lab, resolver, socket }
     }
 
-    /// Sends one UDP query without retries, and waits up to `patience` for the answer.
-    pub fn within(&self, patience: Duration, name: &str, kind: u16) -> Came {
+    /// Sends one UDP query without retries, and waits up to `timeout` for the answer.
+    pub fn query_with_timeout(&self, timeout: Duration, name: &str, kind: u16) -> QueryResult {
         let question = question(next_id(), name, kind);
         let sent = self.socket.send(&question).or_else(|_| self.socket.send(&question));
         sent.unwrap();
-        let (until, mut bytes) = (Instant::now() + patience, [0; 2048]);
+        let (until, mut bytes) = (Instant::now() + timeout, [0; 2048]);
         loop {
             let left = until.saturating_duration_since(Instant::now());
             self.socket.set_read_timeout(Some(left.max(Duration::from_millis(1)))).unwrap();
-            match self.socket.hear(&mut bytes) {
+            match self.socket.receive(&mut bytes) {
                 Ok(count) if bytes[..2] == question[..2] => {
                     return read(&question, &bytes[..count]);
                 }
                 Ok(_) => {} // the answer to an earlier query
-                Err(_) if Instant::now() >= until => return Came::Nothing,
+                Err(_) if Instant::now() >= until => return QueryResult::Nothing,
                 Err(_) => {}
             }
         }
     }
 
     /// Sends one UDP query that must be answered.
-    pub fn udp(&self, name: &str, kind: u16) -> Came {
-        self.within(PATIENCE, name, kind)
+    pub fn udp(&self, name: &str, kind: u16) -> QueryResult {
+        self.query_with_timeout(WAIT_TIMEOUT, name, kind)
     }
 
     /// Asserts that a query gets no answer.
     pub fn assert_silent(&self, name: &str) {
-        assert_eq!(self.within(SILENCE, name, A), Came::Nothing, "{} {name}", self.resolver);
+        assert_eq!(
+            self.query_with_timeout(SILENCE, name, A),
+            QueryResult::Nothing,
+            "{} {name}",
+            self.resolver
+        );
     }
 
     pub fn connect(&self) -> TcpStream {
-        let dial = || TcpStream::connect_timeout(&self.resolver, PATIENCE).unwrap();
+        let dial = || TcpStream::connect_timeout(&self.resolver, WAIT_TIMEOUT).unwrap();
         let stream = self.lab.on(&self.lab.near, dial);
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         stream
     }
 
     /// Sends one query over a new TCP connection.
-    pub fn tcp(&self, name: &str, kind: u16) -> Came {
-        converse_once(&mut self.connect(), name, kind)
+    pub fn tcp(&self, name: &str, kind: u16) -> QueryResult {
+        exchange_once(&mut self.connect(), name, kind)
     }
 
     /// Sends bytes over UDP, and returns the answer.
     pub fn raw(&self, bytes: &[u8]) -> Vec<u8> {
-        self.socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        self.socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         self.socket.send(bytes).unwrap();
-        let mut came = [0; 2048];
-        let count = self.socket.hear(&mut came).unwrap();
-        came[..count].to_vec()
+        let mut received = [0; 2048];
+        let count = self.socket.receive(&mut received).unwrap();
+        received[..count].to_vec()
     }
 
     /// Sends a query without waiting for the answer.
@@ -275,12 +280,12 @@ impl<'a> Asker<'a> {
 }
 
 /// Sends one query over an open TCP connection. `Came::Nothing` if the read times out.
-pub fn converse_once(stream: &mut TcpStream, name: &str, kind: u16) -> Came {
+pub fn exchange_once(stream: &mut TcpStream, name: &str, kind: u16) -> QueryResult {
     let question = question(next_id(), name, kind);
     say(stream, &question).unwrap();
-    match uninterrupted(|| hear(stream)) {
+    match uninterrupted(|| receive_all(stream)) {
         Ok(answer) => read(&question, &answer),
-        Err(why) if why.kind() == std::io::ErrorKind::WouldBlock => Came::Nothing,
-        Err(why) => panic!("{why}"),
+        Err(reason) if reason.kind() == std::io::ErrorKind::WouldBlock => QueryResult::Nothing,
+        Err(reason) => panic!("{reason}"),
     }
 }

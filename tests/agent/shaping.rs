@@ -13,13 +13,13 @@ use crate::namespaces::*;
 
 fn round_trip(near: &UdpSocket, far: &UdpSocket) -> Duration {
     for socket in [near, far] {
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     }
     let begin = Instant::now();
     near.send(b"there").unwrap();
-    far.hear(&mut [0; 64]).unwrap();
+    far.receive(&mut [0; 64]).unwrap();
     far.send(b"back").unwrap();
-    near.hear(&mut [0; 64]).unwrap();
+    near.receive(&mut [0; 64]).unwrap();
     begin.elapsed()
 }
 
@@ -46,12 +46,12 @@ fn jitter_keeps_the_order() {
     let (near, far) = lab.udp_pair(0);
     let (latency, jitter) = (Span::millis(20), Span::millis(15));
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     (0..200_u8).for_each(|n| assert_eq!(near.send(&[n]).unwrap(), 1));
     for n in 0..200_u8 {
-        let mut came = [0];
-        far.hear(&mut came).unwrap();
-        assert_eq!(came, [n]);
+        let mut received = [0];
+        far.receive(&mut received).unwrap();
+        assert_eq!(received, [n]);
     }
 }
 
@@ -61,18 +61,18 @@ fn reordered_packets_overtake_others() {
     let (near, far) = lab.udp_pair(0);
     let (latency, reorder) = (Span::millis(500), Ratio::new(0.5));
     agent.hold(&shaped(Link { latency, reorder, ..Link::default() }));
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     (0..100_u8).for_each(|n| assert_eq!(near.send(&[n]).unwrap(), 1));
-    let mut came: Vec<u8> = (0..100)
+    let mut received: Vec<u8> = (0..100)
         .map(|_| {
             let mut one = [0];
-            far.hear(&mut one).unwrap();
+            far.receive(&mut one).unwrap();
             one[0]
         })
         .collect();
-    assert!(!came.is_sorted(), "{came:?}");
-    came.sort_unstable();
-    assert!(came.iter().copied().eq(0..100), "{came:?}");
+    assert!(!received.is_sorted(), "{received:?}");
+    received.sort_unstable();
+    assert!(received.iter().copied().eq(0..100), "{received:?}");
 }
 
 #[test]
@@ -84,13 +84,13 @@ fn stream_arrives_intact_while_the_link_changes() {
         agent.hold(&shaped(Link { latency: Span::millis(5), ..Link::default() }));
         std::thread::scope(|scope| {
             scope.spawn(|| near.write_all(&bytes).unwrap());
-            let mut came = vec![0; bytes.len()];
-            far.read_exact(&mut came[..1_000_000]).unwrap();
+            let mut received = vec![0; bytes.len()];
+            far.read_exact(&mut received[..1_000_000]).unwrap();
             agent.hold(&shaped(Link { latency: Span::millis(1), ..Link::default() }));
-            far.read_exact(&mut came[1_000_000..2_000_000]).unwrap();
+            far.read_exact(&mut received[1_000_000..2_000_000]).unwrap();
             agent.hold(&[]);
-            far.read_exact(&mut came[2_000_000..]).unwrap();
-            assert!(came == bytes, "other bytes came");
+            far.read_exact(&mut received[2_000_000..]).unwrap();
+            assert!(received == bytes, "other bytes came");
         });
     }
 }
@@ -129,9 +129,9 @@ fn incoming_rate_stays_below_the_bandwidth() {
         assert!(begin.elapsed() >= Duration::from_secs(1), "{:?}", begin.elapsed());
         assert!(agent.count()[0] > 0);
         agent.hold(&[]);
-        assert_says(&mut far, &mut near, b"healed");
+        assert_transfers(&mut far, &mut near, b"healed");
         agent.hold(&[link(&FAR, Direction::In, Link { bandwidth, ..Link::default() })]);
-        assert_says(&mut near, &mut far, b"and back");
+        assert_transfers(&mut near, &mut far, b"and back");
         agent.hold(&cut());
         far.write_all(b"lost").unwrap();
         assert_silent(&mut near);
@@ -139,29 +139,29 @@ fn incoming_rate_stays_below_the_bandwidth() {
     }
 }
 
-/// The mean transit time of a datagram on a busy link. `began` is the same for all calls, so that a late datagram of an
-/// earlier call does no harm.
-fn mean_delay(near: &UdpSocket, far: &UdpSocket, began: Instant) -> Duration {
+/// The mean transit time of a datagram on a busy link. `started_at` is the same for all calls, so that a late datagram
+/// of an earlier call does no harm.
+fn mean_delay(near: &UdpSocket, far: &UdpSocket, started_at: Instant) -> Duration {
     const COUNT: u32 = 600;
     // Frequent enough that most datagrams would be late if a link with jitter kept them in order. The emulated guest is
     // too slow for a busier link.
     const PACE: Duration = Duration::from_millis(5);
-    let start = began.elapsed();
+    let start = started_at.elapsed();
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for n in 0..COUNT {
-                std::thread::sleep((start + PACE * n).saturating_sub(began.elapsed()));
-                let now = began.elapsed().as_micros() as u64;
+                std::thread::sleep((start + PACE * n).saturating_sub(started_at.elapsed()));
+                let now = started_at.elapsed().as_micros() as u64;
                 near.send(&now.to_be_bytes()).unwrap();
             }
         });
-        let (mut sum, mut came, mut sent) = (Duration::ZERO, 0, [0; 8]);
-        while came < COUNT && far.hear(&mut sent).is_ok() {
-            sum += began.elapsed() - Duration::from_micros(u64::from_be_bytes(sent));
-            came += 1;
+        let (mut sum, mut received, mut sent) = (Duration::ZERO, 0, [0; 8]);
+        while received < COUNT && far.receive(&mut sent).is_ok() {
+            sum += started_at.elapsed() - Duration::from_micros(u64::from_be_bytes(sent));
+            received += 1;
         }
-        assert!(came > COUNT / 2, "only {came} of {COUNT} datagrams arrived");
-        sum / came
+        assert!(received > COUNT / 2, "only {received} of {COUNT} datagrams arrived");
+        sum / received
     })
 }
 
@@ -173,9 +173,9 @@ fn jitter_does_not_change_the_mean_delay_of_a_busy_link() {
     let (latency, jitter) = (Span::millis(100), Span::millis(100));
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
     // Other work on the machine can only add to a delay, so the lowest mean is the most accurate.
-    let (mut lowest, began) = (Duration::MAX, Instant::now());
+    let (mut lowest, started_at) = (Duration::MAX, Instant::now());
     for _ in 0..8 {
-        lowest = lowest.min(mean_delay(&near, &far, began));
+        lowest = lowest.min(mean_delay(&near, &far, started_at));
         println!("100 ms asked with 100 ms of jitter: {lowest:?}");
         if lowest < Duration::from_millis(125) {
             break;
@@ -190,21 +190,21 @@ fn duplicates_arrive_twice_and_corruption_is_detected() {
     let (near, far) = lab.udp_pair(0);
     agent.hold(&shaped(Link { duplicate: Ratio::new(1.0), ..Link::default() }));
     near.send(b"x").unwrap();
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     for _ in 0..2 {
-        far.hear(&mut [0; 8]).unwrap();
+        far.receive(&mut [0; 8]).unwrap();
     }
     far.set_read_timeout(Some(SILENCE)).unwrap();
-    far.hear(&mut [0; 8]).unwrap_err();
+    far.receive(&mut [0; 8]).unwrap_err();
     // The receiver's kernel detects every wrong checksum. But netem may flip a bit of the sender's MAC address, which
     // no checksum covers.
     agent.hold(&shaped(Link { corrupt: Ratio::new(1.0), ..Link::default() }));
     (0..50).for_each(|_| assert_eq!(near.send(&[7; 1000]).unwrap(), 1000));
-    let came = std::iter::from_fn(|| far.hear(&mut [0; 1000]).ok()).count();
-    assert!(came <= if agent.hello.shaping == Shaping::Netem { 5 } else { 0 }, "{came}");
+    let received = std::iter::from_fn(|| far.receive(&mut [0; 1000]).ok()).count();
+    assert!(received <= if agent.hello.shaping == Shaping::Netem { 5 } else { 0 }, "{received}");
     assert_eq!(agent.count(), [50]);
     agent.hold(&[]);
-    passes_at_last(&near, &far);
+    wait_until_passes(&near, &far);
 }
 
 #[test]
@@ -218,10 +218,10 @@ fn heal_releases_delayed_packets() {
     };
     agent.hold(&shaped(Link { latency, ..Link::default() }));
     near.send(b"waits").unwrap();
-    far.hear(&mut [0; 64]).unwrap_err();
+    far.receive(&mut [0; 64]).unwrap_err();
     agent.hold(&[]);
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
-    far.hear(&mut [0; 64]).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    far.receive(&mut [0; 64]).unwrap();
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn cut_also_stops_packets_in_the_shaper() {
     agent.hold(&shaped(Link { latency, ..Link::default() }));
     near.send(b"on its way").unwrap();
     agent.hold(&cut());
-    assert!(far.hear(&mut [0; 64]).is_err());
+    assert!(far.receive(&mut [0; 64]).is_err());
     // The cut also stops packets that netem still delays after a heal.
     agent.hold(&shaped(Link { latency, ..Link::default() }));
     near.send(b"on its way").unwrap();
@@ -242,7 +242,7 @@ fn cut_also_stops_packets_in_the_shaper() {
         agent.hold(&[]);
     }
     agent.hold(&cut());
-    assert!(far.hear(&mut [0; 64]).is_err());
+    assert!(far.receive(&mut [0; 64]).is_err());
     agent.hold(&[]);
-    passes_at_last(&near, &far);
+    wait_until_passes(&near, &far);
 }

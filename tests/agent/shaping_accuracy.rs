@@ -16,71 +16,73 @@ const BATCH: u32 = 50;
 /// The length of a datagram in bytes. With long datagrams, almost every bit of a frame is covered by a checksum.
 const LENGTH: usize = 500;
 
-/// Counts the received datagrams by their number, until none arrives for `patience`.
-fn hear(far: &UdpSocket, came: &mut BTreeMap<u32, u32>, patience: Duration) {
-    far.set_read_timeout(Some(patience)).unwrap();
+/// Counts the received datagrams by their number, until none arrives for `timeout`.
+fn receive_all(far: &UdpSocket, received: &mut BTreeMap<u32, u32>, timeout: Duration) {
+    far.set_read_timeout(Some(timeout)).unwrap();
     let mut bytes = [0; LENGTH];
-    while far.hear(&mut bytes).is_ok() {
+    while far.receive(&mut bytes).is_ok() {
         let number = bytes[..4].try_into().map(u32::from_be_bytes);
-        *came.entry(number.unwrap()).or_default() += 1;
+        *received.entry(number.unwrap()).or_default() += 1;
     }
 }
 
 /// Sends `count` numbered datagrams, and returns how many times each one arrived.
 fn arrivals(near: &UdpSocket, far: &UdpSocket, count: u32) -> BTreeMap<u32, u32> {
-    let mut came = BTreeMap::new();
+    let mut received = BTreeMap::new();
     for number in 0..count {
         let mut bytes = [0; LENGTH];
         bytes[..4].copy_from_slice(&number.to_be_bytes());
         near.send(&bytes).unwrap();
         if (number + 1) % BATCH == 0 {
             // On a busy machine, the shaper may lag behind, and its queue would overflow.
-            let began = Instant::now();
-            let own = number + 1 - BATCH..;
-            while came.range(own.clone()).next().is_none() && began.elapsed().as_secs() < 1 {
-                hear(far, &mut came, Duration::from_millis(10));
+            let started_at = Instant::now();
+            let batch_range = number + 1 - BATCH..;
+            while received.range(batch_range.clone()).next().is_none()
+                && started_at.elapsed().as_secs() < 1
+            {
+                receive_all(far, &mut received, Duration::from_millis(10));
             }
         }
     }
-    hear(far, &mut came, Duration::from_secs(2));
-    came
+    receive_all(far, &mut received, Duration::from_secs(2));
+    received
 }
 
 /// Asserts that `found` of `count` matches the requested share within six standard deviations. Correlation increases
 /// the variance.
 #[track_caller]
-fn assert_share(found: usize, count: u32, asked: f64, correlation: f64, what: &str) {
+fn assert_share(found: usize, count: u32, requested: f64, correlation: f64, what: &str) {
     let (n, found) = (f64::from(count), found as f64);
     let bursts = ((1.0 + correlation) / (1.0 - correlation)).sqrt();
-    let slack = 6.0 * (n * asked * (1.0 - asked)).sqrt() * bursts + 1.0;
-    println!("{what}: asked {asked} (correlation {correlation}), measured {:.4}", found / n);
-    assert!((found - n * asked).abs() < slack, "{what}: {found} of {n}, asked {asked}");
+    let slack = 6.0 * (n * requested * (1.0 - requested)).sqrt() * bursts + 1.0;
+    println!("{what}: asked {requested} (correlation {correlation}), measured {:.4}", found / n);
+    assert!((found - n * requested).abs() < slack, "{what}: {found} of {n}, asked {requested}");
 }
 
 #[test]
 fn latency_is_as_requested() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
-    for asked in [10, 50, 200] {
-        let asked = Span::millis(asked);
-        agent.hold(&shaped(Link { latency: asked, ..Link::default() }));
-        far.set_read_timeout(Some(PATIENCE)).unwrap();
+    for requested in [10, 50, 200] {
+        let requested = Span::millis(requested);
+        agent.hold(&shaped(Link { latency: requested, ..Link::default() }));
+        far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
         let mut took: Vec<Duration> = (0..15)
             .map(|_| {
                 let sent = Instant::now();
                 near.send(b"x").unwrap();
-                far.hear(&mut [0; 8]).unwrap();
+                far.receive(&mut [0; 8]).unwrap();
                 sent.elapsed()
             })
             .collect();
         took.sort_unstable();
         println!(
-            "latency: asked {asked}, measured {:?} to {:?}, median {:?}",
+            "latency: asked {requested}, measured {:?} to {:?}, median {:?}",
             took[0], took[14], took[7]
         );
-        assert!(took[0] >= asked.0, "{took:?}");
+        assert!(took[0] >= requested.0, "{took:?}");
         // An emulated machine may add some delay, but not more than this.
-        assert!(took[7] < asked.0 + Duration::from_millis(100), "{took:?}");
+        assert!(took[7] < requested.0 + Duration::from_millis(100), "{took:?}");
     }
 }
 
@@ -90,12 +92,12 @@ fn jitter_varies_latency_in_both_directions() {
     let (near, far) = lab.udp_pair(0);
     let (latency, jitter) = (Span::millis(100), Span::millis(80));
     agent.hold(&shaped(Link { latency, jitter, ..Link::default() }));
-    far.set_read_timeout(Some(PATIENCE)).unwrap();
+    far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
     let took: Vec<Duration> = (0..40)
         .map(|_| {
             let sent = Instant::now();
             near.send(b"x").unwrap();
-            far.hear(&mut [0; 8]).unwrap();
+            far.receive(&mut [0; 8]).unwrap();
             sent.elapsed()
         })
         .collect();
@@ -111,18 +113,18 @@ fn loss_is_as_requested() {
     let Some((lab, mut agent)) = shaping() else { return };
     let (near, far) = lab.udp_pair(0);
     let count = 4000;
-    for (asked, correlation) in [(0.01, 0.0), (0.1, 0.0), (0.3, 0.0), (0.1, 0.5), (0.3, 0.5)] {
-        let (loss, bursts) = (Ratio::new(asked), Ratio::new(correlation));
+    for (requested, correlation) in [(0.01, 0.0), (0.1, 0.0), (0.3, 0.0), (0.1, 0.5), (0.3, 0.5)] {
+        let (loss, bursts) = (Ratio::new(requested), Ratio::new(correlation));
         let latency = Span::millis(1);
         agent.hold(&shaped(Link { latency, loss, correlation: bursts, ..Link::default() }));
-        let came = arrivals(&near, &far, count);
-        let lost: Vec<u32> = (0..count).filter(|number| !came.contains_key(number)).collect();
-        assert_share(lost.len(), count, asked, correlation, "loss");
-        assert!(came.values().all(|times| *times == 1), "some came twice");
+        let received = arrivals(&near, &far, count);
+        let lost: Vec<u32> = (0..count).filter(|number| !received.contains_key(number)).collect();
+        assert_share(lost.len(), count, requested, correlation, "loss");
+        assert!(received.values().all(|times| *times == 1), "some came twice");
         // How many lost datagrams directly follow another lost one.
         let again = lost.windows(2).filter(|w| w[0] + 1 == w[1]).count();
-        let expected = correlation + (1.0 - correlation) * asked;
-        if asked > 0.05 {
+        let expected = correlation + (1.0 - correlation) * requested;
+        if requested > 0.05 {
             assert_share(again, lost.len() as u32, expected, correlation, "loss after a loss");
         }
     }
@@ -140,14 +142,14 @@ fn count_overtaking(
     count: u32,
     latency: Duration,
 ) -> Option<usize> {
-    let began = Instant::now();
+    let started_at = Instant::now();
     (0..count).for_each(|n| assert_eq!(near.send(&n.to_be_bytes()).unwrap(), 4));
-    let is_in_time = began.elapsed() < latency / 2;
-    far.set_read_timeout(Some(PATIENCE + latency)).unwrap();
+    let is_in_time = started_at.elapsed() < latency / 2;
+    far.set_read_timeout(Some(WAIT_TIMEOUT + latency)).unwrap();
     let order: Vec<u32> = (0..count)
         .map(|_| {
             let mut bytes = [0; 4];
-            far.hear(&mut bytes).unwrap();
+            far.receive(&mut bytes).unwrap();
             u32::from_be_bytes(bytes)
         })
         .collect();
@@ -160,18 +162,18 @@ fn duplication_corruption_and_reordering_are_as_requested() {
     let (near, far) = lab.udp_pair(0);
     let count = 3000;
     for correlation in [0.0, 0.5] {
-        let (asked, bursts) = (0.3, Ratio::new(correlation));
-        let share = Ratio::new(asked);
+        let (requested, bursts) = (0.3, Ratio::new(correlation));
+        let share = Ratio::new(requested);
         let kind = Link { latency: Span::millis(1), correlation: bursts, ..Link::default() };
         agent.hold(&shaped(Link { duplicate: share, ..kind }));
-        let came = arrivals(&near, &far, count);
-        assert_eq!(came.len(), count as usize, "some are lost");
-        let twice = came.values().filter(|times| **times == 2).count();
-        assert_share(twice, count, asked, correlation, "duplicates");
+        let received = arrivals(&near, &far, count);
+        assert_eq!(received.len(), count as usize, "some are lost");
+        let twice = received.values().filter(|times| **times == 2).count();
+        assert_share(twice, count, requested, correlation, "duplicates");
         agent.hold(&shaped(Link { corrupt: share, ..kind }));
         // A flipped bit makes the checksum invalid, except for the few bits that no checksum covers.
-        let came = arrivals(&near, &far, count).len();
-        assert_share(count as usize - came, count, asked, correlation, "corruption");
+        let received = arrivals(&near, &far, count).len();
+        assert_share(count as usize - received, count, requested, correlation, "corruption");
         // Few enough datagrams to be queued at once.
         let count = 250;
         // A busy machine may take too long to send them, so the latency grows.
@@ -181,16 +183,16 @@ fn duplication_corruption_and_reordering_are_as_requested() {
             count_overtaking(&near, &far, count, latency.0)
         });
         let overtaking = overtaking.expect("the datagrams were never sent within the latency");
-        assert_share(overtaking, count, asked, correlation, "overtaking");
+        assert_share(overtaking, count, requested, correlation, "overtaking");
     }
     // Loss and duplication are independent: a duplicate does not compensate for a loss.
     let (loss, duplicate) = (Ratio::new(0.5), Ratio::new(0.5));
     let latency = Span::millis(1);
     agent.hold(&shaped(Link { loss, duplicate, latency, ..Link::default() }));
-    let came = arrivals(&near, &far, count);
-    assert_share(count as usize - came.len(), count, 0.5, 0.0, "loss beside duplicates");
-    let twice = came.values().filter(|times| **times == 2).count();
-    assert_share(twice, came.len() as u32, 0.5, 0.0, "duplicates beside loss");
+    let received = arrivals(&near, &far, count);
+    assert_share(count as usize - received.len(), count, 0.5, 0.0, "loss beside duplicates");
+    let twice = received.values().filter(|times| **times == 2).count();
+    assert_share(twice, received.len() as u32, 0.5, 0.0, "duplicates beside loss");
 }
 
 /// Sends a stream over a link with this bandwidth limit, and returns its rate. Both are in Mbit/s.
@@ -199,12 +201,12 @@ fn stream(lab: &Lab, agent: &mut Agent, mbit: u64) -> f64 {
     let (mut near, mut far) = lab.connect(&lab.listener(FAR[0])).unwrap();
     let bandwidth = Some(Bandwidth::bits(mbit * 1_000_000));
     agent.hold(&shaped(Link { bandwidth, ..Link::default() }));
-    let began = Instant::now();
+    let started_at = Instant::now();
     std::thread::scope(|scope| {
         scope.spawn(|| near.write_all(&vec![7; bytes]).unwrap());
         far.read_exact(&mut vec![0; bytes]).unwrap();
     });
-    let rate = bytes as f64 * 8.0 / 1e6 / began.elapsed().as_secs_f64();
+    let rate = bytes as f64 * 8.0 / 1e6 / started_at.elapsed().as_secs_f64();
     agent.hold(&[]);
     println!("bandwidth: asked {mbit} Mbit/s, measured {rate:.2}");
     rate
@@ -235,8 +237,8 @@ fn bandwidth_limit_queues_250_ms_and_drops_the_rest() {
         agent.hold(&shaped(Link { bandwidth, reorder: Ratio::new(reorder), ..Link::default() }));
         // Several times the amount that fits through the limit, even if an emulated machine sends slowly.
         let (sent, frame) = (800, [7; 1400]);
-        far.set_read_timeout(Some(PATIENCE)).unwrap();
-        let (came, over) = std::thread::scope(|scope| {
+        far.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+        let (received, over) = std::thread::scope(|scope| {
             scope.spawn(|| {
                 for n in 0..sent {
                     assert_eq!(near.send(&frame).unwrap(), frame.len());
@@ -245,18 +247,19 @@ fn bandwidth_limit_queues_250_ms_and_drops_the_rest() {
                     }
                 }
             });
-            let mut came = vec![];
-            while far.hear(&mut [0; 1500]).is_ok() {
-                came.push(Instant::now());
+            let mut received = vec![];
+            while far.receive(&mut [0; 1500]).is_ok() {
+                received.push(Instant::now());
                 far.set_read_timeout(Some(Duration::from_secs(2))).unwrap();
             }
-            (came.len(), *came.last().unwrap() - came[0])
+            (received.len(), *received.last().unwrap() - received[0])
         });
-        let rate = (came - 1) as f64 * (frame.len() + 42) as f64 * 8.0 / 1e6 / over.as_secs_f64();
+        let rate =
+            (received - 1) as f64 * (frame.len() + 42) as f64 * 8.0 / 1e6 / over.as_secs_f64();
         println!(
-            "limit: {came} of {sent} found room (reorder {reorder}), {rate:.2} of {mbit} Mbit/s"
+            "limit: {received} of {sent} found room (reorder {reorder}), {rate:.2} of {mbit} Mbit/s"
         );
         assert!(rate < mbit as f64 * 1.4, "{rate}");
-        assert!(came > 40 && came < sent * 9 / 10, "{came}");
+        assert!(received > 40 && received < sent * 9 / 10, "{received}");
     }
 }

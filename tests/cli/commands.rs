@@ -3,14 +3,14 @@
 
 use std::fs;
 
-use firedrill_testkit::{Home, Ran, SHORT, with_faults};
+use firedrill_testkit::{Home, RunOutput, SHORT, with_faults};
 
 /// Asserts that firedrill refuses the command before it starts anything: exit code 2, these messages, no run folder.
-fn refused(home: &Home, arguments: &str, words: &[&str]) -> Ran {
-    let ran = home.run(arguments).expect(2, words);
+fn refused(home: &Home, arguments: &str, expected: &[&str]) -> RunOutput {
+    let output = home.run(arguments).expect(2, expected);
     assert_eq!(home.runs(), Vec::<std::path::PathBuf>::new());
     home.assert_nothing_left();
-    ran
+    output
 }
 
 fn home(scenario: &str) -> Home {
@@ -38,8 +38,8 @@ fn invalid_arguments_are_reported_before_anything_runs() {
 #[test]
 fn all_errors_in_a_scenario_are_reported_with_their_lines() {
     let home = home(&SHORT.replace("keys: 5", "kees: 5").replace("nodes: one", "nodes: n9"));
-    let ran = refused(&home, "run s.yaml --junit j.xml", &["s.yaml:4:", "`kees`", "keys"]);
-    let mistakes = ran.err.matches("s.yaml:").count();
+    let output = refused(&home, "run s.yaml --junit j.xml", &["s.yaml:4:", "`kees`", "keys"]);
+    let mistakes = output.err.matches("s.yaml:").count();
     let home = self::home(&SHORT.replace("nodes: one", "nodes: n9"));
     refused(&home, "run s.yaml", &["s.yaml:7:", "n9", "n1, n2, n3"]);
     let home = self::home(
@@ -48,8 +48,8 @@ fn all_errors_in_a_scenario_are_reported_with_their_lines() {
             .replace("rate: 50/s", "rate: fast")
             .replace("at:", "am:"),
     );
-    let ran = refused(&home, "run s.yaml --junit j.xml", &["`kees`", "fast", "`am`"]);
-    assert!(ran.err.matches("s.yaml:").count() > mistakes, "{}", ran.err);
+    let output = refused(&home, "run s.yaml --junit j.xml", &["`kees`", "fast", "`am`"]);
+    assert!(output.err.matches("s.yaml:").count() > mistakes, "{}", output.err);
     let junit = home.read("j.xml");
     assert!(junit.contains("<error") && junit.contains("kees"), "{junit}");
 }
@@ -64,7 +64,7 @@ fn plan_beyond_the_blast_radius_is_refused() {
 
 #[test]
 fn unusable_targets_are_reported_with_their_lines() {
-    for (target, words) in [
+    for (target, expected) in [
         (
             "kubernetes: {selector: a=b, kubeconfig: missing.yaml}",
             ["no Kubernetes cluster", "missing.yaml"],
@@ -76,15 +76,15 @@ fn unusable_targets_are_reported_with_their_lines() {
     ] {
         let text = SHORT.replace("local: {zones: {dc1: 1, dc2: 1, dc3: 1}}", target);
         let home = home(&text);
-        refused(&home, "run s.yaml", &["s.yaml:3:", words[0], words[1]]);
+        refused(&home, "run s.yaml", &["s.yaml:3:", expected[0], expected[1]]);
     }
 }
 
 /// Asserts that the drill is aborted: exit code 3, these messages, an `<error>` in the JUnit report, nothing left
 /// running.
-fn breaks_off(scenario: &str, words: &[&str]) {
+fn assert_aborts(scenario: &str, expected: &[&str]) {
     let home = home(scenario);
-    home.run("run s.yaml --junit j.xml").expect(3, words);
+    home.run("run s.yaml --junit j.xml").expect(3, expected);
     home.assert_nothing_left();
     let junit = home.read("j.xml");
     assert!(junit.contains("<error"), "{junit}");
@@ -94,12 +94,12 @@ fn breaks_off(scenario: &str, words: &[&str]) {
 fn node_that_fails_to_start_is_reported_with_the_reason() {
     let node =
         |command: &str| SHORT.replace("local: {zones", &format!("local: {{{command}, zones"));
-    breaks_off(&node("command: [/no/such/server]"), &["n1", "/no/such/server"]);
-    breaks_off(
+    assert_aborts(&node("command: [/no/such/server]"), &["n1", "/no/such/server"]);
+    assert_aborts(
         &node("command: [sh, -c, 'echo no licence; exit 9']"),
         &["exit code 9", "no licence"],
     );
-    breaks_off(&node("command: [sleep, '60'], ready: {timeout: 1s}"), &["1s", "client"]);
+    assert_aborts(&node("command: [sleep, '60'], ready: {timeout: 1s}"), &["1s", "client"]);
 }
 
 #[test]
@@ -107,17 +107,20 @@ fn failing_client_is_reported_with_the_reason() {
     let client = |command: &str| {
         SHORT.replace("client: store", &format!("client: {{exec: {{command: {command}}}}}"))
     };
-    breaks_off(&client("[no-such-client]"), &["cannot start `no-such-client`", "is it installed"]);
-    breaks_off(&client("[sh, -c, 'exit 5']"), &["exited with code 5", "failed to prepare"]);
+    assert_aborts(
+        &client("[no-such-client]"),
+        &["cannot start `no-such-client`", "is it installed"],
+    );
+    assert_aborts(&client("[sh, -c, 'exit 5']"), &["exited with code 5", "failed to prepare"]);
 }
 
 #[test]
 fn failed_or_slow_setup_and_teardown_are_reported_with_their_output() {
     let with = |hook: &str| format!("{SHORT}{hook}\n");
     let fails = with("setup: [{run: [sh, -c, 'echo no quota; exit 4']}]");
-    breaks_off(&fails, &["setup: ", "exit code 4", "no quota"]);
+    assert_aborts(&fails, &["setup: ", "exit code 4", "no quota"]);
     let slow = with("setup: [{run: [sleep, '60'], timeout: 200ms}]");
-    breaks_off(&slow, &["setup: `sleep 60` was killed: it took longer than 200ms"]);
+    assert_aborts(&slow, &["setup: `sleep 60` was killed: it took longer than 200ms"]);
     let teardown = with("setup: [{run: [no-such-setup]}]\nteardown: [{run: [touch, torn-down]}]");
     let home = home(&teardown);
     home.run("run s.yaml").expect(3, &["setup: `no-such-setup` could not be started"]);
@@ -127,8 +130,8 @@ fn failed_or_slow_setup_and_teardown_are_reported_with_their_output() {
 #[test]
 fn missing_required_program_skips_the_drill() {
     let home = home(&format!("{SHORT}requires: [no-such-program]\n"));
-    let ran = home.run("run s.yaml --junit j.xml --json j.json");
-    ran.expect(3, &["SKIPPED", "`no-such-program` is not installed"]);
+    let output = home.run("run s.yaml --junit j.xml --json j.json");
+    output.expect(3, &["SKIPPED", "`no-such-program` is not installed"]);
     assert!(home.read("j.xml").contains("<skipped"), "{}", home.read("j.xml"));
     let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     assert_eq!(json["runs"][0]["verdict"], "skipped", "{json:#}");
@@ -139,8 +142,9 @@ fn several_scenarios_and_repeats_make_one_report() {
     let home = home(SHORT);
     home.write("more/b.yaml", &format!("{SHORT}requires: [no-such-program]\n"));
     home.write("more/c.yaml", &SHORT.replace("name: short", "name: other"));
-    let ran = home.at_work("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
-    ran.expect(0, &["short", "other"]);
+    let output =
+        home.run_with_retries("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
+    output.expect(0, &["short", "other"]);
     let junit = home.read("j.xml");
     assert_eq!(junit.matches("<testsuite ").count(), 6, "{junit}");
     let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
@@ -149,7 +153,7 @@ fn several_scenarios_and_repeats_make_one_report() {
     assert_eq!((seeds[0], seeds[1]), (Some(7), Some(8)), "{seeds:?}");
     assert_eq!((seeds[4], seeds[5]), (Some(7), Some(8)), "{seeds:?}");
     // The same seed results in the same plan, byte for byte, and `plan` prints it.
-    let of = |seed: u64| {
+    let plan_of = |seed: u64| {
         let mut plans: Vec<String> = home
             .runs()
             .iter()
@@ -161,7 +165,7 @@ fn several_scenarios_and_repeats_make_one_report() {
     };
     for seed in [7, 8] {
         let plan = home.run(&format!("plan s.yaml --json --seed {seed}")).expect(0, &[]);
-        assert_eq!(plan.out.trim_end(), of(seed).trim_end());
+        assert_eq!(plan.out.trim_end(), plan_of(seed).trim_end());
     }
     home.assert_nothing_left();
 }
@@ -171,9 +175,10 @@ fn invalid_scenario_does_not_stop_the_others() {
     let home = home(SHORT);
     home.write("more/a.yaml", &SHORT.replace("rate:", "rat:"));
     home.write("more/b.yaml", SHORT);
-    let ran = home.at_work("run more --junit j.xml").expect(2, &["did you mean `rate`", "PASS"]);
+    let output =
+        home.run_with_retries("run more --junit j.xml").expect(2, &["did you mean `rate`", "PASS"]);
     let junit = home.read("j.xml");
-    assert_eq!(junit.matches("<testsuite ").count(), 2, "{junit}\n{}", ran.out);
+    assert_eq!(junit.matches("<testsuite ").count(), 2, "{junit}\n{}", output.out);
 }
 
 /// A report without its timestamps and paths.
@@ -196,13 +201,13 @@ fn figures(report: &str) -> serde_json::Value {
 fn check_reproduces_the_verdict_of_a_run() {
     let home = home(SHORT);
     let set = "--set workload.rate=40/s --seed 3";
-    home.at_work(&format!("run s.yaml {set} --json run.json")).expect(0, &["PASS  short"]);
-    let run = home.the_run();
-    let shown = run.display();
+    home.run_with_retries(&format!("run s.yaml {set} --json run.json")).expect(0, &["PASS  short"]);
+    let run = home.run_folder();
+    let folder = run.display();
     let repeat = "firedrill run s.yaml --seed 3 --set workload.rate=40/s";
-    home.run(&format!("check {shown} --json again.json")).expect(0, &["PASS  short", repeat]);
+    home.run(&format!("check {folder} --json again.json")).expect(0, &["PASS  short", repeat]);
     assert_eq!(figures(&home.read("run.json")), figures(&home.read("again.json")));
-    let quiet = home.run(&format!("check {shown} -q")).expect(0, &["PASS  short"]);
+    let quiet = home.run(&format!("check {folder} -q")).expect(0, &["PASS  short"]);
     assert_eq!((quiet.out.lines().count(), quiet.err.as_str()), (1, ""), "{}", quiet.out);
 
     // Checks the history file alone, with a scenario whose limits are stricter.
@@ -220,28 +225,28 @@ fn check_reproduces_the_verdict_of_a_run() {
 #[test]
 fn check_figures_are_printed_on_demand_and_always_in_reports() {
     let home = home(SHORT);
-    let ran = home.at_work("run s.yaml --junit j.xml").expect(0, &[]);
-    assert!(!ran.out.contains("lost-writes.acknowledged_writes"), "{}", ran.out);
+    let output = home.run_with_retries("run s.yaml --junit j.xml").expect(0, &[]);
+    assert!(!output.out.contains("lost-writes.acknowledged_writes"), "{}", output.out);
     assert!(home.read("j.xml").contains("lost-writes.acknowledged_writes"));
-    let run = home.the_run();
+    let run = home.run_folder();
     let check = format!("check {} -v", run.display());
     home.run(&check).expect(0, &["lost-writes.acknowledged_writes"]);
 }
 
 /// Replaces the folder of the JUnit report with a file during the drill. The second scenario must not start.
-fn with_a_report_that_becomes_unwritable(scenario: &str, code: i32, words: &[&str]) {
+fn with_a_report_that_becomes_unwritable(scenario: &str, code: i32, expected_text: &[&str]) {
     let home = home(scenario);
     home.write("t.yaml", &SHORT.replace("name: short", "name: other"));
     let mut drill = home.start("run s.yaml t.yaml --junit out/j.xml --json j.json");
     drill.wait_for("load begins");
     fs::remove_dir_all(home.path("out")).unwrap();
     home.write("out", "");
-    let told = [
+    let expected = [
         "error: cannot write out/j.xml: ",
         "INCONCLUSIVE  other",
         "not started: cannot write out/j.xml",
     ];
-    drill.end().expect(code, words).expect(code, &told);
+    drill.end().expect(code, expected_text).expect(code, &expected);
     assert_eq!(home.runs().len(), 1);
     let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     assert_eq!(json["runs"].as_array().unwrap().len(), 2, "the other report is whole: {json:#}");
@@ -262,31 +267,34 @@ fn unwritable_report_is_an_error_but_does_not_hide_the_verdict() {
 
 #[test]
 fn unconfirmed_custom_fault_is_inconclusive() {
-    let own = |prove: &str, heal: &str| {
+    let custom_fault = |prove: &str, heal: &str| {
         with_faults(&format!(
             "  - {{at: 1s, for: 1s, inject: {{command: {{inject: [touch, own], prove: {prove}, heal: {heal}}}}}}}\n"
         ))
     };
-    let home = home(&own("[test, -e, other]", "[rm, own]"));
-    let words = ["fault 1 command: injected", "NOT PROVEN", "INCONCLUSIVE  short"];
-    home.at_work("run s.yaml").expect(3, &words);
+    let home = home(&custom_fault("[test, -e, other]", "[rm, own]"));
+    let expected = ["fault 1 command: injected", "NOT PROVEN", "INCONCLUSIVE  short"];
+    home.run_with_retries("run s.yaml").expect(3, &expected);
     assert!(!home.path("own").exists());
     // This `heal` command does nothing, so `prove` still finds the fault active.
-    home.write("s.yaml", &own("[test, -e, own]", "['true']"));
-    home.at_work("run s.yaml").expect(3, &["`test -e own` reports that the fault is still active"]);
+    home.write("s.yaml", &custom_fault("[test, -e, own]", "['true']"));
+    home.run_with_retries("run s.yaml")
+        .expect(3, &["`test -e own` reports that the fault is still active"]);
     fs::remove_file(home.path("own")).unwrap();
-    home.write("s.yaml", &own("[test, -e, own]", "[rm, own]"));
-    home.at_work("run s.yaml").expect(0, &["`test -e own` reports that the fault has ended"]);
+    home.write("s.yaml", &custom_fault("[test, -e, own]", "[rm, own]"));
+    home.run_with_retries("run s.yaml")
+        .expect(0, &["`test -e own` reports that the fault has ended"]);
 }
 
 #[test]
 fn triggered_guard_stops_the_drill_and_heals() {
-    let dark = "  - {at: 1s, for: 60s, inject: {kill: {nodes: majority}}}\n";
-    let scenario = with_faults(dark).replace("duration: 3s", "duration: 2m");
+    let outage = "  - {at: 1s, for: 60s, inject: {kill: {nodes: majority}}}\n";
+    let scenario = with_faults(outage).replace("duration: 3s", "duration: 2m");
     let guards = "guards: [{abort_when: {availability: 10%, for: 1s}}]\n";
     let home = home(&(scenario + guards));
-    let ran = home.at_work("run s.yaml").expect(3, &["guard: availability ", "fault 1: healed"]);
-    assert!(ran.out.contains("limit 10%"), "{}", ran.out);
+    let output =
+        home.run_with_retries("run s.yaml").expect(3, &["guard: availability ", "fault 1: healed"]);
+    assert!(output.out.contains("limit 10%"), "{}", output.out);
     home.assert_nothing_left();
 }
 
@@ -294,12 +302,12 @@ fn triggered_guard_stops_the_drill_and_heals() {
 fn no_fault_is_injected_without_a_steady_state() {
     let home =
         home(&SHORT.replace("rate: 50/s", "rate: 20000/s").replace("rate: 10%", "rate: 100%"));
-    let words = ["no steady state before the first fault", "planned, never injected"];
+    let expected = ["no steady state before the first fault", "planned, never injected"];
     // A single worker would need an answer every 50 us.
     let set = "--set workload.workers=1 --set steady_state.wait=1s";
     let waits = ["no steady state yet: ", "the faults wait for it, at most 1s"];
-    let ran = home.run(&format!("run s.yaml {set}")).expect(3, &words).expect(3, &waits);
-    assert!(!ran.err.contains("injecting"), "{}", ran.err);
+    let output = home.run(&format!("run s.yaml {set}")).expect(3, &expected).expect(3, &waits);
+    assert!(!output.err.contains("injecting"), "{}", output.err);
     home.assert_nothing_left();
 }
 
@@ -311,11 +319,11 @@ fn client_and_check_in_python_drill_the_store() {
     // The recovery time depends on the load of the machine.
     let set = ["steady_state.success=20%", "steady_state.rate=10%", "checks.2.recovery.within=1m"];
     let set: String = set.iter().map(|set| format!(" --set {set}")).collect();
-    let ran = home.at_work(&format!("run scenarios/exec{set}"));
-    ran.expect(0, &["PASS  client-in-python", "reads returned a value that no client wrote"]);
+    let output = home.run_with_retries(&format!("run scenarios/exec{set}"));
+    output.expect(0, &["PASS  client-in-python", "reads returned a value that no client wrote"]);
     home.assert_nothing_left();
     // The same check detects a value that no client wrote.
-    let history = home.the_run().join("history.jsonl.zst");
+    let history = home.run_folder().join("history.jsonl.zst");
     let record = firedrill::history::file::read(&history).unwrap();
     let mut lines = vec![];
     firedrill::history::file::write_lines(&record, &mut lines).unwrap();
@@ -324,9 +332,9 @@ fn client_and_check_in_python_drill_the_store() {
     let end = at + text[at..].find('}').unwrap();
     let forged = format!("{}{}{}", &text[..at], r#"{"ok":{"value":987654321"#, &text[end..]);
     home.write("forged.jsonl", &forged);
-    let words = ["FAIL", "1 of ", "a value that no client wrote", "read 987654321 of key"];
+    let expected = ["FAIL", "1 of ", "a value that no client wrote", "read 987654321 of key"];
     home.run("check forged.jsonl --scenario scenarios/exec/client-in-python.yaml --allow-commands")
-        .expect(1, &words);
+        .expect(1, &expected);
 }
 
 #[test]
@@ -351,8 +359,8 @@ fn new_writes_a_valid_scenario_and_never_overwrites() {
 fn completions_schema_and_lists_are_complete() {
     let home = Home::new();
     for shell in ["bash", "zsh", "fish"] {
-        let ran = home.run(&format!("completions {shell}")).expect(0, &["firedrill", "heal"]);
-        assert!(ran.out.len() > 1_000, "{shell}: {}", ran.out);
+        let output = home.run(&format!("completions {shell}")).expect(0, &["firedrill", "heal"]);
+        assert!(output.out.len() > 1_000, "{shell}: {}", output.out);
     }
     let schema = home.run("schema").expect(0, &[]).out;
     let committed =

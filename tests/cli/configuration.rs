@@ -34,14 +34,18 @@ duration: 3s
         ),
     );
     // The folder contains a single scenario.
-    let ran = home.conclusive(|| home.command("run drills --config drills/firedrill.yaml"));
-    ran.expect(0, &["PASS  configured", "run drills/s.yaml --config drills/firedrill.yaml --seed"]);
+    let output =
+        home.run_until_conclusive(|| home.command("run drills --config drills/firedrill.yaml"));
+    output.expect(
+        0,
+        &["PASS  configured", "run drills/s.yaml --config drills/firedrill.yaml --seed"],
+    );
     let posts = |path| receiver.requests_to(path).into_iter().filter(|r| r.method == "POST");
     assert!(posts("/own").count() > 0, "{receiver:?}");
     let mut shared = posts("/shared");
     assert!(shared.any(|r| r.header("authorization") == Some("Bearer Open5esame")), "{receiver:?}");
     std::fs::remove_dir_all(home.path("drills")).unwrap();
-    let run = home.the_run();
+    let run = home.run_folder();
     for file in std::fs::read_dir(&run).unwrap().flatten().filter(|file| file.path().is_file()) {
         let bytes = std::fs::read(file.path()).unwrap();
         assert!(!String::from_utf8_lossy(&bytes).contains("Open5esame"), "{file:?}");
@@ -73,9 +77,9 @@ fn mistakes_name_the_configuration_file_and_line() {
         (3, "notify:\n  - a: b: c", ""),
     ] {
         home.write("firedrill.yaml", &format!("{page}{text}\n"));
-        let ran = home.run("plan s.yaml").expect(2, &[message]);
+        let output = home.run("plan s.yaml").expect(2, &[message]);
         let place = format!("firedrill.yaml:{line}:");
-        assert!(ran.err.starts_with(&place), "{text}: {}", ran.err);
+        assert!(output.err.starts_with(&place), "{text}: {}", output.err);
     }
     home.write(
         "firedrill.yaml",

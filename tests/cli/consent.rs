@@ -14,24 +14,24 @@ fn local_drill_does_not_ask() {
     let mut drill = in_terminal(&home, "run s.yaml");
     drill.wait_for("load begins");
     answer(&mut drill, "\u{3}");
-    let ran = drill.end();
-    assert!(!ran.err.contains("[y/N]"), "{}", ran.err);
+    let output = drill.end();
+    assert!(!output.err.contains("[y/N]"), "{}", output.err);
     home.assert_nothing_left();
 }
 
-/// A repository with a scenario, and with a kubeconfig file that runs a program. The program creates the file `ran`.
+/// A repository with a scenario, and with a kubeconfig file that runs a program. The program creates the file `output`.
 fn cloned(kubeconfig: &str) -> Home {
     let home = Home::new();
     fs::create_dir_all(home.path("repo/.git")).unwrap();
     let api_server = MockServer::always(Response::status(403)).url();
-    let ran = home.path("ran");
+    let output = home.path("ran");
     home.write(
         &format!("repo/{kubeconfig}"),
         &format!(
             "current-context: c\ncontexts: [{{name: c, context: {{cluster: c, user: u}}}}]\n\
              clusters: [{{name: c, cluster: {{server: '{api_server}'}}}}]\n\
              users: [{{name: u, user: {{exec: {{apiVersion: client.authentication.k8s.io/v1, command: touch, args: ['{}']}}}}}}]\n",
-            ran.display()
+            output.display()
         ),
     );
     home.write(
@@ -49,12 +49,12 @@ fn cloned(kubeconfig: &str) -> Home {
 fn runs_program(home: &Home, arguments: &str, kubeconfig: &str) -> bool {
     let mut command = home.command(arguments);
     command.env("HOME", home.path("nobody")).env("KUBECONFIG", home.path(kubeconfig));
-    let ran = home.start_command(command).end();
-    assert!(ran.code != Some(0), "the server allows nothing: {}", ran.out);
+    let output = home.start_command(command).end();
+    assert!(output.code != Some(0), "the server allows nothing: {}", output.out);
     let has_run = fs::remove_file(home.path("ran")).is_ok();
-    let refused = ran.err.contains("firedrill did not run the program")
-        && ran.err.contains("--allow-commands");
-    assert_ne!(has_run, refused, "{arguments}: {}", ran.err);
+    let refused = output.err.contains("firedrill did not run the program")
+        && output.err.contains("--allow-commands");
+    assert_ne!(has_run, refused, "{arguments}: {}", output.err);
     has_run
 }
 
@@ -80,11 +80,11 @@ fn read_only_commands_do_not_run_programs_of_a_bundled_kubeconfig() {
 #[test]
 fn run_asks_before_it_runs_a_program_of_a_bundled_kubeconfig() {
     let home = cloned("kubeconfig");
-    for (said, runs) in [("n\n", false), ("y\n", true)] {
+    for (typed, runs) in [("n\n", false), ("y\n", true)] {
         let mut drill = in_terminal(&home, "run repo/s.yaml");
         drill.wait_for("Run this program? [y/N]");
         assert!(!home.path("ran").exists());
-        answer(&mut drill, said);
+        answer(&mut drill, typed);
         drill.end().expect(2, &["touch"]);
         assert_eq!(home.path("ran").exists(), runs);
     }
@@ -102,36 +102,36 @@ fn check_runs_only_programs_that_a_local_run_has_run() {
     let with =
         |mark: &str| SHORT.replace("linearizable, ", &format!("linearizable, {}, ", program(mark)));
     home.write("s.yaml", &with("ran"));
-    home.at_work("run s.yaml").expect(0, &["PASS  short"]);
-    let ran = |mark: &str| fs::remove_file(home.path(mark)).is_ok();
-    assert!(ran("ran"));
-    let run = home.the_run();
+    home.run_with_retries("run s.yaml").expect(0, &["PASS  short"]);
+    let output = |mark: &str| fs::remove_file(home.path(mark)).is_ok();
+    assert!(output("ran"));
+    let run = home.run_folder();
     let check = format!("check {}", run.display());
     home.run(&check).expect(0, &["PASS  short"]);
-    assert!(ran("ran"));
+    assert!(output("ran"));
     // The program of another scenario is not trusted, even for a local run.
     home.write("new.yaml", &with("new"));
     let new = format!("{check} --scenario new.yaml");
     home.run(&new).expect(3, &["INCONCLUSIVE  short", "not run", "--allow-commands"]);
-    assert!(!ran("new"));
+    assert!(!output("new"));
     home.run(&format!("{new} --allow-commands")).expect(0, &["PASS  short"]);
-    assert!(ran("new"));
+    assert!(output("new"));
 
     let journal = run.join("journal.jsonl");
-    let own = fs::read_to_string(&journal).unwrap();
-    let (began, rest) = own.split_once('\n').unwrap();
+    let original = fs::read_to_string(&journal).unwrap();
+    let (started_at, rest) = original.split_once('\n').unwrap();
     let rewrite = |change: &dyn Fn(&mut serde_json::Value)| {
-        let mut began: serde_json::Value = serde_json::from_str(began).unwrap();
-        change(&mut began["began"]);
-        fs::write(&journal, format!("{began}\n{rest}")).unwrap();
+        let mut started_at: serde_json::Value = serde_json::from_str(started_at).unwrap();
+        change(&mut started_at["began"]);
+        fs::write(&journal, format!("{started_at}\n{rest}")).unwrap();
     };
     // A journal of an older release, which identifies the machine only by its host name.
-    rewrite(&|began| drop(began.as_object_mut().unwrap().remove("origin")));
+    rewrite(&|started_at| drop(started_at.as_object_mut().unwrap().remove("origin")));
     home.run(&check).expect(0, &["PASS  short"]);
-    assert!(ran("ran"));
-    rewrite(&|began| began["origin"]["machine"] = "another".into());
+    assert!(output("ran"));
+    rewrite(&|started_at| started_at["origin"]["machine"] = "another".into());
     home.run(&format!("{check} --json again.json")).expect(3, &["not run", "--allow-commands"]);
-    assert!(!ran("ran"));
+    assert!(!output("ran"));
     let report: serde_json::Value = serde_json::from_str(&home.read("again.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let verdict = |name: &str| {
@@ -140,5 +140,5 @@ fn check_runs_only_programs_that_a_local_run_has_run() {
     };
     assert_eq!([verdict("linearizable"), verdict("exec")], ["pass", "inconclusive"]);
     home.run(&format!("{check} --allow-commands")).expect(0, &["PASS  short"]);
-    assert!(ran("ran"));
+    assert!(output("ran"));
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use firedrill_testkit::Home;
-use firedrill_testkit::images::{Registry, bare, for_arm64};
+use firedrill_testkit::images::{Registry, for_arm64, stripped_binary};
 use firedrill_testkit::mock::{MockServer, Response};
 use firedrill_testkit::{certificates, connect_proxy, ports};
 
@@ -12,7 +12,7 @@ use firedrill_testkit::{certificates, connect_proxy, ports};
 fn registry_receives_the_image_once_and_returns_it_intact() {
     let home = Home::new();
     let Some(registry) = Registry::start(&home, "") else { return };
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let other = for_arm64(&home, &binary);
     let reference = format!("127.0.0.1:{}/firedrill/agent:1", registry.port);
     let push = format!("image --tag {reference} --push --binary {}", binary.display());
@@ -30,7 +30,7 @@ fn push_uses_the_credentials_of_docker_login() {
     let wants = format!("auth: {{htpasswd: {{realm: r, path: {}}}}}\n", users.display());
     let Some(registry) = Registry::start(&home, &wants) else { return };
     let host = format!("127.0.0.1:{}", registry.port);
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let push = || {
         let push = format!("image --tag {host}/agent:1 --push --binary {}", binary.display());
         let mut command = home.command(&push);
@@ -40,13 +40,13 @@ fn push_uses_the_credentials_of_docker_login() {
         home.start_command(command).end()
     };
     push().expect(3, &["does not exist)", &format!("docker login {host}")]);
-    for (auth, code, said) in [
+    for (auth, code, expected) in [
         ("ZHJpbGw6d3Jvbmc=", 3, "with the credentials from Docker's configuration"),
         ("ZHJpbGw6c2VjcmV0", 0, "2 blobs sent"),
     ] {
         let config = format!(r#"{{"auths": {{"{host}": {{"auth": "{auth}"}}}}}}"#);
         home.write("docker/config.json", &config);
-        push().expect(code, &[said]);
+        push().expect(code, &[expected]);
     }
 
     // A credential helper, as for ECR, with an answer for this registry only.
@@ -59,13 +59,13 @@ fn push_uses_the_credentials_of_docker_login() {
     );
     std::fs::set_permissions(&helper, PermissionsExt::from_mode(0o755)).unwrap();
     let helpers = format!(r#"{{"credHelpers": {{"{host}": "lab"}}}}"#);
-    for (config, code, said) in [
+    for (config, code, expected) in [
         (helpers.as_str(), 0, "0 blobs sent, 2 already present"),
         (r#"{"credsStore": "lab"}"#, 0, "0 blobs sent, 2 already present"),
         (r#"{"credsStore": "lost"}"#, 3, "cannot run the credential helper docker-credential-lost"),
     ] {
         home.write("docker/config.json", config);
-        push().expect(code, &[said]);
+        push().expect(code, &[expected]);
     }
     home.write("bin/docker-credential-lab", "#!/bin/sh\necho expired\nexit 1\n");
     home.write("docker/config.json", &helpers);
@@ -96,7 +96,7 @@ fn token_is_requested_with_the_password_and_sent_only_to_the_registry() {
         "docker/config.json",
         &format!(r#"{{"auths": {{"{registry}": {{"auth": "YTpi"}}}}}}"#),
     );
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let push = format!("image --tag {registry}/a/b:1 --push --binary {}", binary.display());
     let mut command = home.command(&push);
     command.env("DOCKER_CONFIG", home.path("docker"));
@@ -128,7 +128,7 @@ fn identity_token_is_exchanged_for_an_access_token() {
     // `az acr login` writes a user name without a password.
     let login = r#"{"auth": "MDAwMDAwMDA6", "identitytoken": "a+b"}"#;
     home.write("docker/config.json", &format!(r#"{{"auths": {{"{registry}": {login}}}}}"#));
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let push = format!("image --tag {registry}/a:1 --push --binary {}", binary.display());
     let mut command = home.command(&push);
     command.env("DOCKER_CONFIG", home.path("docker"));
@@ -159,7 +159,7 @@ fn image_is_pushed_through_a_proxy() {
         command.env("HTTPS_PROXY", proxy).env_remove("NO_PROXY").env_remove("no_proxy");
         home.start_command(command).end()
     };
-    bare(&home);
+    stripped_binary(&home);
     push(&proxy.to_string()).expect(0, &["2 blobs sent"]);
     assert_eq!(requests.recv().unwrap(), "CONNECT shop.example:5000 HTTP/1.1");
     push("socks5://127.0.0.1:9").expect(3, &["HTTPS_PROXY", "only through an `http://` proxy"]);
@@ -169,21 +169,21 @@ fn image_is_pushed_through_a_proxy() {
 #[test]
 fn invalid_image_commands_are_reported() {
     let home = Home::new();
-    let said = ["--tar <FILE>", "--docker", "--push"];
-    home.run("image --tag a/b:1").expect(2, &said);
+    let expected = ["--tar <FILE>", "--docker", "--push"];
+    home.run("image --tag a/b:1").expect(2, &expected);
     home.run("image --tag a/b:1 --docker --push").expect(2, &["cannot be used with"]);
     home.run("image --tag a/b --docker").expect(2, &["`a/b` has no tag"]);
     let foreign = for_arm64(&home, Path::new("/bin/sh"));
     home.run(&format!("image --tag a:1 --tar x --binary {}", foreign.display()))
         .expect(2, &["it is not a static binary", "a machine for arm64"]);
-    let own = env!("CARGO_BIN_EXE_firedrill");
-    home.run(&format!("image --tag a:1 --tar x --binary {own} --binary {own}"))
+    let this_binary = env!("CARGO_BIN_EXE_firedrill");
+    home.run(&format!("image --tag a:1 --tar x --binary {this_binary} --binary {this_binary}"))
         .expect(2, &["two binaries are for amd64"]);
     // A closed port.
     let port = ports::one();
     home.run(&format!(
         "image --tag 127.0.0.1:{port}/a:1 --push --binary {}",
-        bare(&home).display()
+        stripped_binary(&home).display()
     ))
     .expect(3, &["no registry answers at http://127.0.0.1", "refused"]);
     assert!(!home.path("x").exists());

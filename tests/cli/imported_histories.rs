@@ -48,8 +48,8 @@ fn history_beyond_the_memory_limit_is_inconclusive_and_others_are_checked() {
     home.write("short.jsonl", &both(1));
     home.write("long.jsonl", &(1..200_000).map(both).collect::<String>());
     let check = "check --model list-append short.jsonl long.jsonl --json report.json";
-    let told = ["PASS  short.jsonl", "judged: gave up", "use more than 30MB"];
-    home.run(&format!("{check} --memory 30MB")).expect(3, &told);
+    let expected = ["PASS  short.jsonl", "judged: gave up", "use more than 30MB"];
+    home.run(&format!("{check} --memory 30MB")).expect(3, &expected);
     home.run(&format!("{check} --memory 2GB"))
         .expect(0, &["PASS  short.jsonl", "PASS  long.jsonl"]);
 }
@@ -61,12 +61,14 @@ fn missing_initial_value_is_suggested() {
     let log = "0\t:invoke\t:read\tnil\n0\t:ok\t:read\t7\n1\t:invoke\t:write\t8\n\
                1\t:ok\t:write\t8\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t8\n";
     home.write("history.txt", log);
-    let said = ["which no client ever wrote", "if registers initially hold 7: add `--initial 7`"];
-    home.run("check --model register history.txt").expect(1, &said);
+    let expected =
+        ["which no client ever wrote", "if registers initially hold 7: add `--initial 7`"];
+    home.run("check --model register history.txt").expect(1, &expected);
     home.run("check --model register --initial 7 history.txt").expect(0, &["are linearizable"]);
     home.write("history.txt", &log.replace("read\t8", "read\t7"));
-    let ran = home.run("check --model register history.txt").expect(1, &["no client ever wrote"]);
-    assert!(!ran.out.contains("--initial"), "{}", ran.out);
+    let output =
+        home.run("check --model register history.txt").expect(1, &["no client ever wrote"]);
+    assert!(!output.out.contains("--initial"), "{}", output.out);
     home.run("check history.txt").expect(2, &["history.txt:1: ", "--model register"]);
 }
 
@@ -81,19 +83,19 @@ fn sets_and_counters_can_be_checked_with_jepsens_rules() {
         f.iter().map(line).collect::<String>()
     };
     let forked = |one: &str, other: &str, last: &str| {
-        let asked = [(2, "invoke", "read", "nil"), (3, "invoke", "read", "nil")];
-        let told = [(2, "ok", "read", one), (3, "ok", "read", other)];
+        let invocations = [(2, "invoke", "read", "nil"), (3, "invoke", "read", "nil")];
+        let completions = [(2, "ok", "read", one), (3, "ok", "read", other)];
         let late = [(2, "invoke", "read", "nil"), (2, "ok", "read", last)];
         let begun = [(0, "invoke", "add", "1"), (1, "invoke", "add", "2")];
         let ended = [(0, "ok", "add", "1"), (1, "ok", "add", "2")];
-        let all = [begun, asked, told, ended, late];
+        let all = [begun, invocations, completions, ended, late];
         events(all.as_flattened())
     };
     home.write("set.edn", &forked("#{1}", "#{2}", "#{1 2}"));
     home.write("lost.edn", &forked("#{1}", "#{2}", "#{2}"));
     home.write("counter.edn", &forked("1", "2", "3"));
     home.write("lost-too.edn", &forked("1", "2", "2"));
-    for (model, good, bad, why) in [
+    for (model, good, bad, reason) in [
         ("set", "set.edn", "lost.edn", "1 element acknowledged and lost"),
         ("counter", "counter.edn", "lost-too.edn", "was 2, allowed 3 to 3"),
     ] {
@@ -101,7 +103,7 @@ fn sets_and_counters_can_be_checked_with_jepsens_rules() {
         home.run(&format!("{check} {good}")).expect(1, &["linearizable"]);
         let regular = format!("{check} --consistency-model regular");
         home.run(&format!("{regular} {good}")).expect(0, &["PASS"]);
-        home.run(&format!("{regular} {bad}")).expect(1, &[why]);
+        home.run(&format!("{regular} {bad}")).expect(1, &[reason]);
     }
     home.run("check --model stack --consistency-model regular set.edn").expect(2, &["regular for"]);
 }
@@ -113,11 +115,11 @@ fn stacks_and_priority_queues_accept_jepsens_format() {
         let event = |kind, value| format!("{{:process 0 :type :{kind} :f :{f} :value {value}}}\n");
         event("invoke", call) + &event("ok", done)
     };
-    let of = |put: &str, take: &str| {
+    let history_with = |put: &str, take: &str| {
         both(put, "1", "1") + &both(put, "2", "2") + &both(take, "nil", "1")
     };
-    home.write("stack.edn", &of("push", "pop"));
-    home.write("queue.edn", &of("insert", "poll"));
+    home.write("stack.edn", &history_with("push", "pop"));
+    home.write("queue.edn", &history_with("insert", "poll"));
     home.run("check --model stack stack.edn").expect(1, &["3 operations that no order explains"]);
     let queue = "check --model priority-queue queue.edn";
     home.run(queue).expect(1, &["3 operations that no order explains"]);
@@ -136,8 +138,8 @@ fn lock_acquired_too_often_is_explained_with_counts() {
     let f = |process: u32| if process < 6 { "acquire" } else { "release" };
     let all = |kind: &str| (0..9).map(|p| event(p, kind, f(p))).collect::<String>();
     home.write("lock.edn", &(all("invoke") + &all("ok")));
-    let said = ["5 operations took it, and at most 3 operations released it"];
-    home.run("check --model lock lock.edn --explain drawn").expect(1, &said);
+    let expected = ["5 operations took it, and at most 3 operations released it"];
+    home.run("check --model lock lock.edn --explain drawn").expect(1, &expected);
     let svg = fs::read_to_string(home.path("drawn/lock.edn.linearizable.1.svg")).unwrap();
     assert!(svg.contains(">acquire") && svg.contains(">release"), "{svg}");
 }
@@ -160,8 +162,8 @@ fn errors_are_drawn_as_diagrams() {
     );
     home.run("check --model register stale.jsonl --explain drawn").expect(1, &["stale: process 2"]);
     let svg = fs::read_to_string(home.path("drawn/stale.jsonl.linearizable.1.svg")).unwrap();
-    for words in ["write 1", "write 2", "read: 1", "impossible from here on"] {
-        assert!(svg.contains(words), "{words}: {svg}");
+    for expected_text in ["write 1", "write 2", "read: 1", "impossible from here on"] {
+        assert!(svg.contains(expected_text), "{expected_text}: {svg}");
     }
     let page = fs::read_to_string(home.path("drawn/stale.jsonl.linearizable.html")).unwrap();
     assert!(page.contains("<svg") && page.contains("at most 2 of 3 operations"), "{page}");
@@ -169,9 +171,9 @@ fn errors_are_drawn_as_diagrams() {
     home.run("check --model register stale.jsonl --json report.json").expect(1, &["stale"]);
     let report = fs::read_to_string(home.path("report.json")).unwrap();
     let report: serde_json::Value = serde_json::from_str(&report).unwrap();
-    let told = &report["runs"][0]["cases"][0]["explanations"][0]["timeline"];
-    assert_eq!(told["stuck"], serde_json::json!([2]), "{told}");
-    assert_eq!(told["interval"], serde_json::json!({"from": 40, "to": 50, "operation": 2}));
+    let timeline = &report["runs"][0]["cases"][0]["explanations"][0]["timeline"];
+    assert_eq!(timeline["stuck"], serde_json::json!([2]), "{timeline}");
+    assert_eq!(timeline["interval"], serde_json::json!({"from": 40, "to": 50, "operation": 2}));
     home.run("check --model rw-register skew.jsonl --explain drawn").expect(1, &["G2-item"]);
     let svg = fs::read_to_string(home.path("drawn/skew.jsonl.isolation.1.svg")).unwrap();
     assert!(svg.contains("read &quot;x&quot;: nothing") && svg.contains("rw: "), "{svg}");
@@ -189,8 +191,8 @@ fn registers_can_be_checked_for_session_guarantees() {
 {"c":2,"f":"r","v":1,"t0":4,"t1":5,"s":"ok"}
 "#;
     home.write("lags.jsonl", lags);
-    let own = lags.replace(r#""c":2"#, r#""c":1"#);
-    home.write("own.jsonl", &own);
+    let same_client = lags.replace(r#""c":2"#, r#""c":1"#);
+    home.write("own.jsonl", &same_client);
     let check = "check --model register --consistency-model";
     home.run("check --model register lags.jsonl").expect(1, &["stale"]);
     home.run(&format!("{check} causal,pram lags.jsonl")).expect(0, &["causal, pram hold"]);
@@ -275,9 +277,9 @@ fn history_without_success_is_inconclusive_and_unused_fields_are_reported() {
         )
     };
     home.write("long.jsonl", &(line("w", 0) + &line("r", 2)));
-    let ran = home.run("check --model register long.jsonl").expect(0, &["PASS"]);
-    assert_eq!(ran.err.matches("long.jsonl:1: the field `node` is not used").count(), 1);
-    assert_eq!(ran.err.matches("is not used").count(), 1, "{}", ran.err);
+    let output = home.run("check --model register long.jsonl").expect(0, &["PASS"]);
+    assert_eq!(output.err.matches("long.jsonl:1: the field `node` is not used").count(), 1);
+    assert_eq!(output.err.matches("is not used").count(), 1, "{}", output.err);
 }
 
 #[test]
@@ -302,7 +304,7 @@ fn address_space_limit_is_reported_instead_of_a_crash() {
 }
 
 /// Judges a recorded drill by one check, and returns the data of the finding.
-fn judged(recording: &str, check: &str) -> Value {
+fn run_check(recording: &str, check: &str) -> Value {
     let home = Home::new();
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
     let path = root.join("crates/check/tests/histories/fail").join(recording);
@@ -322,11 +324,11 @@ fn judged(recording: &str, check: &str) -> Value {
 #[test]
 fn json_report_contains_the_data_of_findings() {
     let stale = json!({"code": "stale-read", "object": "k0", "operations": [0, 1, 2], "fault": 1});
-    assert_eq!(judged("linearizable--stale-read-after-ack.jsonl", "linearizable"), stale);
+    assert_eq!(run_check("linearizable--stale-read-after-ack.jsonl", "linearizable"), stale);
     let lost = json!({"code": "lost-write", "object": "k0", "operations": [3, 5, 8, 10]});
-    assert_eq!(judged("lost-writes--three-of-a-set.jsonl", "lost-writes"), lost);
+    assert_eq!(run_check("lost-writes--three-of-a-set.jsonl", "lost-writes"), lost);
     let slow = json!({"code": "recovery-too-slow", "fault": 1});
-    assert_eq!(judged("recovery--back-too-late.jsonl", "{recovery: {within: 1s}}"), slow);
+    assert_eq!(run_check("recovery--back-too-late.jsonl", "{recovery: {within: 1s}}"), slow);
 
     // Other histories have lines instead of IDs.
     let home = Home::new();
@@ -461,8 +463,14 @@ fn jepsens_histories_are_recognised_in_every_encoding() {
                 files.push(name);
             }
         }
-        let ran = home.run(&format!("check --model {model} {}", files.join(" ")));
-        assert_eq!(ran.out.matches("PASS").count(), files.len(), "{model}: {}{}", ran.out, ran.err);
-        assert_eq!(ran.code, Some(0), "{model}: {}", ran.err);
+        let output = home.run(&format!("check --model {model} {}", files.join(" ")));
+        assert_eq!(
+            output.out.matches("PASS").count(),
+            files.len(),
+            "{model}: {}{}",
+            output.out,
+            output.err
+        );
+        assert_eq!(output.code, Some(0), "{model}: {}", output.err);
     }
 }

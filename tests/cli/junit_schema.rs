@@ -17,12 +17,12 @@ const EXTENSIONS: [(&str, &str, &str); 3] = [
 ];
 
 /// Prints a message for a skipped test; in CI, it fails.
-fn skipped(why: &str) {
-    println!("skipped: {why}");
-    assert!(std::env::var_os("CI").is_none(), "CI must not skip: {why}");
+fn skipped(reason: &str) {
+    println!("skipped: {reason}");
+    assert!(std::env::var_os("CI").is_none(), "CI must not skip: {reason}");
 }
 
-fn own_schema() -> PathBuf {
+fn project_schema() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/junit.xsd")
 }
 
@@ -95,7 +95,7 @@ fn documented() -> RunReport {
 
 fn assert_valid(runs: &[RunReport]) {
     let xml = junit::render(runs).unwrap();
-    if let Some(Err(complaint)) = validate(&own_schema(), &xml) {
+    if let Some(Err(complaint)) = validate(&project_schema(), &xml) {
         panic!("{complaint}\n{xml}");
     }
     let Some(published) = published_schema() else { return };
@@ -121,9 +121,9 @@ fn repeated_runs_and_several_scenarios_are_valid() {
 
 #[test]
 fn runs_that_never_started_are_valid() {
-    let broke_off = RunReport::aborted("x", "x.yaml", "node n1: no such program `etcd`\nremedy");
+    let aborted = RunReport::aborted("x", "x.yaml", "node n1: no such program `etcd`\nremedy");
     let skipped = RunReport::skipped("y", "y.yaml", "etcd is not installed").with_seed(7);
-    assert_valid(&[broke_off, skipped]);
+    assert_valid(&[aborted, skipped]);
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn empty_strings_keep_the_report_valid() {
 }
 
 #[test]
-fn own_schema_rejects_invalid_reports() {
+fn project_schema_rejects_invalid_reports() {
     let good = junit::render(&[documented()]).unwrap();
     let case = "name=\"recovery\"";
     let broken = [
@@ -177,7 +177,7 @@ fn own_schema_rejects_invalid_reports() {
     ];
     for (what, xml) in broken {
         assert_ne!(xml, good, "{what}: nothing was broken");
-        let Some(verdict) = validate(&own_schema(), &xml) else { return };
+        let Some(verdict) = validate(&project_schema(), &xml) else { return };
         assert!(verdict.is_err(), "the schema takes {what}");
     }
 }

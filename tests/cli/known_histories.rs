@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use firedrill_testkit::Home;
 
 fn folder() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories");
-    let folder = std::env::var_os("FIREDRILL_HISTORIES").map_or(beside, PathBuf::from);
+    let default_folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/histories");
+    let folder = std::env::var_os("FIREDRILL_HISTORIES").map_or(default_folder, PathBuf::from);
     if folder.join("expected.tsv").exists() {
         return Some(folder);
     }
@@ -83,7 +83,7 @@ fn known_histories_get_their_known_verdicts() {
     let Some(folder) = folder() else { return };
     let home = Home::new();
     let expected = std::fs::read_to_string(folder.join("expected.tsv")).unwrap();
-    let mut wrong = vec![];
+    let mut mismatches = vec![];
     let mut count: BTreeMap<&str, u32> = BTreeMap::new();
     for line in expected.lines().skip(1) {
         let [path, model, verdict, _, note] = line.split('\t').collect::<Vec<_>>()[..] else {
@@ -92,7 +92,7 @@ fn known_histories_get_their_known_verdicts() {
         let Some(arguments) = arguments(model, note) else { continue };
         let file = folder.join(path);
         let verdict = DIFFERENT.iter().find(|(other, _)| *other == path).map_or(verdict, |d| d.1);
-        let ran = home.run(&format!("check {arguments} {}", file.display()));
+        let output = home.run(&format!("check {arguments} {}", file.display()));
         let code = match verdict {
             "valid" => 0,
             "invalid" => 1,
@@ -106,19 +106,22 @@ fn known_histories_get_their_known_verdicts() {
         let by = match () {
             () if transactions.iter().any(|m| arguments.starts_with(m)) => "T",
             () if arguments.starts_with("--model bank") => "the first wrong reading",
-            () if ran.out.contains("register k") || ran.out.contains("queue k") => "k0",
+            () if output.out.contains("register k") || output.out.contains("queue k") => "k0",
             () => "that no order explains",
         };
         // For transactions, the output must name the known anomalies.
         let known = note.split_once("anomalies=(").and_then(|(_, rest)| rest.split_once(')'));
         let names = known.filter(|_| code == 1).map_or("", |(names, _)| names).split('"');
-        let named = names.map(str::trim).all(|name| ran.out.contains(name));
-        let told = (code != 1 || ran.out.contains(by)) && named;
-        if ran.code != Some(code) || !told {
-            wrong.push(format!("{path}: {verdict}, not {:?}\n{}{}", ran.code, ran.out, ran.err));
+        let named = names.map(str::trim).all(|name| output.out.contains(name));
+        let is_explained = (code != 1 || output.out.contains(by)) && named;
+        if output.code != Some(code) || !is_explained {
+            mismatches.push(format!(
+                "{path}: {verdict}, not {:?}\n{}{}",
+                output.code, output.out, output.err
+            ));
         }
     }
     println!("{count:?}");
     assert!(count.values().sum::<u32>() > 300, "{count:?}");
-    assert!(wrong.is_empty(), "{} wrong:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{} wrong:\n{}", mismatches.len(), mismatches.join("\n"));
 }

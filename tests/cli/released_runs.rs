@@ -42,10 +42,10 @@ fn recorded_runs_keep_their_verdicts() {
                 .arg(&report)
                 .output()
                 .unwrap();
-            let said = String::from_utf8_lossy(&check.stdout);
-            assert_eq!(check.status.code().unwrap().to_string(), code, "{run}: {said}");
+            let output = String::from_utf8_lossy(&check.stdout);
+            assert_eq!(check.status.code().unwrap().to_string(), code, "{run}: {output}");
             let report = serde_json::from_str(&fs::read_to_string(&report).unwrap()).unwrap();
-            assert_eq!(statuses(&report), expected.trim(), "{run}: {said}");
+            assert_eq!(statuses(&report), expected.trim(), "{run}: {output}");
             runs += 1;
         }
     }

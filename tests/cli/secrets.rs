@@ -7,7 +7,7 @@ use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use firedrill_testkit::{Home, Ran, SHORT, drill_until};
+use firedrill_testkit::{Home, RunOutput, SHORT, drill_until};
 use rustix::process::Signal;
 
 /// Long enough not to occur by chance, with characters that URLs, JSON and shells escape.
@@ -79,14 +79,14 @@ fn assert_clean(what: &str, text: &str) {
 
 /// Asserts that neither the output nor the files contain the secret, and that only their owner can read the run
 /// folder.
-fn assert_kept(home: &Home, ran: &Ran) {
-    assert_clean("standard output", &ran.out);
-    assert_clean("standard error", &ran.err);
+fn assert_kept(home: &Home, output: &RunOutput) {
+    assert_clean("standard output", &output.out);
+    assert_clean("standard error", &output.err);
     assert_clean("the JUnit report", &home.read("j.xml"));
     assert_clean("the JSON report", &home.read("j.json"));
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(&home.path("j.xml")), mode(&home.path("s.yaml")));
-    let run = home.the_run();
+    let run = home.run_folder();
     assert_eq!(mode(&run), 0o700);
     let files = files(&run);
     assert!(files.iter().any(|path| path.ends_with("nodes/n1.log")), "{files:?}");
@@ -105,11 +105,12 @@ const RUN: &str = "run s.yaml -vv --seed 7 --junit j.xml --json j.json";
 #[test]
 fn literal_secret_works_and_is_not_recorded() {
     let Some(home) = home(&quoted()) else { return };
-    let ran =
-        home.at_work(RUN).expect(0, &["s.yaml:15: target.local.env.REDIS_PASSWORD is a secret"]);
-    assert_eq!(ran.err.matches("in clear text").count(), 1, "{}", ran.err);
-    assert_kept(&home, &ran);
-    let run = home.the_run();
+    let output = home
+        .run_with_retries(RUN)
+        .expect(0, &["s.yaml:15: target.local.env.REDIS_PASSWORD is a secret"]);
+    assert_eq!(output.err.matches("in clear text").count(), 1, "{}", output.err);
+    assert_kept(&home, &output);
+    let run = home.run_folder();
     let copy = fs::read_to_string(run.join("scenario.yaml")).unwrap();
     assert!(copy.contains("{REDIS_PASSWORD: <redacted>}   # as the client has it"), "{copy}");
     // The copy of the scenario is sufficient for `check`. `run` reports the missing secret.
@@ -130,9 +131,9 @@ fn secret_from_a_variable_or_file_replaces_a_literal() {
             command.env("OF_REDIS", SECRET);
             command
         };
-        let ran = home.conclusive(command).expect(0, &["PASS"]);
-        assert!(!ran.err.contains("clear text"), "{}", ran.err);
-        assert_kept(&home, &ran);
+        let output = home.run_until_conclusive(command).expect(0, &["PASS"]);
+        assert!(!output.err.contains("clear text"), "{}", output.err);
+        assert_kept(&home, &output);
     }
 }
 
@@ -149,11 +150,11 @@ fn overridden(home: &Home) -> Command {
 #[test]
 fn secret_override_is_shown_as_a_variable_in_the_repeat_command() {
     let Some(home) = home("{env: NOT_SET}") else { return };
-    let ran = home.conclusive(|| overridden(&home)).expect(1, &["FAIL"]);
-    assert_kept(&home, &ran);
+    let output = home.run_until_conclusive(|| overridden(&home)).expect(1, &["FAIL"]);
+    assert_kept(&home, &output);
     // Runs the suggested command in a shell, with `plan` instead of `run`.
     let repeat =
-        ran.out.lines().find_map(|line| line.strip_prefix("  repeat  firedrill run")).unwrap();
+        output.out.lines().find_map(|line| line.strip_prefix("  repeat  firedrill run")).unwrap();
     let line = format!("{} plan{repeat}", env!("CARGO_BIN_EXE_firedrill"));
     let plan = |secret: Option<&str>| {
         let mut shell = Command::new("sh");
@@ -178,9 +179,9 @@ fn aborted_drill_leaves_no_secret() {
             .filter(|(pid, _)| pid.as_raw_nonzero().get() as u32 != drill.child.id());
         arguments.for_each(|(_, arguments)| assert_clean("a process's arguments", &arguments));
         drill.signal(signal);
-        let ran = drill.end();
+        let output = drill.end();
         home.assert_nothing_left();
-        assert_kept(&home, &ran);
+        assert_kept(&home, &output);
     }
 }
 
@@ -192,6 +193,6 @@ fn exec_client_gets_secrets_from_its_environment() {
     let client = "{exec: {command: [python3, client.py], env: {OWN_TOKEN: {file: token}}}}";
     home.write("s.yaml", &SHORT.replace("client: store", &format!("client: {client}")));
     home.write("token", SECRET);
-    let ran = home.run(RUN).expect(3, &["the client exited with code 3", "it is <redacted>"]);
-    assert_kept(&home, &ran);
+    let output = home.run(RUN).expect(3, &["the client exited with code 3", "it is <redacted>"]);
+    assert_kept(&home, &output);
 }

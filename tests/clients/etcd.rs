@@ -195,13 +195,13 @@ async fn no_operation_fails_because_its_token_is_stale() {
     let driver = cluster.driver(Model::Counter, 20 * SECOND);
     driver.prepare().await.unwrap();
     let address = &cluster.inventory.nodes()[0].endpoints["client"];
-    let ask = format!(
+    let request = format!(
         "ask() {{ curl -sSf --noproxy '*' -H \"Authorization: $3\" http://{address}/v3/auth/$1 -d \"$2\"; }}
         root='{{\"name\": \"root\", \"password\": \"secret\"}}'\n"
     );
     let grant =
         r#"ask role/add '{"name": "root"}'; ask user/grant '{"user": "root", "role": "root"}'"#;
-    shell(&format!("{ask}ask user/add \"$root\"; {grant}; ask enable '{{}}'"));
+    shell(&format!("{request}ask user/add \"$root\"; {grant}; ask enable '{{}}'"));
     let driver = driver.with_access(Some(("root".into(), Secret::literal("secret"))), None);
     let mut client = driver.unwrap().client(0).unwrap();
     let add = || Call::Add { key: 0, delta: 1 };
@@ -209,7 +209,7 @@ async fn no_operation_fails_because_its_token_is_stale() {
 
     let token = r#"token=$(ask authenticate "$root" | sed 's/.*"token":"\([^"]*\)".*/\1/')"#;
     let user = r#"ask user/add '{"name": "other", "password": "x"}' "$token""#;
-    shell(&format!("{ask}{token}; {user}"));
+    shell(&format!("{request}{token}; {user}"));
     ok(&mut client, add()).await;
     tokio::time::sleep(4 * SECOND).await; // the token expires
     ok(&mut client, add()).await;
@@ -265,8 +265,8 @@ async fn clients_of_a_killed_leader_fail_and_a_new_leader_is_elected() {
     let mut refused = 0;
     for value in 0..3 {
         match client.invoke(&Call::Write { key: 0, value }).await {
-            Outcome::Fail(why) => {
-                assert!(why.contains("no connection"), "{why}");
+            Outcome::Fail(reason) => {
+                assert!(reason.contains("no connection"), "{reason}");
                 refused += 1;
             }
             Outcome::Unknown(_) => {}
@@ -280,13 +280,13 @@ async fn clients_of_a_killed_leader_fail_and_a_new_leader_is_elected() {
     let mut client = driver.client((place + 1) as u32).unwrap();
     ok(&mut client, Call::Write { key: 0, value: 77 }).await;
     // The member that accepted the write has already applied it. Others may apply it slightly later.
-    let began = std::time::Instant::now();
+    let started_at = std::time::Instant::now();
     loop {
         let replica = driver.read_replica(&second, &Call::Read { key: 0 }).await;
         if replica == Some(Outcome::Ok(Reply::Value(Some(77)))) {
             break;
         }
-        assert!(began.elapsed() < 30 * SECOND, "{replica:?}");
+        assert!(started_at.elapsed() < 30 * SECOND, "{replica:?}");
         tokio::time::sleep(SECOND / 100).await;
     }
     let dead = driver.read_replica(&first, &Call::Read { key: 0 }).await;
@@ -298,7 +298,7 @@ async fn frozen_or_killed_member_is_absent_until_it_has_caught_up() {
     let Some(mut cluster) = Cluster::start(3) else { return };
     let driver = cluster.driver(Model::Register, 10 * SECOND);
     driver.prepare().await.unwrap();
-    standings(&driver, ["full", "full", "full"]).await;
+    member_statuses(&driver, ["full", "full", "full"]).await;
     let leader = leader_other_than(&driver, None).await;
     let place = cluster.inventory.ids().position(|id| *id != leader).unwrap();
     let follower = cluster.inventory.ids().nth(place).unwrap().clone();
@@ -306,7 +306,7 @@ async fn frozen_or_killed_member_is_absent_until_it_has_caught_up() {
     cluster.signal(&follower, Signal::STOP);
     let mut expected = ["full"; 3];
     expected[place] = "absent: time-out";
-    standings(&driver, expected).await;
+    member_statuses(&driver, expected).await;
     let mut client = driver
         .client(cluster.inventory.ids().position(|id| *id == leader).unwrap() as u32)
         .unwrap();
@@ -314,27 +314,30 @@ async fn frozen_or_killed_member_is_absent_until_it_has_caught_up() {
         ok(&mut client, Call::Write { key: 0, value }).await;
     }
     cluster.signal(&follower, Signal::CONT);
-    standings(&driver, ["full"; 3]).await;
+    member_statuses(&driver, ["full"; 3]).await;
     let replica = driver.read_replica(&follower, &Call::Read { key: 0 }).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(299)))), "full is caught up");
 
     cluster.kill(&follower);
     expected[place] = "absent: no connection: Connection refused (os error 111)";
-    standings(&driver, expected).await;
+    member_statuses(&driver, expected).await;
 }
 
 /// Waits until the members report these states.
-async fn standings(driver: &Etcd, expected: [&str; 3]) {
-    let mut said = vec![];
+async fn member_statuses(driver: &Etcd, expected: [&str; 3]) {
+    let mut output = vec![];
     for _ in 0..100 {
-        let standings = driver.member_statuses().await.unwrap();
-        said = standings.into_iter().map(|(_, standing)| standing.describe()).collect::<Vec<_>>();
-        if said == expected {
+        let statuses = driver.member_statuses().await.unwrap();
+        output = statuses
+            .into_iter()
+            .map(|(_, member_status)| member_status.describe())
+            .collect::<Vec<_>>();
+        if output == expected {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    panic!("the members say {said:?}, not {expected:?}");
+    panic!("the members say {output:?}, not {expected:?}");
 }
 
 async fn leader_other_than(driver: &Etcd, old: Option<&NodeId>) -> NodeId {
@@ -348,9 +351,9 @@ async fn leader_other_than(driver: &Etcd, old: Option<&NodeId>) -> NodeId {
 }
 
 #[derive(Default)]
-struct Book(Mutex<Vec<(Invocation, Option<Outcome>)>>);
+struct Recorder(Mutex<Vec<(Invocation, Option<Outcome>)>>);
 
-impl Sink for Book {
+impl Sink for Recorder {
     fn invoked(&self, start: Invocation) -> u64 {
         let mut book = self.0.lock().unwrap();
         book.push((start, None));
@@ -368,7 +371,7 @@ async fn all_members_return_the_same_data_after_the_load() {
     for model in [Model::Register, Model::Log, Model::ListAppend] {
         let driver = Arc::new(cluster.driver(model, 2 * SECOND));
         driver.prepare().await.unwrap();
-        let (book, clock) = (Arc::new(Book::default()), Clock::start());
+        let (book, clock) = (Arc::new(Recorder::default()), Clock::start());
         let options = engine::Options {
             model,
             mix: Mix::for_model(model),
@@ -399,8 +402,8 @@ async fn all_members_return_the_same_data_after_the_load() {
             let same = book.iter().filter(|(s, _)| s.call == start.call);
             let replicas: Vec<_> = same.filter(|(s, _)| s.stage == Stage::Replica).collect();
             let last = |node: &NodeId| {
-                let of = |s: &Invocation| s.node.as_ref() == Some(node);
-                replicas.iter().rfind(|(s, _)| of(s)).map(|(_, o)| o)
+                let is_at_node = |s: &Invocation| s.node.as_ref() == Some(node);
+                replicas.iter().rfind(|(s, _)| is_at_node(s)).map(|(_, o)| o)
             };
             for node in cluster.inventory.ids() {
                 assert_eq!(last(node), Some(outcome), "{model}: {:?} at {node}", start.call);

@@ -19,10 +19,10 @@ use serde_json::{Value, json};
 const READ: Call = Call::Read { key: 1 };
 
 fn driver(command: &[&str], inventory: Inventory) -> Exec {
-    patient_driver(command, inventory, Duration::from_secs(1))
+    driver_with_long_timeout(command, inventory, Duration::from_secs(1))
 }
 
-fn patient_driver(command: &[&str], inventory: Inventory, timeout: Duration) -> Exec {
+fn driver_with_long_timeout(command: &[&str], inventory: Inventory, timeout: Duration) -> Exec {
     Exec::new(Options {
         command: command.iter().map(ToString::to_string).collect(),
         book: (&inventory).into(),
@@ -44,18 +44,18 @@ fn answering(reply: &str) -> Exec {
     shell(&format!(r#"echo '{{"id":'$i',{reply}}}'"#))
 }
 
-async fn told(driver: &Exec) -> Outcome {
+async fn read_outcome(driver: &Exec) -> Outcome {
     driver.client(0).unwrap().invoke(&READ).await
 }
 
 #[tokio::test]
 async fn answer_of_the_child_is_the_outcome() {
     let ok = Outcome::Ok(Reply::Value(Some(7)));
-    assert_eq!(told(&answering(r#""ok":{"value":7}"#)).await, ok);
+    assert_eq!(read_outcome(&answering(r#""ok":{"value":7}"#)).await, ok);
     let fail = Outcome::Fail("no quorum".into());
-    assert_eq!(told(&answering(r#""fail":"no quorum""#)).await, fail);
+    assert_eq!(read_outcome(&answering(r#""fail":"no quorum""#)).await, fail);
     let unknown = Outcome::Unknown("reset".into());
-    assert_eq!(told(&answering(r#""unknown":"reset""#)).await, unknown);
+    assert_eq!(read_outcome(&answering(r#""unknown":"reset""#)).await, unknown);
 }
 
 #[tokio::test]
@@ -63,8 +63,8 @@ async fn child_names_the_members_and_removes_its_data_only_if_it_offers_to() {
     let plain = answering(r#""ok":"done""#);
     plain.prepare().await.unwrap();
     assert_eq!((plain.members().await, plain.data()), (None, None));
-    let stranger = answering(r#""ok":"done","members":["n9"]"#).prepare().await.unwrap_err();
-    assert!(stranger.to_string().contains("names `n9` in `members`"), "{stranger}");
+    let outsider = answering(r#""ok":"done","members":["n9"]"#).prepare().await.unwrap_err();
+    assert!(outsider.to_string().contains("names `n9` in `members`"), "{outsider}");
 
     let script = r#"read -r hello; read -r prepare
         echo '{"id":1,"ok":"done","members":["db"],"cleanup":true}'
@@ -89,7 +89,7 @@ async fn one_child_answers_many_calls() {
 
 #[tokio::test]
 async fn failing_child_makes_the_outcome_unknown_and_is_not_used_again() {
-    for (each_question, said) in [
+    for (each_question, expected) in [
         ("echo nonsense", "invalid response"),
         (r#"echo '{"id":99,"ok":{"value":7}}'"#, "response to request 99, expected 1"),
         (r#"echo '{"id":1,"ok":"done"}'"#, "does not match the request"),
@@ -101,7 +101,9 @@ async fn failing_child_makes_the_outcome_unknown_and_is_not_used_again() {
         let mut client = driver.client(0).unwrap();
         let outcome = client.invoke(&READ).await;
         match &outcome {
-            Outcome::Unknown(why) => assert!(why.contains(said), "{each_question}: {why}"),
+            Outcome::Unknown(reason) => {
+                assert!(reason.contains(expected), "{each_question}: {reason}")
+            }
             other => panic!("{each_question}: {other:?}"),
         }
         let next = client.invoke(&READ).await;
@@ -122,16 +124,16 @@ async fn late_answer_is_not_used_for_the_next_call() {
 #[tokio::test]
 async fn missing_command_is_reported_before_the_load() {
     let driver = driver(&["no-such-command-at-all"], Inventory::default());
-    let said = driver.prepare().await.unwrap_err().to_string();
-    assert!(said.starts_with("client `exec`: cannot start `no-such-command-at-all`"), "{said}");
-    assert!(said.contains("PATH"), "{said}");
+    let output = driver.prepare().await.unwrap_err().to_string();
+    assert!(output.starts_with("client `exec`: cannot start `no-such-command-at-all`"), "{output}");
+    assert!(output.contains("PATH"), "{output}");
 }
 
 #[tokio::test]
 async fn child_that_exits_immediately_is_reported_before_the_load() {
     let driver = driver(&["sh", "-c", "exit 4"], Inventory::default());
-    let said = driver.prepare().await.unwrap_err().to_string();
-    assert!(said.contains("exited with code 4") && said.contains("`sh -c exit 4`"), "{said}");
+    let output = driver.prepare().await.unwrap_err().to_string();
+    assert!(output.contains("exited with code 4") && output.contains("`sh -c exit 4`"), "{output}");
 }
 
 #[tokio::test]
@@ -153,21 +155,22 @@ async fn requests_about_the_system_are_optional() {
 async fn member_states_come_from_the_child_or_are_unknown() {
     let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Default::default() };
     let inventory = Inventory::new(["n1", "n2"].map(node).to_vec());
-    let says = |answer: &str| {
+    let answering_with = |answer: &str| {
         let script = format!("read -r hello; while read -r line; do {answer}; done");
         driver(&["sh", "-c", &script], inventory.clone())
     };
-    let unknown = |why: &str| MemberStatus::Unknown(why.into());
-    let old = says(r#"echo '{"id":1,"unsupported":true}'"#);
+    let unknown = |reason: &str| MemberStatus::Unknown(reason.into());
+    let old = answering_with(r#"echo '{"id":1,"unsupported":true}'"#);
     assert_eq!((old.member_statuses().await, old.member_statuses().await), (None, None));
-    let knows_one = says(r#"echo '{"id":1,"standings":{"n1":{"behind":"3 entries to go"}}}'"#);
+    let knows_one =
+        answering_with(r#"echo '{"id":1,"standings":{"n1":{"behind":"3 entries to go"}}}'"#);
     let behind = MemberStatus::Behind("3 entries to go".into());
     let silent = unknown("the client did not report its state");
     let expected = vec![("n1".into(), behind), ("n2".into(), silent)];
     assert_eq!(knows_one.member_statuses().await, Some(expected));
     let ended = unknown("cannot read the members' states: the client exited with code 3");
     let expected = vec![("n1".into(), ended.clone()), ("n2".into(), ended)];
-    assert_eq!(says("exit 3").member_statuses().await, Some(expected));
+    assert_eq!(answering_with("exit 3").member_statuses().await, Some(expected));
 }
 
 #[tokio::test]
@@ -203,7 +206,7 @@ async fn child_and_its_descendants_die_with_the_client() {
     let client = driver.client(0).unwrap();
     wait_until(|| path.exists()).await;
     let pids = std::fs::read_to_string(&path).unwrap();
-    let alive = || pids.split_whitespace().filter(|pid| lives(pid)).count();
+    let alive = || pids.split_whitespace().filter(|pid| is_alive(pid)).count();
     assert_eq!(alive(), 2, "the child and its own child");
     let environment = std::fs::read_to_string(path.with_extension("env")).unwrap();
     assert!(environment.contains("FIREDRILL_RUN=exec-test"), "the watchdog finds it by this");
@@ -211,7 +214,7 @@ async fn child_and_its_descendants_die_with_the_client() {
     wait_until(|| alive() == 0).await;
 }
 
-fn lives(pid: &str) -> bool {
+fn is_alive(pid: &str) -> bool {
     let stat = std::fs::read_to_string(Path::new("/proc").join(pid).join("stat"));
     stat.is_ok_and(|s| !s.contains(") Z "))
 }
@@ -231,31 +234,31 @@ async fn wait_until(holds: impl Fn() -> bool) {
 struct FakeStore {
     inventory: Inventory,
     /// The calls that the leader received: client, seq, local.
-    asked: Arc<Mutex<Vec<(u64, u64, bool)>>>,
+    requests: Arc<Mutex<Vec<(u64, u64, bool)>>>,
     /// How many of the leader's next answers are lost. These calls still take effect.
     lose: Arc<AtomicU32>,
 }
 
 impl FakeStore {
     fn start() -> FakeStore {
-        let (asked, lose) = (Arc::<Mutex<Vec<_>>>::default(), Arc::new(AtomicU32::new(0)));
+        let (requests, lose) = (Arc::<Mutex<Vec<_>>>::default(), Arc::new(AtomicU32::new(0)));
         let mut nodes = vec![];
         for name in ["n1", "n2"] {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap().to_string();
             let endpoints = [("client".to_string(), address)].into();
             nodes.push(Node { id: name.into(), zone: "a".into(), endpoints });
-            let (asked, lose) = (Arc::clone(&asked), Arc::clone(&lose));
-            std::thread::spawn(move || serve(&listener, name == "n2", &asked, &lose));
+            let (requests, lose) = (Arc::clone(&requests), Arc::clone(&lose));
+            std::thread::spawn(move || serve(&listener, name == "n2", &requests, &lose));
         }
-        FakeStore { inventory: Inventory::new(nodes), asked, lose }
+        FakeStore { inventory: Inventory::new(nodes), requests, lose }
     }
 }
 
 fn serve(
     listener: &TcpListener,
     leads: bool,
-    asked: &Mutex<Vec<(u64, u64, bool)>>,
+    requests: &Mutex<Vec<(u64, u64, bool)>>,
     lose: &AtomicU32,
 ) {
     let mut known = BTreeMap::<(u64, u64), Value>::new();
@@ -270,7 +273,7 @@ fn serve(
             let reply = if !leads && !local {
                 json!({"not-leader": {"leader": "n2"}})
             } else {
-                asked.lock().unwrap().push((name.0, name.1, local));
+                requests.lock().unwrap().push((name.0, name.1, local));
                 known.entry(name).or_insert_with(|| perform(&mut value, &request["call"])).clone()
             };
             if leads && lose.load(Ordering::Relaxed) > 0 {
@@ -300,7 +303,7 @@ fn perform(value: &mut Value, call: &Value) -> Value {
 }
 
 /// A long timeout, because starting Python may take time on a busy machine.
-const PATIENT: Duration = Duration::from_secs(5);
+const LONG_TIMEOUT: Duration = Duration::from_secs(5);
 
 fn example() -> Option<String> {
     let python = std::process::Command::new("python3").arg("--version").output();
@@ -317,13 +320,14 @@ async fn python_example_is_short_and_finds_the_leader() {
     let Some(example) = example() else { return };
     assert!(std::fs::read_to_string(&example).unwrap().lines().count() <= 40);
     let store = FakeStore::start();
-    let driver = patient_driver(&["python3", &example], store.inventory.clone(), PATIENT);
+    let driver =
+        driver_with_long_timeout(&["python3", &example], store.inventory.clone(), LONG_TIMEOUT);
     driver.prepare().await.unwrap();
     let mut client = driver.client(0).unwrap();
-    let ask = async |client: &mut Box<dyn Client>, call| client.invoke(&call).await;
+    let request = async |client: &mut Box<dyn Client>, call| client.invoke(&call).await;
     let write = Call::Write { key: 1, value: 5 };
-    assert_eq!(ask(&mut client, write).await, Outcome::Ok(Reply::Done));
-    assert_eq!(ask(&mut client, READ).await, Outcome::Ok(Reply::Value(Some(5))));
+    assert_eq!(request(&mut client, write).await, Outcome::Ok(Reply::Done));
+    assert_eq!(request(&mut client, READ).await, Outcome::Ok(Reply::Value(Some(5))));
     let replica = driver.read_replica(&"n1".into(), &READ).await;
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(None))), "n1 itself, not the leader");
 }
@@ -332,14 +336,15 @@ async fn python_example_is_short_and_finds_the_leader() {
 async fn python_example_retries_with_the_same_id_after_a_lost_answer() {
     let Some(example) = example() else { return };
     let store = FakeStore::start();
-    let driver = patient_driver(&["python3", &example], store.inventory.clone(), PATIENT);
+    let driver =
+        driver_with_long_timeout(&["python3", &example], store.inventory.clone(), LONG_TIMEOUT);
     let mut client = driver.client(1).unwrap();
     let write = client.invoke(&Call::Write { key: 1, value: 5 }).await;
     assert_eq!(write, Outcome::Ok(Reply::Done));
     store.lose.store(1, Ordering::Relaxed);
     let swapped = client.invoke(&Call::Cas { key: 1, from: 5, to: 6 }).await;
     assert_eq!(swapped, Outcome::Ok(Reply::Swapped(true)), "done once, though asked twice");
-    assert_eq!(*store.asked.lock().unwrap(), [(1, 1, false), (1, 2, false), (1, 2, false)]);
+    assert_eq!(*store.requests.lock().unwrap(), [(1, 1, false), (1, 2, false), (1, 2, false)]);
 
     store.lose.store(u32::MAX, Ordering::Relaxed);
     let lost = client.invoke(&Call::Write { key: 1, value: 9 }).await;
@@ -352,9 +357,10 @@ async fn python_example_fails_definitely_if_no_node_listens() {
     let closed = ports::address().to_string();
     let endpoints = [("client".to_string(), closed)].into();
     let node = Node { id: "n1".into(), zone: "a".into(), endpoints };
-    let driver = patient_driver(&["python3", &example], Inventory::new(vec![node]), PATIENT);
+    let driver =
+        driver_with_long_timeout(&["python3", &example], Inventory::new(vec![node]), LONG_TIMEOUT);
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 1, value: 5 }).await;
-    assert!(matches!(&write, Outcome::Fail(why) if why.contains("refused")), "{write:?}");
+    assert!(matches!(&write, Outcome::Fail(reason) if reason.contains("refused")), "{write:?}");
 }
 
 #[tokio::test]
@@ -375,13 +381,13 @@ async fn child_gets_new_addresses_with_the_next_request() {
         run: "exec-test".into(),
     });
     let mut client = driver.client(0).unwrap();
-    let mut told = async || match client.invoke(&READ).await {
+    let mut read = async || match client.invoke(&READ).await {
         Outcome::Ok(Reply::Value(Some(times))) => times,
         other => panic!("{other:?}"),
     };
-    assert_eq!((told().await, told().await), (1, 1));
+    assert_eq!((read().await, read().await), (1, 1));
     book.write(&"n1".into(), at("10.0.0.2:7"));
-    assert_eq!((told().await, told().await), (2, 2), "once");
+    assert_eq!((read().await, read().await), (2, 2), "once");
     let mut later = driver.client(1).unwrap();
     assert_eq!(later.invoke(&READ).await, Outcome::Ok(Reply::Value(Some(1))), "it was greeted");
 }
@@ -395,8 +401,14 @@ async fn python_example_follows_a_node_to_its_new_address() {
     let book = AddressBook::from_iter([("n2".into(), closed)]);
     let command = ["python3", &example].map(String::from).into();
     let (model, run) = (Model::Register, "exec-test".into());
-    let driver =
-        Exec::new(Options { command, book: book.clone(), model, keys: 5, timeout: PATIENT, run });
+    let driver = Exec::new(Options {
+        command,
+        book: book.clone(),
+        model,
+        keys: 5,
+        timeout: LONG_TIMEOUT,
+        run,
+    });
     let mut client = driver.client(0).unwrap();
     let write = Call::Write { key: 1, value: 5 };
     assert!(matches!(client.invoke(&write).await, Outcome::Fail(_)));

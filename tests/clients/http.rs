@@ -40,13 +40,13 @@ fn options(routing: Routing, request: Request) -> Options {
     Options { routing, requests: vec![request], login: None, timeout: TIMEOUT, tls: None }
 }
 
-fn driver(at: &[SocketAddr], options: Options) -> Http {
-    let node = |(i, at): (usize, &SocketAddr)| Node {
+fn driver(address: &[SocketAddr], options: Options) -> Http {
+    let node = |(i, address): (usize, &SocketAddr)| Node {
         id: NodeId::new(format!("n{}", i + 1)),
         zone: "z".into(),
-        endpoints: Endpoints::from([("web".to_string(), at.to_string())]),
+        endpoints: Endpoints::from([("web".to_string(), address.to_string())]),
     };
-    let inventory = Inventory::new(at.iter().enumerate().map(node).collect());
+    let inventory = Inventory::new(address.iter().enumerate().map(node).collect());
     Http::new(&AddressBook::from(&inventory), options).unwrap()
 }
 
@@ -54,29 +54,29 @@ fn nodes(path: &str) -> Options {
     options(Routing::Nodes { port: None, is_https: false }, Request::get(path))
 }
 
-async fn told(client: &mut Box<dyn Client>) -> Outcome {
+async fn read(client: &mut Box<dyn Client>) -> Outcome {
     client.invoke(&Call::Read { key: 3 }).await
 }
 
 #[tokio::test]
-async fn a_node_that_is_withdrawn_is_not_asked() {
-    let at = [200, 201].map(|status| with_status(status).to_string());
+async fn withdrawn_node_gets_no_requests() {
+    let address = [200, 201].map(|status| with_status(status).to_string());
     let [n1, n2] = ["n1", "n2"].map(NodeId::new);
     let book: AddressBook =
-        [(n1.clone(), at[0].clone()), (n2.clone(), at[1].clone())].into_iter().collect();
+        [(n1.clone(), address[0].clone()), (n2.clone(), address[1].clone())].into_iter().collect();
     let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     book.withdraw(&n1);
     assert_eq!(client.node(&Call::Read { key: 3 }), Some(n2.clone()));
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(201))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(201))));
     book.withdraw(&n2);
     assert!(
-        matches!(told(&mut client).await, Outcome::Fail(why) if why.contains("its address is unknown"))
+        matches!(read(&mut client).await, Outcome::Fail(reason) if reason.contains("its address is unknown"))
     );
 }
 
 #[tokio::test]
-async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
+async fn only_a_success_status_is_a_success() {
     let redirect = MockServer::always(Response::redirect(308, "https://127.0.0.1:1/"));
     let servers = [
         (MockServer::always(Response::ok("ok")).address(), Ok(200)),
@@ -90,9 +90,11 @@ async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
     ];
     for (address, expected) in servers {
         let mut client = driver(&[address], nodes("/")).client(0).unwrap();
-        match (told(&mut client).await, expected) {
+        match (read(&mut client).await, expected) {
             (Outcome::Ok(reply), Ok(status)) => assert_eq!(reply, Reply::Value(Some(status))),
-            (Outcome::Fail(why), Err(expected)) => assert!(why.starts_with(expected), "{why}"),
+            (Outcome::Fail(reason), Err(expected)) => {
+                assert!(reason.starts_with(expected), "{reason}")
+            }
             other => panic!("{other:?}"),
         }
     }
@@ -101,20 +103,23 @@ async fn a_status_of_success_is_an_answer_and_anything_else_a_failure() {
 #[tokio::test]
 async fn redirect_of_a_container_to_another_port_of_this_machine_needs_a_node_there() {
     let other = MockServer::always(Response::status(200));
-    let own = MockServer::always(Response::redirect(302, other.url() + "/")).address();
-    let book = AddressBook::from_iter([("n1".into(), own.to_string())]);
-    let publish = |node: &str, at: SocketAddr| {
-        let published = [(80, at.to_string())].into();
+    let container = MockServer::always(Response::redirect(302, other.url() + "/")).address();
+    let book = AddressBook::from_iter([("n1".into(), container.to_string())]);
+    let publish = |node: &str, address: SocketAddr| {
+        let published = [(80, address.to_string())].into();
         let location = firedrill::inventory::Location::new([].into(), [].into(), published);
         book.write_location(&node.into(), location);
     };
-    publish("n1", own);
+    publish("n1", container);
     let mut client = Http::new(&book, nodes("/")).unwrap().client(0).unwrap();
-    let refused = told(&mut client).await;
-    assert!(matches!(&refused, Outcome::Fail(why) if why.contains("sends nothing")), "{refused:?}");
+    let refused = read(&mut client).await;
+    assert!(
+        matches!(&refused, Outcome::Fail(reason) if reason.contains("sends nothing")),
+        "{refused:?}"
+    );
     assert!(other.requests().is_empty());
     publish("n2", other.address());
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
 }
 
 #[tokio::test]
@@ -122,23 +127,23 @@ async fn redirects_are_followed_unless_they_count_as_success() {
     let destination = format!("http://{}/", with_status(200));
     let one = MockServer::always(Response::redirect(302, destination)).address();
     let mut client = driver(&[one], nodes("/")).client(0).unwrap();
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     let request = Request { status: vec![200..=299, 302..=302], ..Request::get("/") };
     let routing = Routing::Nodes { port: None, is_https: false };
     let mut client = driver(&[one], options(routing, request)).client(0).unwrap();
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(302))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(302))));
     let redirect_loop = MockServer::always(Response::redirect(302, "/"));
     let mut client = driver(&[redirect_loop.address()], nodes("/")).client(0).unwrap();
-    assert_eq!(told(&mut client).await, Outcome::Fail("n1: more than 5 redirects".into()));
+    assert_eq!(read(&mut client).await, Outcome::Fail("n1: more than 5 redirects".into()));
     assert_eq!(redirect_loop.requests().len(), 6);
 }
 
 #[tokio::test]
 async fn rejected_login_is_reported_with_the_remedy() {
-    let at = with_status(401);
-    let why = driver(&[at], nodes("/")).prepare().await.unwrap_err().to_string();
+    let address = with_status(401);
+    let reason = driver(&[address], nodes("/")).prepare().await.unwrap_err().to_string();
     let expected = "client `http`: n1: status 401; `headers` or `login` identifies the client";
-    assert_eq!(why, expected);
+    assert_eq!(reason, expected);
 }
 
 #[tokio::test]
@@ -148,14 +153,14 @@ async fn missing_response_is_a_failure() {
         Response::status(200)
     });
     let mut client = driver(&[slow.address()], nodes("/")).client(0).unwrap();
-    assert_eq!(told(&mut client).await, Outcome::Fail("n1: time-out".into()));
+    assert_eq!(read(&mut client).await, Outcome::Fail("n1: time-out".into()));
 }
 
 #[tokio::test]
 async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_session() {
-    let seen = Arc::new(Mutex::new(vec![]));
-    let log = Arc::clone(&seen);
-    let at = raw_server(move |line| {
+    let requests = Arc::new(Mutex::new(vec![]));
+    let log = Arc::clone(&requests);
+    let address = raw_server(move |line| {
         log.lock().unwrap().push(line.to_string());
         match line.starts_with("POST /login ") {
             true => "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
@@ -169,17 +174,17 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
     };
     let routing = Routing::Nodes { port: None, is_https: false };
     let options = Options { login: Some(post("/login")), ..options(routing, post("/a")) };
-    let up = driver(&[at], options.clone());
+    let up = driver(&[address], options.clone());
     for _ in 0..2 {
-        let outcome = told(&mut up.client(0).unwrap()).await;
-        let is_unknown = |why: &str| why.starts_with("n1: POST /a: ");
-        assert!(matches!(&outcome, Outcome::Unknown(why) if is_unknown(why)), "{outcome:?}");
+        let outcome = read(&mut up.client(0).unwrap()).await;
+        let is_unknown = |reason: &str| reason.starts_with("n1: POST /a: ");
+        assert!(matches!(&outcome, Outcome::Unknown(reason) if is_unknown(reason)), "{outcome:?}");
     }
     let expected = ["/login", "/a", "/a"].map(|path| format!("POST {path} HTTP/1.1"));
-    assert_eq!(*seen.lock().unwrap(), expected);
+    assert_eq!(*requests.lock().unwrap(), expected);
     // Without a login, the request is never sent.
     let closed = ports::address();
-    let outcome = told(&mut driver(&[closed], options).client(0).unwrap()).await;
+    let outcome = read(&mut driver(&[closed], options).client(0).unwrap()).await;
     assert_eq!(outcome, Outcome::Fail("n1: POST /login: Connection refused (os error 111)".into()));
 }
 
@@ -188,14 +193,14 @@ async fn client_stays_with_its_node_until_a_failure() {
     let server = MockServer::start(|request| {
         Response::status(if request.line() == "GET /page/3?a=b" { 200 } else { 404 })
     });
-    let (one, away) = (server.address(), raw_server(|_| ""));
-    let driver = driver(&[away, one], nodes("/page/{key}?a=b"));
+    let (one, closing) = (server.address(), raw_server(|_| ""));
+    let driver = driver(&[closing, one], nodes("/page/{key}?a=b"));
     let mut client = driver.client(0).unwrap();
     let first = client.node(&Call::Read { key: 3 }).unwrap();
     assert_eq!(first.as_str(), "n1");
-    assert!(matches!(told(&mut client).await, Outcome::Fail(_)));
+    assert!(matches!(read(&mut client).await, Outcome::Fail(_)));
     for _ in 0..3 {
-        assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
     }
     assert_eq!(server.requests().len(), 3);
     // The next process starts with the next node. A `url` for the whole service is used as it is.
@@ -203,44 +208,51 @@ async fn client_stays_with_its_node_until_a_failure() {
     assert_eq!(second.as_str(), "n2");
     let url = Routing::Url(format!("http://{one}/page/{{key}}?a=b").into());
     let url = options(url, Request::get(""));
-    let mut client = self::driver(&[away], url).client(0).unwrap();
+    let mut client = self::driver(&[closing], url).client(0).unwrap();
     assert_eq!(client.node(&Call::Read { key: 3 }), None);
-    assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+    assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
 }
 
-fn backend(name: &str, node: Option<&str>, at: SocketAddr) -> Backend {
-    Backend::new(name.into(), node.map(NodeId::new), [("client".into(), at.to_string())].into())
+fn backend(name: &str, node: Option<&str>, address: SocketAddr) -> Backend {
+    Backend::new(
+        name.into(),
+        node.map(NodeId::new),
+        [("client".into(), address.to_string())].into(),
+    )
 }
 
 #[tokio::test]
 async fn clients_use_all_backends_even_if_one_fails() {
     let [good, bad, added] = [200, 503, 404].map(with_status);
-    let book: AddressBook =
-        [("n1", good), ("n2", bad)].map(|(n, at)| (n.into(), at.to_string())).into_iter().collect();
+    let book: AddressBook = [("n1", good), ("n2", bad)]
+        .map(|(n, address)| (n.into(), address.to_string()))
+        .into_iter()
+        .collect();
     let (n1, n2) = (backend("a", Some("n1"), good), backend("b", Some("n2"), bad));
     book.route(vec![n1, n2, backend("c", None, added)]);
     let driver = Http::new(&book, nodes("/")).unwrap().with_renewal(NonZeroU64::new(1));
     let mut client = driver.client(0).unwrap();
     for _ in 0..3 {
-        assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
-        assert_eq!(told(&mut client).await, Outcome::Fail("n2: status 503".into()));
+        assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+        assert_eq!(read(&mut client).await, Outcome::Fail("n2: status 503".into()));
         assert_eq!(client.node(&Call::Read { key: 3 }), None);
-        assert_eq!(told(&mut client).await, Outcome::Fail("status 404; at c".into()));
+        assert_eq!(read(&mut client).await, Outcome::Fail("status 404; at c".into()));
     }
     book.route(vec![]);
-    assert_eq!(told(&mut client).await, Outcome::Fail("no ready endpoint".into()));
+    assert_eq!(read(&mut client).await, Outcome::Fail("no ready endpoint".into()));
 }
 
 #[tokio::test]
 async fn every_nth_operation_closes_its_connection() {
     for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
         let server = MockServer::always(Response::status(200));
-        let at = server.address();
-        let url = options(Routing::Url(format!("http://{at}/").into()), Request::get(""));
+        let address = server.address();
+        let url = options(Routing::Url(format!("http://{address}/").into()), Request::get(""));
         let url = Options { timeout: Duration::from_secs(30), ..url };
-        let mut client = driver(&[at], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
+        let mut client =
+            driver(&[address], url).with_renewal(NonZeroU64::new(every)).client(0).unwrap();
         for _ in 0..6 {
-            assert_eq!(told(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
+            assert_eq!(read(&mut client).await, Outcome::Ok(Reply::Value(Some(200))));
         }
         let connections: BTreeSet<_> = server.requests().iter().map(|r| r.peer).collect();
         assert_eq!(connections.len(), expected, "every {every}");
@@ -250,11 +262,12 @@ async fn every_nth_operation_closes_its_connection() {
 #[tokio::test]
 async fn health_check_sends_no_get_to_the_path_of_a_post() {
     let server = MockServer::always(Response::status(501));
-    let at = server.address();
+    let address = server.address();
     let post = Request { method: "POST".parse().unwrap(), ..Request::get("/orders") };
-    let driver = driver(&[at, at], options(Routing::Nodes { port: None, is_https: false }, post));
+    let driver =
+        driver(&[address, address], options(Routing::Nodes { port: None, is_https: false }, post));
     driver.prepare().await.unwrap();
-    assert!(matches!(told(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
+    assert!(matches!(read(&mut driver.client(0).unwrap()).await, Outcome::Fail(_)));
     let expected = ["OPTIONS", "POST", "OPTIONS"].map(|method| format!("{method} /orders"));
     // The last health check runs in the background.
     while server.requests().len() < expected.len() {
@@ -267,15 +280,15 @@ async fn health_check_sends_no_get_to_the_path_of_a_post() {
 #[test]
 fn unknown_port_is_reported() {
     let inventory = Inventory::new(vec![]);
-    let of = |port: Option<&str>, inventory: &Inventory| {
+    let error_of = |port: Option<&str>, inventory: &Inventory| {
         let routing = Routing::Nodes { port: port.map(String::from), is_https: false };
         let options = options(routing, Request::get("/"));
         Http::new(&AddressBook::from(inventory), options).unwrap_err().to_string()
     };
-    assert!(of(None, &inventory).contains("no node"));
+    assert!(error_of(None, &inventory).contains("no node"));
     let (id, zone) = (NodeId::new("n1"), "z".into());
     let one = Inventory::new(vec![Node { id, zone, endpoints: Endpoints::default() }]);
-    assert!(of(Some("web"), &one).contains("node n1 has no port `web`"));
+    assert!(error_of(Some("web"), &one).contains("node n1 has no port `web`"));
 }
 
 /// A drill of three web servers: one is killed, another one is frozen.
@@ -296,16 +309,16 @@ fn web(home: &Home, server: &str, checks: &str) {
 }
 
 fn busybox() -> bool {
-    let there = std::process::Command::new("busybox").arg("true").output().is_ok();
-    assert!(there || std::env::var("CI").as_deref() != Ok("true"), "CI must have busybox");
-    if !there {
+    let is_installed = std::process::Command::new("busybox").arg("true").output().is_ok();
+    assert!(is_installed || std::env::var("CI").as_deref() != Ok("true"), "CI must have busybox");
+    if !is_installed {
         println!("skipped: no busybox, whose httpd is drilled (Debian: busybox-static)");
     }
-    there
+    is_installed
 }
 
 #[test]
-fn drill_of_web_servers_is_judged_by_their_responses() {
+fn drill_of_web_servers_checks_their_responses() {
     if !busybox() {
         return;
     }
@@ -314,17 +327,18 @@ fn drill_of_web_servers_is_judged_by_their_responses() {
     web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s}}");
     let note = "firedrill acts as the load balancer";
     home.run("plan s.yaml").expect(0, &[note]);
-    home.at_work("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
-    home.run(&format!("check {} --json j.json", home.the_run().display())).expect(0, &[note]);
+    home.run_with_retries("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
+    home.run(&format!("check {} --json j.json", home.run_folder().display())).expect(0, &[note]);
     assert!(home.read("j.json").contains(note));
     // One of three servers was down, so some clients must have noticed.
     std::fs::remove_dir_all(home.path("reports")).unwrap();
     web(&home, server, "{availability: {at_least: 100%}}");
-    home.at_work("run s.yaml").expect(1, &["FAIL  web", "availability"]);
+    home.run_with_retries("run s.yaml").expect(1, &["FAIL  web", "availability"]);
     // The workload contains no data that a consistency check could use.
     web(&home, server, "linearizable");
     home.run("plan s.yaml").expect(2, &["cannot judge a workload of model `requests`"]);
-    let wrong = home.read("s.yaml").replace("client: http,", "client: {http: {url: 'ftp://x/'}},");
-    home.write("s.yaml", &wrong);
+    let invalid =
+        home.read("s.yaml").replace("client: http,", "client: {http: {url: 'ftp://x/'}},");
+    home.write("s.yaml", &invalid);
     home.run("plan s.yaml").expect(2, &["s.yaml:3:", "expected `http://HOST[:PORT]/PATH`"]);
 }

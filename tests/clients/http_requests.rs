@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use firedrill_testkit::mock::{MockServer, Response};
-use firedrill_testkit::{Home, Ran};
+use firedrill_testkit::{Home, RunOutput};
 
 /// A service with sessions, each of which ends after 20 requests. It writes a line for each request: the method, the
 /// path, the status and the body.
@@ -94,7 +94,7 @@ fn home(scenario: &str) -> Home {
     home
 }
 
-fn run(home: &Home, arguments: &str, env: &[(&str, &str)]) -> Ran {
+fn run(home: &Home, arguments: &str, env: &[(&str, &str)]) -> RunOutput {
     let mut command = home.command(arguments);
     command.env("API_KEY", "Gr&en Eggs").envs(env.iter().copied());
     home.start_command(command).end()
@@ -114,11 +114,11 @@ fn answered(home: &Home) -> BTreeMap<String, u64> {
 #[test]
 fn weighted_requests_of_users_reach_the_service() {
     let home = home(SCENARIO);
-    let ran = run(&home, "run s.yaml --json j.json", &[]).expect(0, &["PASS"]);
+    let output = run(&home, "run s.yaml --json j.json", &[]).expect(0, &["PASS"]);
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let operations = report.pointer("/runs/0/operations").unwrap_or_else(|| panic!("{report}"));
     let [invoked, ok] = ["invoked", "ok"].map(|name| operations[name].as_u64().unwrap());
-    assert_eq!(invoked, ok, "{}", ran.out);
+    assert_eq!(invoked, ok, "{}", output.out);
     let answered = answered(&home);
     let count = |name: &str| answered.get(name).copied().unwrap_or_default();
     // One GET comes from the preparation of the drill.
@@ -134,9 +134,9 @@ fn weighted_requests_of_users_reach_the_service() {
     assert!(redirected > 0 && count("POST /login 200") >= rejected, "{answered:?}");
     assert!(count("POST /login 200") <= rejected + 5, "{answered:?}");
     // Neither the report nor the files of the run contain the secret.
-    assert!(!ran.err.contains("clear text"), "{}", ran.err);
-    let mut texts = vec![ran.err, ran.out, home.read("j.json")];
-    for file in fs::read_dir(home.the_run()).unwrap().map(|entry| entry.unwrap().path()) {
+    assert!(!output.err.contains("clear text"), "{}", output.err);
+    let mut texts = vec![output.err, output.out, home.read("j.json")];
+    for file in fs::read_dir(home.run_folder()).unwrap().map(|entry| entry.unwrap().path()) {
         let Ok(bytes) = fs::read(&file) else { continue }; // a folder
         let is_packed = file.extension().is_some_and(|extension| extension == "zst");
         let bytes = if is_packed { zstd::stream::decode_all(&bytes[..]).unwrap() } else { bytes };
@@ -180,11 +180,11 @@ fn clients_do_not_use_the_proxies_of_the_environment() {
 
 #[test]
 fn requests_that_cannot_be_sent_are_refused_with_a_remedy() {
-    let refused = |from: &str, to: &str, line: u32, words: &[&str]| {
+    let refused = |from: &str, to: &str, line: u32, expected: &[&str]| {
         assert!(SCENARIO.contains(from), "{from}");
         let home = home(&SCENARIO.replacen(from, to, 1));
         let place = format!("s.yaml:{line}:");
-        run(&home, "plan s.yaml", &[]).expect(2, &[&[place.as_str()], words].concat());
+        run(&home, "plan s.yaml", &[]).expect(2, &[&[place.as_str()], expected].concat());
     };
     let timeline = "get: /timeline";
     refused(timeline, "get: timeline", 15, &["begins with `/`", "the host belongs in `url`"]);

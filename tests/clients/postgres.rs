@@ -149,14 +149,14 @@ async fn clients_fail_until_the_standby_is_promoted() {
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
     assert_eq!(client.node(&READ), Some("n1".into()), "a standby takes no writes");
     replicated(&driver, 1).await;
-    standings(&driver, ["full", "full"]).await;
+    member_statuses(&driver, ["full", "full"]).await;
 
     pair.crash(0);
-    standings(&driver, ["absent", "behind: there is no single primary"]).await;
+    member_statuses(&driver, ["absent", "behind: there is no single primary"]).await;
     let mut client = driver.client(0).unwrap();
     let refused = client.invoke(&Call::Write { key: 0, value: 2 }).await;
-    let Outcome::Fail(why) = &refused else { panic!("{refused:?}") };
-    assert!(why.contains("no server accepts writes"), "{why}");
+    let Outcome::Fail(reason) = &refused else { panic!("{refused:?}") };
+    assert!(reason.contains("no server accepts writes"), "{reason}");
     assert_eq!(driver.leader().await, None);
     let dead = driver.read_replica(&"n1".into(), &READ).await;
     assert!(matches!(dead, Some(Outcome::Fail(_))), "{dead:?}");
@@ -165,11 +165,11 @@ async fn clients_fail_until_the_standby_is_promoted() {
     ok(&mut client, Call::Write { key: 0, value: 3 }).await;
     assert_eq!(client.node(&READ), Some("n2".into()));
     assert_eq!(driver.leader().await, Some("n2".into()));
-    standings(&driver, ["absent", "full"]).await;
+    member_statuses(&driver, ["absent", "full"]).await;
 
     pair.serve(0);
     let second = "behind: it accepts writes like a primary, but the primary is n2";
-    standings(&driver, [second, "full"]).await;
+    member_statuses(&driver, [second, "full"]).await;
     assert_eq!(driver.leader().await, Some("n2".into()), "the old one's timeline is older");
 }
 
@@ -190,23 +190,27 @@ async fn client_leaves_a_server_that_became_read_only() {
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert!(matches!(&outcome, Outcome::Fail(why) if why.contains("25006")), "{outcome:?}");
+    assert!(matches!(&outcome, Outcome::Fail(reason) if reason.contains("25006")), "{outcome:?}");
     let next = client.invoke(&Call::Write { key: 0, value: 2 }).await;
-    assert!(matches!(&next, Outcome::Fail(why) if why.contains("no server accepts")), "{next:?}");
+    assert!(
+        matches!(&next, Outcome::Fail(reason) if reason.contains("no server accepts")),
+        "{next:?}"
+    );
 }
 
 /// Waits until the servers' states begin like this.
-async fn standings(driver: &Postgres, expected: [&str; 2]) {
-    let mut said = vec![];
+async fn member_statuses(driver: &Postgres, expected: [&str; 2]) {
+    let mut output = vec![];
     for _ in 0..100 {
-        said = driver.member_statuses().await.unwrap();
-        let mut both = said.iter().zip(expected);
-        if both.all(|((_, standing), expected)| standing.describe().starts_with(expected)) {
+        output = driver.member_statuses().await.unwrap();
+        let mut both = output.iter().zip(expected);
+        if both.all(|((_, member_status), expected)| member_status.describe().starts_with(expected))
+        {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    panic!("the servers say {said:?}, not {expected:?}");
+    panic!("the servers say {output:?}, not {expected:?}");
 }
 
 /// Waits until the standby has this value.

@@ -80,8 +80,8 @@ impl Pair {
     }
 
     fn run(&self, program: &str, arguments: &[&str]) {
-        let ran = self.command(program).args(arguments).output().unwrap();
-        assert!(ran.status.success(), "{program}: {}", String::from_utf8_lossy(&ran.stderr));
+        let output = self.command(program).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
     /// Starts a server, and waits until it accepts connections.

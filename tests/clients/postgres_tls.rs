@@ -64,11 +64,11 @@ async fn works(pair: &Pair, login: Login) -> Box<dyn Client> {
 }
 
 /// Asserts that `prepare` fails with these words, before its time limit.
-async fn refused(pair: &Pair, login: Login, words: &[&str]) {
+async fn refused(pair: &Pair, login: Login, expected: &[&str]) {
     let failed = pair.driver_with(login.clone(), Model::Register, SECOND).prepare().await;
-    let why = failed.expect_err(&format!("{login:?} is wrong")).to_string();
-    assert!(words.iter().all(|words| why.contains(words)), "{words:?}: {why}");
-    assert!(!why.contains("no server accepted writes within"), "{why}");
+    let reason = failed.expect_err(&format!("{login:?} is wrong")).to_string();
+    assert!(expected.iter().all(|expected| reason.contains(expected)), "{expected:?}: {reason}");
+    assert!(!reason.contains("no server accepted writes within"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -125,8 +125,8 @@ async fn sslmode_has_the_meaning_of_libpq() {
     works(&pair, login("cert", SslMode::VerifyFull, &Tls { identity, ..full.clone() })).await;
 
     pair.set("ssl_cert_file = 'own.pem'");
-    let own = with(file("own.pem"), Some("shop.example"));
-    works(&pair, login("drill", SslMode::VerifyFull, &own)).await;
+    let self_signed = with(file("own.pem"), Some("shop.example"));
+    works(&pair, login("drill", SslMode::VerifyFull, &self_signed)).await;
     works(&pair, login("drill", SslMode::VerifyCa, &with(file("own.pem"), None))).await;
     let other_name = with(file("own.pem"), Some("other.example"));
     refused(&pair, login("drill", SslMode::VerifyFull, &other_name), &name).await;

@@ -6,7 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::time::Duration;
 
-use crate::redis_servers::{Group, SECOND, ok, standings};
+use crate::redis_servers::{Group, SECOND, member_statuses, ok};
 use firedrill::history::{Call, Message, Outcome, Reply};
 use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::client::Driver;
@@ -26,8 +26,8 @@ async fn unrelated_primaries_are_refused() {
             .into_iter()
             .collect();
     let driver = Redis::new(&book, Options::default(), SECOND, "run").unwrap();
-    let why = driver.prepare().await.unwrap_err().to_string();
-    assert!(why.contains("cache and sessions are separate primaries"), "{why}");
+    let reason = driver.prepare().await.unwrap_err().to_string();
+    assert!(reason.contains("cache and sessions are separate primaries"), "{reason}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -83,10 +83,10 @@ async fn every_model_works_with_a_real_redis() {
     assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
     assert_eq!(driver.read_replica(&"r1".into(), &Call::Dequeue { key: 1 }).await, None);
 
-    group.tell("r1", "SET firedrill:test2:register:{1} 1").unwrap();
+    group.send("r1", "SET firedrill:test2:register:{1} 1").unwrap();
     driver.remove_data().await.unwrap();
     assert_eq!(
-        group.tell("r1", "KEYS *").unwrap(),
+        group.send("r1", "KEYS *").unwrap(),
         "*1\r\n$28\r\nfiredrill:test2:register:{1}\r\n"
     );
 }
@@ -94,19 +94,19 @@ async fn every_model_works_with_a_real_redis() {
 /// The Sentinel monitors r1, which belongs to the user.
 #[tokio::test(flavor = "multi_thread")]
 async fn announced_server_that_is_no_node_receives_nothing() {
-    let (Some(users), Some(own)) = (Group::start(1, 1), Group::start(1, 0)) else { return };
+    let (Some(users), Some(drilled)) = (Group::start(1, 1), Group::start(1, 0)) else { return };
     users.wait_until("s1", "PING", &["PONG"]);
-    let book = AddressBook::from(&own.inventory());
+    let book = AddressBook::from(&drilled.inventory());
     let sentinel = format!("127.0.0.1:{}", users.ports["s1"]);
     book.write(&"s1".into(), [("sentinel".to_string(), sentinel)].into());
     let driver = Redis::new(&book, Options::default(), 10 * SECOND, "test").unwrap();
-    let why = driver.prepare().await.unwrap_err().error.to_string();
+    let reason = driver.prepare().await.unwrap_err().error.to_string();
     let port = users.ports["r1"];
-    assert!(why.contains(&format!("127.0.0.1:{port} is neither an address nor")), "{why}");
+    assert!(reason.contains(&format!("127.0.0.1:{port} is neither an address nor")), "{reason}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;
     assert!(matches!(write, Outcome::Fail(_)), "{write:?}");
     assert_eq!(driver.leader().await, None);
-    let commands = users.tell("r1", "INFO commandstats").unwrap();
+    let commands = users.send("r1", "INFO commandstats").unwrap();
     assert!(!["_role:", "_get:", "_set:"].iter().any(|c| commands.contains(c)), "{commands}");
 }
 
@@ -141,17 +141,20 @@ async fn client_leaves_a_demoted_primary() {
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
     assert_eq!(client.node(&Call::Read { key: 0 }), Some("r1".into()));
 
-    standings(&driver, "r1 full, r2 full").await;
-    group.tell("r2", "REPLICAOF NO ONE").unwrap();
+    member_statuses(&driver, "r1 full, r2 full").await;
+    group.send("r2", "REPLICAOF NO ONE").unwrap();
     let nobody = "behind: the Sentinels do not agree on a reachable primary";
-    standings(&driver, &format!("r1 {nobody}, r2 {nobody}")).await;
-    group.tell("r1", &format!("REPLICAOF 127.0.0.1 {}", group.ports["r2"])).unwrap();
+    member_statuses(&driver, &format!("r1 {nobody}, r2 {nobody}")).await;
+    group.send("r1", &format!("REPLICAOF 127.0.0.1 {}", group.ports["r2"])).unwrap();
     let refused = client.invoke(&Call::Write { key: 0, value: 2 }).await;
-    assert!(matches!(&refused, Outcome::Fail(why) if why.contains("READONLY")), "{refused:?}");
+    assert!(
+        matches!(&refused, Outcome::Fail(reason) if reason.contains("READONLY")),
+        "{refused:?}"
+    );
     ok(&mut client, Call::Write { key: 0, value: 3 }).await;
     assert_eq!(client.node(&Call::Read { key: 0 }), Some("r2".into()));
     assert_eq!(driver.leader().await, Some("r2".into()));
-    standings(&driver, "r1 full, r2 full").await;
+    member_statuses(&driver, "r1 full, r2 full").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,7 +169,7 @@ async fn sentinel_reports_the_new_primary_after_a_kill() {
     assert_eq!(driver.leader().await, Some("r1".into()));
     let read = Call::Read { key: 0 };
     assert_eq!(driver.read_replica(&"s1".into(), &read).await, None, "a Sentinel holds no data");
-    standings(&driver, "r1 full, r2 full, s1 full, s2 full, s3 full").await;
+    member_statuses(&driver, "r1 full, r2 full, s1 full, s2 full, s3 full").await;
     let mut client = driver.client(0).unwrap();
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
 
@@ -193,7 +196,7 @@ async fn sentinel_reports_the_new_primary_after_a_kill() {
             assert!(matches!(dead, Some(Outcome::Fail(_))), "{dead:?}");
             let gone = "no connection: Connection refused (os error 111)";
             let expected = format!("r1 absent: {gone}, r2 full, s1 full, s2 full, s3 full");
-            return standings(&driver, &expected).await;
+            return member_statuses(&driver, &expected).await;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
@@ -207,10 +210,10 @@ async fn unknown_master_name_is_reported_with_a_remedy() {
     let options = Options { master: "other".into(), ..Options::default() };
     let driver = Redis::new(&(&group.inventory()).into(), options, SECOND, "test").unwrap();
     let failed = driver.client(0).unwrap().invoke(&Call::Write { key: 0, value: 1 }).await;
-    let Outcome::Fail(why) = failed else { panic!("{failed:?}") };
+    let Outcome::Fail(reason) = failed else { panic!("{failed:?}") };
     assert!(
-        why.contains("Sentinel does not monitor `other`: set `client: {redis: {master: NAME}}`"),
-        "{why}"
+        reason.contains("Sentinel does not monitor `other`: set `client: {redis: {master: NAME}}`"),
+        "{reason}"
     );
 }
 
@@ -250,11 +253,11 @@ async fn primary_given_by_its_node_name_is_found() {
     std::thread::spawn(move || {
         for stream in sentinel.incoming().map_while(Result::ok) {
             std::thread::spawn(move || {
-                let (mut stream, mut asked) = (stream, [0; 4096]);
-                while let Ok(length @ 1..) = stream.read(&mut asked) {
+                let (mut stream, mut request) = (stream, [0; 4096]);
+                while let Ok(length @ 1..) = stream.read(&mut request) {
                     // The client library sends other commands first, such as CLIENT SETINFO.
-                    let asked = String::from_utf8_lossy(&asked[..length]).into_owned();
-                    let answer = match asked.contains("get-master-addr-by-name") {
+                    let request = String::from_utf8_lossy(&request[..length]).into_owned();
+                    let answer = match request.contains("get-master-addr-by-name") {
                         true => "*2\r\n$2\r\nr1\r\n$4\r\n6379\r\n",
                         false => "+OK\r\n",
                     };

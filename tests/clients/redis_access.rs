@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use crate::redis_servers::{Extra, Group, SECOND, ok, standings};
+use crate::redis_servers::{Extra, Group, SECOND, member_statuses, ok};
 use firedrill::history::{Call, Outcome};
 use firedrill::secret::Secret;
 use firedrill::workload::client::Driver;
@@ -19,11 +19,11 @@ fn login(username: Option<&str>, password: &str) -> Login {
 }
 
 /// Asserts that `prepare` fails with these words, before its time limit.
-async fn refused(group: &Group, options: Options, words: &[&str]) {
+async fn refused(group: &Group, options: Options, expected: &[&str]) {
     let failed = group.driver_with(options.clone(), SECOND).prepare().await;
-    let why = failed.expect_err(&format!("{options:?} is wrong")).to_string();
-    assert!(words.iter().all(|words| why.contains(words)), "{words:?}: {why}");
-    assert!(!why.contains("was not ready within"), "{why}");
+    let reason = failed.expect_err(&format!("{options:?} is wrong")).to_string();
+    assert!(expected.iter().all(|expected| reason.contains(expected)), "{expected:?}: {reason}");
+    assert!(!reason.contains("was not ready within"), "{reason}");
 }
 
 /// The servers and the Sentinels have different passwords. The Sentinels announce host names.
@@ -61,7 +61,7 @@ async fn client_logs_in_to_servers_and_sentinels() {
     let driver = group.driver_with(right, 2 * SECOND);
     driver.prepare().await.unwrap();
     assert_eq!(driver.leader().await, Some("r1".into()));
-    standings(&driver, "r1 full, r2 full, s1 full").await;
+    member_statuses(&driver, "r1 full, r2 full, s1 full").await;
     let mut client = driver.client(0).unwrap();
     let write = Call::Write { key: 0, value: 1 };
     ok(&mut client, write.clone()).await;

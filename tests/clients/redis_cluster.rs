@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::redis_servers::{Extra, Group, SECOND, ok, standings};
+use crate::redis_servers::{Extra, Group, SECOND, member_statuses, ok};
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::Inventory;
 use firedrill::workload::client::Driver;
@@ -35,7 +35,7 @@ async fn use_cluster(program: &str) {
     let Some(mut group) = cluster(program) else { return };
     let driver = group.driver(5 * SECOND);
     driver.prepare().await.unwrap();
-    standings(&driver, "r1 full, r2 full, r3 full, r4 full, r5 full, r6 full").await;
+    member_statuses(&driver, "r1 full, r2 full, r3 full, r4 full, r5 full, r6 full").await;
     let mut client = driver.client(0).unwrap();
     for key in 0..10 {
         ok(&mut client, Call::Write { key, value: 1 }).await;
@@ -61,7 +61,7 @@ async fn use_cluster(program: &str) {
     driver.remove_data().await.unwrap();
     avoid_stranger(&group).await;
     for node in ["r1", "r2", "r3"] {
-        assert_eq!(group.tell(node, "DBSIZE").unwrap(), ":0\r\n", "{node}");
+        assert_eq!(group.send(node, "DBSIZE").unwrap(), ":0\r\n", "{node}");
     }
     group.kill("r3");
     let write = Call::Write { key: 0, value: 3 };
@@ -76,7 +76,7 @@ async fn use_cluster(program: &str) {
     assert_eq!(client.node(&write), Some(leader.clone()));
     assert!(["r4", "r5", "r6"].contains(&leader.as_str()), "{leader}");
     let gone = "r3 absent: no connection: Connection refused (os error 111)";
-    standings(&driver, &format!("r1 full, r2 full, {gone}, r4 full, r5 full, r6 full")).await;
+    member_statuses(&driver, &format!("r1 full, r2 full, {gone}, r4 full, r5 full, r6 full")).await;
 }
 
 /// A client for which r2 is not a node does not follow the cluster there.
@@ -84,33 +84,36 @@ async fn avoid_stranger(group: &Group) {
     let nodes = group.inventory().nodes().to_vec().into_iter();
     let nodes = Inventory::new(nodes.filter(|node| node.id.as_str() != "r2").collect());
     let driver = Redis::new(&(&nodes).into(), Options::default(), 5 * SECOND, "test").unwrap();
-    let why = driver.prepare().await.unwrap_err().error.to_string();
-    assert!(why.contains("so firedrill sends nothing to it"), "{why}");
+    let reason = driver.prepare().await.unwrap_err().error.to_string();
+    assert!(reason.contains("so firedrill sends nothing to it"), "{reason}");
     let write = driver.client(0).unwrap().invoke(&Call::Write { key: 1, value: 1 }).await;
-    assert!(matches!(&write, Outcome::Fail(why) if why.contains("sends nothing")), "{write:?}");
+    assert!(
+        matches!(&write, Outcome::Fail(reason) if reason.contains("sends nothing")),
+        "{write:?}"
+    );
 }
 
 /// Moves the slot of key 3 from r1 to r2, while a client uses it.
 async fn move_slot(group: &Group, client: &mut Box<dyn firedrill::workload::client::Client>) {
-    let id = |node: &str| group.tell(node, "CLUSTER MYID").unwrap()[5..45].to_string();
+    let id = |node: &str| group.send(node, "CLUSTER MYID").unwrap()[5..45].to_string();
     let (r1, r2) = (id("r1"), id("r2"));
-    let tell = |node: &str, command: &str| {
-        let answer = group.tell(node, command).unwrap();
+    let send = |node: &str, command: &str| {
+        let answer = group.send(node, command).unwrap();
         assert!(answer.starts_with("+OK"), "{command}: {answer}");
     };
-    tell("r2", &format!("CLUSTER SETSLOT 1584 IMPORTING {r1}"));
-    tell("r1", &format!("CLUSTER SETSLOT 1584 MIGRATING {r2}"));
+    send("r2", &format!("CLUSTER SETSLOT 1584 IMPORTING {r1}"));
+    send("r1", &format!("CLUSTER SETSLOT 1584 MIGRATING {r2}"));
     // r1 has the register, but not the set, which it leaves to r2 (`ASK`).
     assert_eq!(ok(client, Call::Read { key: 3 }).await, Reply::Value(Some(2)));
     ok(client, Call::Insert { key: 3, element: 5 }).await;
     assert_eq!(ok(client, Call::Elements { key: 3 }).await, Reply::Values(vec![5]));
     assert_eq!(client.node(&Call::Read { key: 3 }), Some("r1".into()));
     let port = group.ports["r2"];
-    tell(
+    send(
         "r1",
         &format!("MIGRATE 127.0.0.1 {port} \"\" 0 60000 KEYS firedrill:test:register:{{3}}"),
     );
-    ["r2", "r1"].iter().for_each(|node| tell(node, &format!("CLUSTER SETSLOT 1584 NODE {r2}")));
+    ["r2", "r1"].iter().for_each(|node| send(node, &format!("CLUSTER SETSLOT 1584 NODE {r2}")));
     // r1 redirects the client for good (`MOVED`).
     assert_eq!(ok(client, Call::Read { key: 3 }).await, Reply::Value(Some(2)));
     assert_eq!(client.node(&Call::Read { key: 3 }), Some("r2".into()));
@@ -162,7 +165,7 @@ recover: 6s
 "
         ),
     );
-    home.at_work("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
 }
 
 mod long {

@@ -21,7 +21,7 @@ pub struct Group {
     processes: BTreeMap<String, Child>,
     pub ports: BTreeMap<String, u16>,
     data: TempDir,
-    /// What to send before each command of [`Group::tell`].
+    /// What to send before each command of [`Group::send`].
     pub greeting: &'static str,
 }
 
@@ -70,11 +70,12 @@ impl Group {
             let sentinel = i >= servers;
             let name =
                 if sentinel { format!("s{}", i - servers + 1) } else { format!("r{}", i + 1) };
-            let own = if sentinel { extra.sentinels } else { extra.servers };
-            let with_tls = own.contains("tls-cert-file");
+            let setting = if sentinel { extra.sentinels } else { extra.servers };
+            let with_tls = setting.contains("tls-cert-file");
             let port_option = if with_tls { "port 0\ntls-port" } else { "port" };
             let folder = group.folder();
-            let mut config = format!("{port_option} {port}\nbind 127.0.0.1\ndir {folder}\n{own}\n");
+            let mut config =
+                format!("{port_option} {port}\nbind 127.0.0.1\ndir {folder}\n{setting}\n");
             config += &match sentinel {
                 true => format!(
                     "sentinel monitor mymaster {host} {} {}\n\
@@ -84,7 +85,7 @@ impl Group {
                     sentinels / 2 + 1
                 ),
                 false => {
-                    let own_role = match own.contains("cluster-enabled") {
+                    let role_options = match setting.contains("cluster-enabled") {
                         true => {
                             format!("cluster-port {}\ncluster-config-file {name}", bus_ports[i])
                         }
@@ -92,7 +93,7 @@ impl Group {
                         false => String::new(),
                     };
                     let storage = format!("save \"\"\ndbfilename {name}.rdb");
-                    format!("{storage}\nrepl-diskless-sync-delay 0\n{own_role}\n")
+                    format!("{storage}\nrepl-diskless-sync-delay 0\n{role_options}\n")
                 }
             };
             let file = format!("{}/{name}.conf", group.folder());
@@ -115,11 +116,11 @@ impl Group {
         let closed = ports::one();
         let sentinels = self.ports.keys().any(|name| name.starts_with('s'));
         let node = |(name, port): (&String, &u16)| {
-            let own = if name.starts_with('s') { "sentinel" } else { "client" };
+            let setting = if name.starts_with('s') { "sentinel" } else { "client" };
             let mut endpoints = BTreeMap::new();
             for endpoint in ["client", "sentinel"] {
-                let port = if endpoint == own { *port } else { closed };
-                if sentinels || endpoint == own {
+                let port = if endpoint == setting { *port } else { closed };
+                if sentinels || endpoint == setting {
                     endpoints.insert(endpoint.to_string(), format!("127.0.0.1:{port}"));
                 }
             }
@@ -148,7 +149,7 @@ impl Group {
     }
 
     /// Sends a command to a node, and returns up to 4 KiB of the answer.
-    pub fn tell(&self, node: &str, command: &str) -> std::io::Result<String> {
+    pub fn send(&self, node: &str, command: &str) -> std::io::Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", self.ports[node]))?;
         stream.write_all(format!("{}{command}\r\n", self.greeting).as_bytes())?;
         let mut answer = [0; 4096];
@@ -156,15 +157,15 @@ impl Group {
         Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
     }
 
-    pub fn wait_until(&self, node: &str, command: &str, says: &[&str]) {
+    pub fn wait_until(&self, node: &str, command: &str, expected: &[&str]) {
         for _ in 0..300 {
-            let answer = self.tell(node, command).unwrap_or_default();
-            if says.iter().all(|words| answer.contains(words)) {
+            let answer = self.send(node, command).unwrap_or_default();
+            if expected.iter().all(|output| answer.contains(output)) {
                 return;
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        panic!("{node} never said {says:?} to {command}: {:?}", self.tell(node, command));
+        panic!("{node} never said {expected:?} to {command}: {:?}", self.send(node, command));
     }
 }
 
@@ -176,16 +177,17 @@ pub async fn ok(client: &mut Box<dyn Client>, call: Call) -> Reply {
 }
 
 /// Waits until the nodes report these states.
-pub async fn standings(driver: &Redis, expected: &str) {
-    let mut said = String::new();
+pub async fn member_statuses(driver: &Redis, expected: &str) {
+    let mut output = String::new();
     for _ in 0..100 {
         let all = driver.member_statuses().await.unwrap();
-        let words = all.iter().map(|(node, standing)| format!("{node} {}", standing.describe()));
-        said = words.collect::<Vec<_>>().join(", ");
-        if said == expected {
+        let text =
+            all.iter().map(|(node, member_status)| format!("{node} {}", member_status.describe()));
+        output = text.collect::<Vec<_>>().join(", ");
+        if output == expected {
             return;
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    panic!("the nodes say `{said}`, not `{expected}`");
+    panic!("the nodes say `{output}`, not `{expected}`");
 }

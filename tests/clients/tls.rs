@@ -71,10 +71,10 @@ fn http_clients_verify_the_server_and_identify_themselves() {
     home.write("server.py", SERVER);
     let name = "server_name: shop.example";
     scenario(&home, "server.pem", &format!("ca: ca.pem, {name}"));
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
 
     // Each mistake is named at once, and gives no verdict.
-    for (server, tls, why) in [
+    for (server, tls, reason) in [
         ("server.pem", "ca: other.pem, server_name: shop.example", "UnknownIssuer"),
         ("expired.pem", "ca: ca.pem, server_name: shop.example", "expired"),
         ("server.pem", "ca: ca.pem", "not valid for name"),
@@ -82,7 +82,7 @@ fn http_clients_verify_the_server_and_identify_themselves() {
         ("server.pem, named", "ca: ca.pem, server_name: other.example", "CaUsedAsEndEntity"),
     ] {
         scenario(&home, server, tls);
-        home.run("run s.yaml").expect(3, &["certificate rejected", why]);
+        home.run("run s.yaml").expect(3, &["certificate rejected", reason]);
     }
     scenario(&home, "plain", "ca: ca.pem");
     home.run("run s.yaml").expect(3, &["a: the server does not use TLS on this port"]);
@@ -91,10 +91,10 @@ fn http_clients_verify_the_server_and_identify_themselves() {
     home.write("s.yaml", &text);
     home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
     scenario(&home, "server.pem, named", &format!("ca: ca.pem, {name}"));
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     let identity = format!("ca: ca.pem, cert: client.pem, key: client.key, {name}");
     scenario(&home, "server.pem, identity", &identity);
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
 
     // Files are read while planning.
     scenario(&home, "server.pem", "ca: missing.pem");
@@ -168,13 +168,13 @@ recover: 6s
     };
     let (root, tls) = ("username: root, password: secret, ", "ca: ca.pem, cert: client.pem");
     scenario(root, tls);
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
 
     // Each mistake is named before the time limit for the system's start, and gives no verdict.
     let [wrong, weak] = [("root", "wrong"), ("weak", "secret")]
         .map(|(name, password)| format!("username: {name}, password: {password}, "));
     let (other, named) = ("ca: other.pem, cert: client.pem", "ca: ca.pem, cert: named.pem");
-    for (login, tls, why) in [
+    for (login, tls, reason) in [
         (&*wrong, tls, ["authentication failed", "check `username` and `password`"]),
         (&*weak, tls, ["permission denied", "keys that begin with `firedrill/`"]),
         ("", tls, ["user name is empty", "set `username` and `password`"]),
@@ -182,8 +182,8 @@ recover: 6s
         (root, named, ["CommonName", "a `cert` without a common name"]),
     ] {
         scenario(login, tls);
-        let ran = home.run("run s.yaml").expect(3, &why);
-        assert!(!ran.out.contains("not ready within"), "{}", ran.out);
+        let output = home.run("run s.yaml").expect(3, &reason);
+        assert!(!output.out.contains("not ready within"), "{}", output.out);
     }
     let text = home.read("s.yaml");
     let (before, rest) = text.split_once("  client:\n").unwrap();
@@ -236,7 +236,7 @@ fn redis_clients_use_tls() {
     );
     let client = |tls: &str| database(&home, &command, &format!("{{redis: {{{tls}}}}}"));
     client("tls: {ca: ca.pem, cert: client.pem, key: client.key, server_name: shop.example}");
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     client("");
     home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
     client("tls: {ca: missing.pem}");
@@ -282,7 +282,7 @@ fn postgres_clients_use_tls() {
     }
     certificates::make(&home.path(""));
     client("tls: {ca: ca.pem, server_name: shop.example}");
-    home.at_work("run s.yaml").expect(0, &["PASS"]);
+    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     client("tls: {ca: other.pem, server_name: shop.example}");
     home.run("run s.yaml").expect(3, &["a: TLS: certificate rejected", "UnknownIssuer"]);
 }

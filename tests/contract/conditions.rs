@@ -11,14 +11,14 @@ use firedrill::quantity::Span;
 use firedrill::target::Proof;
 use futures::future::{join_all, try_join_all};
 
-use crate::targets::Place;
-use firedrill_testkit::PATIENCE;
+use crate::targets::TestTarget;
+use firedrill_testkit::WAIT_TIMEOUT;
 
 /// The conditions of the nodes, and whether the target replaces their processes.
 struct Row {
     name: &'static str,
-    of: fn(&[NodeId; 3]) -> Conditions,
-    made_anew: bool,
+    conditions: fn(&[NodeId; 3]) -> Conditions,
+    is_replaced: bool,
     /// If false, the row does not apply to local processes, which share the machine's resolvers.
     local: bool,
 }
@@ -27,49 +27,69 @@ struct Row {
 type Conditions = BTreeMap<NodeId, Condition>;
 
 const TABLE: [Row; 9] = [
-    Row { name: "running", of: |_| Conditions::new(), made_anew: false, local: true },
-    Row { name: "cut", of: |nodes| cut(nodes, true), made_anew: false, local: true },
-    Row { name: "one way", of: |nodes| cut(nodes, false), made_anew: false, local: true },
-    Row { name: "late", of: late, made_anew: false, local: true },
-    Row { name: "without names", of: nameless, made_anew: false, local: false },
-    Row { name: "paused", of: |nodes| lives(nodes, Life::Paused), made_anew: false, local: true },
-    Row { name: "crashed", of: |nodes| lives(nodes, Life::Crashed), made_anew: true, local: true },
-    Row { name: "stopped", of: |nodes| lives(nodes, Life::Stopped), made_anew: true, local: true },
-    Row { name: "killed", of: |nodes| lives(nodes, Life::Killed), made_anew: true, local: true },
+    Row { name: "running", conditions: |_| Conditions::new(), is_replaced: false, local: true },
+    Row { name: "cut", conditions: |nodes| cut(nodes, true), is_replaced: false, local: true },
+    Row { name: "one way", conditions: |nodes| cut(nodes, false), is_replaced: false, local: true },
+    Row { name: "late", conditions: delayed, is_replaced: false, local: true },
+    Row { name: "without names", conditions: dns_failure, is_replaced: false, local: false },
+    Row {
+        name: "paused",
+        conditions: |nodes| life_state(nodes, Life::Paused),
+        is_replaced: false,
+        local: true,
+    },
+    Row {
+        name: "crashed",
+        conditions: |nodes| life_state(nodes, Life::Crashed),
+        is_replaced: true,
+        local: true,
+    },
+    Row {
+        name: "stopped",
+        conditions: |nodes| life_state(nodes, Life::Stopped),
+        is_replaced: true,
+        local: true,
+    },
+    Row {
+        name: "killed",
+        conditions: |nodes| life_state(nodes, Life::Killed),
+        is_replaced: true,
+        local: true,
+    },
 ];
 
 /// Isolates the last node from the others. With `both` set to false, only the traffic from the last node is cut.
-fn cut([one, two, struck]: &[NodeId; 3], both: bool) -> Conditions {
+fn cut([one, two, victim]: &[NodeId; 3], both: bool) -> Conditions {
     let toward = |peers: [&NodeId; 1]| -> BTreeMap<Peer, Link> {
         peers.map(|peer| (Peer::Node(peer.clone()), Link::CUT)).into()
     };
-    let own = [one, two].map(|peer| (Peer::Node(peer.clone()), Link::CUT));
+    let victim_links = [one, two].map(|peer| (Peer::Node(peer.clone()), Link::CUT));
     let with = |links: Links| Condition { links, ..Condition::default() };
     let others = |links: &Links| [one, two].map(|node| (node.clone(), with(links.clone())));
-    let mut at_struck = Links { to: own.clone().into(), ..Links::default() };
-    let mut at_others = Links { from: toward([struck]), ..Links::default() };
+    let mut at_victim = Links { to: victim_links.clone().into(), ..Links::default() };
+    let mut at_others = Links { from: toward([victim]), ..Links::default() };
     if both {
-        at_struck.from = own.into();
-        at_others.to = toward([struck]);
+        at_victim.from = victim_links.into();
+        at_others.to = toward([victim]);
     }
-    others(&at_others).into_iter().chain([(struck.clone(), with(at_struck))]).collect()
+    others(&at_others).into_iter().chain([(victim.clone(), with(at_victim))]).collect()
 }
 
 /// Delays the packets from the last node to the others.
-fn late([one, two, struck]: &[NodeId; 3]) -> Conditions {
+fn delayed([one, two, victim]: &[NodeId; 3]) -> Conditions {
     let link = Link { latency: Span::millis(80), ..Link::default() };
     let to = [one, two].map(|peer| (Peer::Node(peer.clone()), link)).into();
     let links = Links { to, ..Links::default() };
-    [(struck.clone(), Condition { links, ..Condition::default() })].into()
+    [(victim.clone(), Condition { links, ..Condition::default() })].into()
 }
 
-fn nameless([.., struck]: &[NodeId; 3]) -> Conditions {
+fn dns_failure([.., victim]: &[NodeId; 3]) -> Conditions {
     let dns = Dns { names: [(NamePattern::all(), Resolution::Silence)].into() };
-    [(struck.clone(), Condition { dns, ..Condition::default() })].into()
+    [(victim.clone(), Condition { dns, ..Condition::default() })].into()
 }
 
-fn lives([.., struck]: &[NodeId; 3], life: Life) -> Conditions {
-    [(struck.clone(), Condition { life, ..Condition::default() })].into()
+fn life_state([.., victim]: &[NodeId; 3], life: Life) -> Conditions {
+    [(victim.clone(), Condition { life, ..Condition::default() })].into()
 }
 
 fn joined(mut one: Conditions, other: Conditions) -> Conditions {
@@ -80,7 +100,7 @@ fn joined(mut one: Conditions, other: Conditions) -> Conditions {
     one
 }
 
-impl Place {
+impl TestTarget {
     /// Applies the complete condition of each node.
     async fn apply(&self, conditions: &Conditions, what: &str) {
         let healthy = Condition::default();
@@ -99,22 +119,22 @@ impl Place {
         let proofs = self.proofs().await;
         for (node, proof) in self.nodes.iter().zip(&proofs) {
             let Proof { measured, unproven, lapses } = proof;
-            let well = unproven.is_none() && lapses.is_empty();
-            assert!(well, "{}, {what}: {node} is not as asked: {proof:?}", self.name);
+            let is_ok = unproven.is_none() && lapses.is_empty();
+            assert!(is_ok, "{}, {what}: {node} is not as asked: {proof:?}", self.name);
             assert!(!measured.is_empty(), "{}, {what}: {node}: nothing was measured", self.name);
         }
     }
 
     /// Waits until the target reports that a condition is unconfirmed or has lapsed.
-    async fn found_out(&self, what: &str) {
-        let began = Instant::now();
+    async fn assert_detected(&self, what: &str) {
+        let started_at = Instant::now();
         loop {
             let proofs = self.proofs().await;
             if proofs.iter().any(|proof| proof.unproven.is_some() || !proof.lapses.is_empty()) {
                 return;
             }
-            let late = began.elapsed() > PATIENCE;
-            assert!(!late, "{}, {what}: still believed: {proofs:?}", self.name);
+            let delayed = started_at.elapsed() > WAIT_TIMEOUT;
+            assert!(!delayed, "{}, {what}: still believed: {proofs:?}", self.name);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
@@ -124,8 +144,8 @@ impl Place {
         self.proven(&format!("{what}, healed")).await;
     }
 
-    async fn keeps(&self, row: &Row) {
-        let conditions = (row.of)(&self.nodes);
+    async fn applies_row(&self, row: &Row) {
+        let conditions = (row.conditions)(&self.nodes);
         let before = (self.which)(&self.nodes[2]);
         self.apply(&conditions, row.name).await;
         self.proven(row.name).await;
@@ -133,13 +153,13 @@ impl Place {
         self.proven(&format!("{}, applied again", row.name)).await;
         self.healed(row.name).await;
         let after = (self.which)(&self.nodes[2]);
-        let as_said = (before != after) == row.made_anew;
-        assert!(as_said, "{}, {}: {before} became {after}", self.name, row.name);
+        let is_as_declared = (before != after) == row.is_replaced;
+        assert!(is_as_declared, "{}, {}: {before} became {after}", self.name, row.name);
     }
 
     /// When one of two overlapping conditions ends, the other one stays active.
-    async fn joins(&self) {
-        let (cut, paused) = (cut(&self.nodes, true), lives(&self.nodes, Life::Paused));
+    async fn combines_conditions(&self) {
+        let (cut, paused) = (cut(&self.nodes, true), life_state(&self.nodes, Life::Paused));
         self.apply(&joined(cut.clone(), paused.clone()), "cut and paused").await;
         self.proven("cut and paused").await;
         self.apply(&cut, "cut, not paused any more").await;
@@ -150,16 +170,16 @@ impl Place {
     }
 
     /// Another process reverts a condition.
-    async fn finds_out(&self) {
+    async fn detects_outside_changes(&self) {
         for (what, conditions, undo) in [
-            ("goes on", lives(&self.nodes, Life::Paused), &self.goes_on),
-            ("is joined", cut(&self.nodes, true), &self.is_joined),
+            ("goes on", life_state(&self.nodes, Life::Paused), &self.resume),
+            ("is joined", cut(&self.nodes, true), &self.reconnect),
         ] {
             let Some(undo) = undo else { continue };
             self.apply(&conditions, what).await;
             self.proven(what).await;
             undo(&self.nodes[2]);
-            self.found_out(what).await;
+            self.assert_detected(what).await;
             self.apply(&Conditions::new(), what).await;
             // The target may report the same lapse a second time, but not more often.
             self.proofs().await;
@@ -169,18 +189,23 @@ impl Place {
 }
 
 /// Checks a target against the whole table.
-pub async fn holds(place: Place, is_local: bool) {
+pub async fn assert_contract(test_target: TestTarget, is_local: bool) {
     let rows = || TABLE.iter().filter(|row| row.local || !is_local);
-    let inventory = place.target.start().await.unwrap_or_else(|e| panic!("{}: {e}", place.name));
-    assert_eq!(inventory.ids().collect::<Vec<_>>(), place.nodes.iter().collect::<Vec<_>>());
-    let upcoming = rows().map(|row| (row.of)(&place.nodes)).reduce(joined).unwrap();
-    place.target.prepare(upcoming).await.unwrap_or_else(|e| panic!("{}: {e}", place.name));
+    let inventory =
+        test_target.target.start().await.unwrap_or_else(|e| panic!("{}: {e}", test_target.name));
+    assert_eq!(inventory.ids().collect::<Vec<_>>(), test_target.nodes.iter().collect::<Vec<_>>());
+    let upcoming = rows().map(|row| (row.conditions)(&test_target.nodes)).reduce(joined).unwrap();
+    test_target
+        .target
+        .prepare(upcoming)
+        .await
+        .unwrap_or_else(|e| panic!("{}: {e}", test_target.name));
     for row in rows() {
-        place.keeps(row).await;
+        test_target.applies_row(row).await;
     }
-    place.joins().await;
-    place.finds_out().await;
-    let left = place.target.stop().await;
-    assert!(left.is_empty(), "{}: {left:?}", place.name);
-    (place.nothing_left)();
+    test_target.combines_conditions().await;
+    test_target.detects_outside_changes().await;
+    let left = test_target.target.stop().await;
+    assert!(left.is_empty(), "{}: {left:?}", test_target.name);
+    (test_target.nothing_left)();
 }

@@ -15,24 +15,24 @@ use firedrill::target::kubernetes::{self, Commands, Kubernetes, PodSelection, Po
 use firedrill::target::local::{self, Local};
 
 use firedrill_testkit::containers::{Nodes, docker as ask_docker, engine, try_docker};
-use firedrill_testkit::lab::{Members, at, cluster, running_agents, so};
-use firedrill_testkit::{Home, PATIENCE, eventually};
+use firedrill_testkit::lab::{Members, cluster, ensure, running_agents, text_at};
+use firedrill_testkit::{Home, WAIT_TIMEOUT, eventually};
 
 const LEASE: Duration = Duration::from_secs(5);
 
 type Undo = Box<dyn Fn(&NodeId) + Send + Sync>;
 
 /// Three nodes on a target, and functions that inspect and change them without firedrill.
-pub struct Place {
+pub struct TestTarget {
     pub name: &'static str,
     pub target: Arc<dyn Target>,
     pub nodes: [NodeId; 3],
     /// Identifies the node's current process: the result changes when the process is replaced.
     pub which: Box<dyn Fn(&NodeId) -> String + Send + Sync>,
     /// Resumes a paused node.
-    pub goes_on: Option<Undo>,
+    pub resume: Option<Undo>,
     /// Removes the rules that isolate a node.
-    pub is_joined: Option<Undo>,
+    pub reconnect: Option<Undo>,
     /// Asserts that the drill left nothing behind.
     pub nothing_left: Box<dyn Fn() + Send + Sync>,
 }
@@ -51,10 +51,10 @@ fn zoned(nodes: &[NodeId; 3]) -> Vec<(NodeId, String)> {
 }
 
 /// The embedded store as child processes.
-pub fn process() -> Place {
+pub fn process() -> TestTarget {
     let home = Home::new();
     let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
-    let words = "store --name {name} --listen-client {listen.client} --listen-peer {listen.peer} --member {peers} \
+    let parts = "store --name {name} --listen-client {listen.client} --listen-peer {listen.peer} --member {peers} \
                  --data {data}";
     let command = [Template::literal(binary().to_string_lossy())].into_iter();
     let options = local::Options {
@@ -62,16 +62,16 @@ pub fn process() -> Place {
         folder: home.path("run"),
         data: home.path("data"),
         nodes: zoned(&nodes),
-        command: command.chain(words.split_whitespace().map(|w| w.parse().unwrap())).collect(),
+        command: command.chain(parts.split_whitespace().map(|w| w.parse().unwrap())).collect(),
         env: Default::default(),
         ports: vec!["client".into(), "peer".into()],
         peers: "{name}={address.peer}".parse().unwrap(),
         ready_port: "client".into(),
-        ready_timeout: PATIENCE,
+        ready_timeout: WAIT_TIMEOUT,
         stop_timeout: Duration::from_secs(2),
         binary: binary(),
     };
-    let own = |run: &str, node: &NodeId| -> Vec<String> {
+    let victim_links = |run: &str, node: &NodeId| -> Vec<String> {
         let named = format!("--name\0{node}\0");
         let all = process::marked(run).into_iter().map(|pid| pid.as_raw_nonzero().to_string());
         let of = |pid: &String| {
@@ -80,18 +80,18 @@ pub fn process() -> Place {
         };
         all.filter(of).collect()
     };
-    let (seen, gone) = (run.clone(), run.clone());
-    Place {
+    let (inspected, gone) = (run.clone(), run.clone());
+    TestTarget {
         name: "local",
         target: Arc::new(Local::new(options).unwrap()),
         nodes,
-        which: Box::new(move |node| own(&seen, node).join(" ")),
-        goes_on: Some(Box::new(move |node| {
-            let status = Command::new("kill").arg("-CONT").args(own(&run, node)).status();
+        which: Box::new(move |node| victim_links(&inspected, node).join(" ")),
+        resume: Some(Box::new(move |node| {
+            let status = Command::new("kill").arg("-CONT").args(victim_links(&run, node)).status();
             assert!(status.unwrap().success());
         })),
         // Not available: the partition is enforced in the runner's own process.
-        is_joined: None,
+        reconnect: None,
         nothing_left: Box::new(move || {
             let _kept = &home;
             assert!(process::marked(&gone).is_empty());
@@ -100,7 +100,7 @@ pub fn process() -> Place {
 }
 
 /// The embedded store as containers that Docker restarts.
-pub fn container() -> Option<Place> {
+pub fn container() -> Option<TestTarget> {
     if !engine() {
         return None;
     }
@@ -117,7 +117,7 @@ pub fn container() -> Option<Place> {
         nodes: zoned(&nodes),
         ports: [("client".to_string(), 7000.into())].into(),
         ready_port: "client".into(),
-        ready_timeout: PATIENCE,
+        ready_timeout: WAIT_TIMEOUT,
         stop_timeout: Some(Duration::from_secs(2)),
         lease: LEASE,
         binary: binary(),
@@ -126,19 +126,19 @@ pub fn container() -> Option<Place> {
         let names = format!("ps --all --format {{{{.Names}}}} --filter label=firedrill.run={run}");
         ask_docker(&names).lines().map(String::from).collect()
     };
-    let (seen, paused, gone) = (containers.clone(), containers.clone(), run.clone());
-    Some(Place {
+    let (inspected, paused, gone) = (containers.clone(), containers.clone(), run.clone());
+    Some(TestTarget {
         name: "docker",
         target: Arc::new(Docker::new(options)),
         nodes,
         which: Box::new(move |node| {
-            let id = seen.0.container(node.as_str());
+            let id = inspected.0.container(node.as_str());
             ask_docker(&format!("inspect --format {{{{.State.StartedAt}}}} {id}"))
         }),
-        goes_on: Some(Box::new(move |node| {
+        resume: Some(Box::new(move |node| {
             ask_docker(&format!("unpause {}", paused.0.container(node.as_str())));
         })),
-        is_joined: Some(Box::new(move |node| {
+        reconnect: Some(Box::new(move |node| {
             let of = format!("-{node}-");
             for helper in helpers(&run).iter().filter(|name| name.contains(&of)) {
                 assert!(try_docker(&format!("kill --signal KILL {helper}")).status.success());
@@ -147,7 +147,7 @@ pub fn container() -> Option<Place> {
         nothing_left: Box::new(move || {
             let _kept = &containers;
             eventually("no container of the run is left", || {
-                so(helpers(&gone).is_empty(), || helpers(&gone).join(" "))
+                ensure(helpers(&gone).is_empty(), || helpers(&gone).join(" "))
             });
         }),
     })
@@ -174,14 +174,15 @@ fn account(members: &Members) -> PathBuf {
 }
 
 /// etcd as the pods of a StatefulSet.
-pub fn pod() -> Option<Place> {
+pub fn pod() -> Option<TestTarget> {
     let cluster = cluster()?;
     let members = Arc::new(cluster.members());
     let kubeconfig = account(&members);
     let (run, nodes) = (run(), ["etcd-0", "etcd-1", "etcd-2"].map(NodeId::new));
-    let place = |node: &NodeId| -> String { members.machine_of(node.as_str()) };
+    let test_target = |node: &NodeId| -> String { members.node_of(node.as_str()) };
     // The zone of a member depends on the node that the scheduler chose.
-    let planned = nodes.iter().map(|node| (node.clone(), place(node).replace('n', "dc"))).collect();
+    let planned =
+        nodes.iter().map(|node| (node.clone(), test_target(node).replace('n', "dc"))).collect();
     let options = kubernetes::Options {
         run: run.clone(),
         folder: members.home.path("run"),
@@ -201,7 +202,7 @@ pub fn pod() -> Option<Place> {
         forwarded: false,
         ports: [("client".to_string(), 2379)].into(),
         ready_port: Some(2379),
-        ready_timeout: PATIENCE,
+        ready_timeout: WAIT_TIMEOUT,
         lease: LEASE,
         agent_image: cluster.image.clone(),
         pull_policy: "IfNotPresent".into(),
@@ -211,20 +212,20 @@ pub fn pod() -> Option<Place> {
         commands: Commands::default(),
         guard: Some(binary()),
     };
-    let (seen, paused, joined, gone) =
+    let (inspected, paused, joined, gone) =
         (members.clone(), members.clone(), members.clone(), members.clone());
-    Some(Place {
+    Some(TestTarget {
         name: "kubernetes",
         target: Arc::new(Kubernetes::new(options)),
         nodes,
         which: Box::new(move |node| {
-            let (uid, restarts) = seen.pod(node.as_str());
+            let (uid, restarts) = inspected.pod(node.as_str());
             format!("{uid} {restarts}")
         }),
-        goes_on: cluster
+        resume: cluster
             .is_lab()
             .then(|| -> Undo { Box::new(move |node| end_agents(&paused, node)) }),
-        is_joined: cluster
+        reconnect: cluster
             .is_lab()
             .then(|| -> Undo { Box::new(move |node| end_agents(&joined, node)) }),
         nothing_left: Box::new(move || {
@@ -238,10 +239,10 @@ pub fn pod() -> Option<Place> {
 /// Kills each agent in a pod with SIGKILL, through the container runtime of its node.
 fn end_agents(members: &Members, node: &NodeId) {
     let pod = members.get(&format!("pods/{node}"));
-    let (machine, agents) = (at(&pod, "/spec/nodeName"), running_agents(&pod));
+    let (kube_node, agents) = (text_at(&pod, "/spec/nodeName"), running_agents(&pod));
     assert!(!agents.is_empty(), "{node} has no agent");
     for id in agents {
         let kill = format!("ctr --namespace k8s.io task kill --signal SIGKILL {id}");
-        members.inside(&machine, &kill);
+        members.inside(&kube_node, &kill);
     }
 }

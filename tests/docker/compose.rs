@@ -39,8 +39,8 @@ impl Team {
 
 impl Drop for Team {
     fn drop(&mut self) {
-        let own = format!("label=com.docker.compose.project={}", self.name);
-        let ids = try_docker(&format!("ps --all --quiet --filter {own}")).stdout;
+        let project_filter = format!("label=com.docker.compose.project={}", self.name);
+        let ids = try_docker(&format!("ps --all --quiet --filter {project_filter}")).stdout;
         try_docker(&format!("rm --force --volumes {}", String::from_utf8_lossy(&ids)));
         try_docker(&format!("network rm {0} {0}_default", self.name));
     }
@@ -67,9 +67,9 @@ fn addresses_of_the_scenario_follow_a_moved_port() {
         ),
     );
     team.compose("up --detach");
-    team.home.at_work("run s.yaml").expect(0, &["PASS"]);
-    let (own, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
-    assert!(!own.contains("GET"), "{own}");
+    team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    let (project_filter, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
+    assert!(!project_filter.contains("GET"), "{project_filter}");
     assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
 
     // These would reach the running project, or its metrics.
@@ -111,8 +111,9 @@ fn cut_is_inconclusive_if_nodes_talk_through_a_published_port() {
          checks: [{availability: {at_least: 0%}}]\n",
     );
     let found = format!("b: it reaches a through the published port {port}");
-    let ran = team.home.at_work("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
-    assert!(!ran.out.contains("c: it reaches"), "{}", ran.out);
+    let output =
+        team.home.run_with_retries("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
+    assert!(!output.out.contains("c: it reaches"), "{}", output.out);
 }
 
 #[test]
@@ -152,7 +153,7 @@ fn files_are_drilled_as_they_are() {
     let scenario = team.home.read("s.yaml").replace("compose.yaml", files);
     team.home.write("s.yaml", &scenario.replace("nodes: one", "nodes: slow"));
     let started_at = jiff::Timestamp::now();
-    team.home.at_work("run s.yaml").expect(0, &["PASS"]);
+    team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     let log = team.last_run("nodes/slow.log");
     assert!(log.contains("code 089\n") && log.contains("drained"), "{log}");
     assert!(!log.contains("precious"), "{log}");
@@ -162,6 +163,6 @@ fn files_are_drilled_as_they_are() {
     let modified = |file| std::fs::metadata(run.join(file)).unwrap().modified().unwrap();
     let planned_at = jiff::Timestamp::try_from(modified("plan.json")).unwrap();
     let record = firedrill::history::file::read(&run.join("history.jsonl.zst")).unwrap();
-    let began: jiff::Timestamp = record.header.began.parse().unwrap();
-    assert!(started_at < planned_at && planned_at < began, "{planned_at} {began}");
+    let since: jiff::Timestamp = record.header.began.parse().unwrap();
+    assert!(started_at < planned_at && planned_at < since, "{planned_at} {since}");
 }

@@ -1,7 +1,7 @@
 //! Tests that a drill of running containers starts only after the user has agreed, in a real terminal.
 
 use firedrill_testkit::SHORT;
-use firedrill_testkit::containers::single_node::Lone;
+use firedrill_testkit::containers::single_node::SingleNode;
 use firedrill_testkit::containers::{Nodes, docker, engine};
 use firedrill_testkit::terminal::{answer, in_terminal};
 
@@ -18,7 +18,7 @@ fn declined_drill_changes_nothing_and_is_reported() {
     let arguments = "run s.yaml t.yaml --repeat 2 --json run.json --junit run.xml";
     let mut drill = in_terminal(&nodes.home, arguments);
     drill.wait_for("Run these drills? [y/N]");
-    let words = [
+    let expected = [
         "short (s.yaml), 2 runs",
         "other (t.yaml), 2 runs",
         "Docker engine",
@@ -27,8 +27,8 @@ fn declined_drill_changes_nothing_and_is_reported() {
         "2 faults: 2 kill",
     ];
     answer(&mut drill, "n\n");
-    let ran = drill.end().expect(2, &words).expect(2, &["nothing was changed"]);
-    assert_eq!(ran.err.matches("[y/N]").count(), 1, "{}", ran.err);
+    let output = drill.end().expect(2, &expected).expect(2, &["nothing was changed"]);
+    assert_eq!(output.err.matches("[y/N]").count(), 1, "{}", output.err);
     let report: serde_json::Value = serde_json::from_str(&nodes.home.read("run.json")).unwrap();
     let runs = report["runs"].as_array().unwrap();
     assert_eq!((runs.len(), &report["exit_code"]), (4, &2.into()), "{report:#}");
@@ -42,31 +42,32 @@ fn drill_starts_after_yes_and_does_not_ask_without_a_terminal() {
     if !engine() {
         return;
     }
-    let lone = Lone::start();
+    let single_node = SingleNode::start();
     let scenario = SHORT
         .replace(
             "local: {zones: {dc1: 1, dc2: 1, dc3: 1}}",
-            &format!("docker: {{containers: [{}], ports: {{client: 7000}}}}", lone.name),
+            &format!("docker: {{containers: [{}], ports: {{client: 7000}}}}", single_node.name),
         )
         .replace("linearizable, {lost-writes: {max: 0}}", "{availability: {at_least: 0%}}");
-    lone.home.write("s.yaml", &scenario);
-    let started = || docker(&format!("inspect --format {{{{.State.StartedAt}}}} {}", lone.name));
+    single_node.home.write("s.yaml", &scenario);
+    let started =
+        || docker(&format!("inspect --format {{{{.State.StartedAt}}}} {}", single_node.name));
     let before = started();
-    let mut drill = in_terminal(&lone.home, "run s.yaml");
+    let mut drill = in_terminal(&single_node.home, "run s.yaml");
     drill.wait_for("Run this drill? [y/N]");
-    assert!(!lone.home.path("reports").exists(), "the question comes first");
+    assert!(!single_node.home.path("reports").exists(), "the question comes first");
     answer(&mut drill, "y\n");
     drill.wait_for("fault 1: injected");
     drill.end().expect(0, &["PASS  short"]);
     assert_ne!(started(), before);
     // Without a terminal, and with `--yes`, firedrill does not ask.
-    let asked = "[y/N]";
-    let mut script = lone.home.start("run s.yaml");
+    let prompt = "[y/N]";
+    let mut script = single_node.home.start("run s.yaml");
     script.wait_for("load begins");
-    let ran = script.enough().expect(3, &["Docker engine", &lone.name]);
-    assert!(!ran.err.contains(asked), "{}", ran.err);
-    let mut agreed = in_terminal(&lone.home, "run s.yaml --yes");
+    let output = script.interrupt().expect(3, &["Docker engine", &single_node.name]);
+    assert!(!output.err.contains(prompt), "{}", output.err);
+    let mut agreed = in_terminal(&single_node.home, "run s.yaml --yes");
     agreed.wait_for("load begins");
     answer(&mut agreed, "\u{3}");
-    assert!(!agreed.end().err.contains(asked));
+    assert!(!agreed.end().err.contains(prompt));
 }

@@ -7,10 +7,10 @@ use std::process::Command;
 use firedrill_testkit::containers::private_engine::Engine;
 use firedrill_testkit::containers::{Nodes, docker};
 use firedrill_testkit::eventually;
-use firedrill_testkit::parallel::at_once;
+use firedrill_testkit::parallel::map_parallel;
 
 /// A scenario that kills n1 and isolates n3 for `length`.
-fn struck(nodes: &Nodes, length: &str) {
+fn start_faulted_drill(nodes: &Nodes, length: &str) {
     nodes.brief_scenario(&format!(
         "  - {{at: 600ms, for: {length}, inject: {{kill: {{nodes: n1}}}}}}\n  - {{at: 600ms, for: {length}, \
          inject: {{partition: {{isolate: n3}}}}}}\n"
@@ -34,7 +34,7 @@ fn assert_runs(nodes: &Nodes, node: &str) {
 fn engine_restart_reports_stopped_nodes_and_restarts_killed_ones() {
     let Some(mut engine) = Engine::start(&[]) else { return };
     let nodes = Nodes::running("");
-    struck(&nodes, "15s");
+    start_faulted_drill(&nodes, "15s");
     let mut drill = engine.drill(&nodes.home);
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     engine.restart();
@@ -44,7 +44,7 @@ fn engine_restart_reports_stopped_nodes_and_restarts_killed_ones() {
     docker(&format!("start {}", nodes.container("n2")));
     drill.end().expect(3, &["n2 DIED unexpectedly", "n3 DIED unexpectedly"]);
     assert_runs(&nodes, "n1");
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
@@ -52,18 +52,24 @@ fn engine_restart_reports_stopped_nodes_and_restarts_killed_ones() {
 fn engine_restart_with_live_restore_leaves_nothing_behind() {
     let Some(mut engine) = Engine::start(&["--live-restore"]) else { return };
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n2", "n3"]);
-    struck(&nodes, "15s");
+    let before = nodes.snapshots(["n2", "n3"]);
+    start_faulted_drill(&nodes, "15s");
     let mut drill = engine.drill(&nodes.home);
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     engine.restart();
-    let ran = drill.end();
-    assert!(matches!(ran.code, Some(0 | 3)), "{:?}\n{}\n{}", ran.code, ran.out, ran.err);
-    assert!(!ran.err.contains("DIED"), "{}", ran.err);
+    let output = drill.end();
+    assert!(
+        matches!(output.code, Some(0 | 3)),
+        "{:?}\n{}\n{}",
+        output.code,
+        output.out,
+        output.err
+    );
+    assert!(!output.err.contains("DIED"), "{}", output.err);
     assert_runs(&nodes, "n1");
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    eventually("the nodes are as they were", || match nodes.look_at(["n2", "n3"]) {
+    eventually("the nodes are as they were", || match nodes.snapshots(["n2", "n3"]) {
         now if now == before => Ok(()),
         now => Err(now.join("\n")),
     });
@@ -74,44 +80,44 @@ fn engine_restart_with_live_restore_leaves_nothing_behind() {
 fn removed_containers_and_networks_are_reported_and_the_rest_is_healed() {
     let Some(engine) = Engine::start(&[]) else { return };
     let removed: [fn(&Engine); 3] = [a_target, a_killed_target, a_network];
-    at_once(removed.len(), &removed, |of_one| {
-        engine.speak_to_it();
+    map_parallel(removed.len(), &removed, |of_one| {
+        engine.select();
         of_one(&engine);
     });
 }
 
 fn a_target(engine: &Engine) {
     let nodes = Nodes::running("");
-    let before = nodes.look("n2");
-    struck(&nodes, "4s");
+    let before = nodes.snapshot("n2");
+    start_faulted_drill(&nodes, "4s");
     let mut drill = engine.drill(&nodes.home);
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     docker(&format!("rm --force {}", nodes.container("n3")));
     drill.end().expect(3, &["n3 DIED unexpectedly"]);
     assert_runs(&nodes, "n1");
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    assert_eq!(before, nodes.look("n2"));
+    assert_eq!(before, nodes.snapshot("n2"));
 }
 
 /// firedrill does not recreate a container that a user has removed.
 fn a_killed_target(engine: &Engine) {
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n2", "n3"]);
-    struck(&nodes, "4s");
+    let before = nodes.snapshots(["n2", "n3"]);
+    start_faulted_drill(&nodes, "4s");
     let mut drill = engine.drill(&nodes.home);
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     docker(&format!("rm --force {}", nodes.container("n1")));
     drill.end().expect(3, &["n1", "No such container"]);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    assert_eq!(before, nodes.look_at(["n2", "n3"]));
+    assert_eq!(before, nodes.snapshots(["n2", "n3"]));
 }
 
 /// No firewall rules or queues remain.
 fn a_network(engine: &Engine) {
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2"]);
+    let before = nodes.snapshots(["n1", "n2"]);
     nodes.brief_scenario(
         "  - {at: 600ms, for: 4s, inject: {latency: {nodes: n3, latency: 100ms}}}\n",
     );
@@ -120,10 +126,10 @@ fn a_network(engine: &Engine) {
     let (network, node) = (nodes.network(), nodes.container("n3"));
     docker(&format!("network disconnect --force {network} {node}"));
     drill.end().expect(3, &["n3"]);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    assert_eq!(before, nodes.look_at(["n1", "n2"]));
-    eventually("n3 has neither rule nor device of the agent's", || match nodes.look("n3") {
+    assert_eq!(before, nodes.snapshots(["n1", "n2"]));
+    eventually("n3 has neither rule nor device of the agent's", || match nodes.snapshot("n3") {
         rest if !rest.contains("firedrill") && rest.ends_with(r#"["lo"]"#) => Ok(()),
         rest => Err(rest),
     });
@@ -172,7 +178,7 @@ fn tls_engine_is_drilled_and_an_unknown_authority_is_refused() {
     let options: Vec<&str> = options.iter().map(String::as_str).collect();
     let Some(engine) = Engine::start(&options) else { return };
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2", "n3"]);
+    let before = nodes.snapshots(["n1", "n2", "n3"]);
     nodes.brief_scenario(
         "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1}}}\n  - {at: 3s, for: 1s, inject: {partition: \
          {isolate: n3}}}\n",
@@ -182,13 +188,13 @@ fn tls_engine_is_drilled_and_an_unknown_authority_is_refused() {
         nodes.home.start_command(engine.over_tls(command, certificates)).end()
     };
     drill(&right).expect(0, &["is down (exit code 137)", "none of 3 datagrams arrived"]);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    assert_eq!(before, nodes.look_at(["n1", "n2", "n3"]));
+    assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
     let refused = drill(&wrong);
-    let said = format!("{}{}", refused.out, refused.err);
+    let printed = format!("{}{}", refused.out, refused.err);
     let place = "no Docker engine answers at tcp://127.0.0.1:2376";
-    assert!(said.contains(place) && said.contains("certificate"), "{said}");
-    assert_eq!(said.matches("no Docker engine").count(), 1, "said once: {said}");
-    assert!(matches!(refused.code, Some(2 | 3)), "{:?}: {said}", refused.code);
+    assert!(printed.contains(place) && printed.contains("certificate"), "{printed}");
+    assert_eq!(printed.matches("no Docker engine").count(), 1, "said once: {printed}");
+    assert!(matches!(refused.code, Some(2 | 3)), "{:?}: {printed}", refused.code);
 }

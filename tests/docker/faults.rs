@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use firedrill_testkit::containers::single_node::Lone;
+use firedrill_testkit::containers::single_node::SingleNode;
 use firedrill_testkit::containers::{Nodes, docker, engine};
 use firedrill_testkit::eventually;
 use rustix::process::Signal;
@@ -20,13 +20,13 @@ fn compose_project_is_started_drilled_and_removed() {
          n2}}}\n  - {at: 5s, for: 1s, inject: {partition: {isolate: n3, clients: true}}}\n  - {at: 7s, for: \
          1s, inject: {stop: {nodes: n1}}}\n",
     );
-    let said =
+    let expected =
         ["kill n1 (dc1)", "is down (exit code 137)", "is frozen", "none of 3 datagrams arrived"];
-    nodes.home.at_work("run s.yaml -v").expect(0, &said);
-    nodes.assert_no_helpers();
+    nodes.home.run_with_retries("run s.yaml -v").expect(0, &expected);
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
     // The output may mention runs of other tests.
-    let (healed, run) = (nodes.home.run("heal").expect(0, &[]), nodes.home.the_run());
+    let (healed, run) = (nodes.home.run("heal").expect(0, &[]), nodes.home.run_folder());
     let run_name = run.file_name().unwrap().to_string_lossy();
     assert!(!format!("{}{}", healed.out, healed.err).contains(&*run_name), "{}", healed.err);
     let logs = run.join("nodes/n1.log");
@@ -40,7 +40,7 @@ fn healing_one_of_two_partitions_keeps_the_other() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2", "n3"]);
+    let before = nodes.snapshots(["n1", "n2", "n3"]);
     nodes.scenario(
         "  - {at: 1s, for: 1s, inject: {partition: {isolate: n1}}}\n  - {at: 1500ms, for: 3s, inject: \
          {partition: {halves: [n1, n2]}}}\n",
@@ -49,8 +49,8 @@ fn healing_one_of_two_partitions_keeps_the_other() {
     drill.wait_for("fault 1: healed");
     // The heal was measured: n1 and n3 reach each other again, n1 and n2 do not.
     drill.end().expect(0, &["n1 -> n2: none of 3", "n1 -> n3: 3 of 3"]);
-    nodes.assert_no_helpers();
-    assert_eq!(before, nodes.look_at(["n1", "n2", "n3"]));
+    nodes.assert_no_run_containers();
+    assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn killed_runner_leaves_running_containers_unchanged() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2", "n3"]);
+    let before = nodes.snapshots(["n1", "n2", "n3"]);
     nodes.scenario(
         "  - {at: 1s, for: 60s, inject: {kill: {nodes: n1}}}\n  - {at: 1s, for: 60s, inject: {pause: {nodes: \
          n2}}}\n  - {at: 1s, for: 60s, inject: {partition: {isolate: n3, clients: true}}}\n",
@@ -71,16 +71,16 @@ fn killed_runner_leaves_running_containers_unchanged() {
     for fault in 1..=3 {
         drill.wait_for(&format!("fault {fault}: injected"));
     }
-    assert_ne!(before[2], nodes.look("n3"), "the partition can be seen");
+    assert_ne!(before[2], nodes.snapshot("n3"), "the partition can be seen");
     drill.signal(Signal::KILL);
     drill.end();
     eventually("the nodes are as they were", || {
-        match before == nodes.look_at(["n1", "n2", "n3"]) {
+        match before == nodes.snapshots(["n1", "n2", "n3"]) {
             true => Ok(()),
-            false => Err(nodes.look_at(["n1", "n2", "n3"]).join("\n---\n")),
+            false => Err(nodes.snapshots(["n1", "n2", "n3"]).join("\n---\n")),
         }
     });
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
@@ -106,13 +106,13 @@ fn compose_1_works_too() {
         command.env("PATH", &programs);
         command
     };
-    nodes.home.conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
-    nodes.assert_no_helpers();
+    nodes.home.run_until_conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
 #[test]
-fn killed_runner_removes_its_own_project() {
+fn killed_runner_removes_the_project_it_started() {
     if !engine() {
         return;
     }
@@ -120,13 +120,13 @@ fn killed_runner_removes_its_own_project() {
     nodes.scenario("  - {at: 1s, for: 60s, inject: {kill: {nodes: n1}}}\n");
     let mut drill = nodes.home.start("run s.yaml");
     drill.wait_for("fault 1: injected");
-    eventually("three nodes, and agents beside those that live", || match nodes.helpers() {
+    eventually("three nodes, and agents beside those that live", || match nodes.run_containers() {
         helpers if helpers.len() == 3 + 2 => Ok(()),
         other => Err(format!("{other:?}")),
     });
     drill.signal(Signal::KILL);
     drill.end();
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
@@ -139,10 +139,10 @@ fn killed_agent_reverts_its_fault_and_the_gap_is_reported() {
     nodes.scenario("  - {at: 1s, for: 10s, inject: {partition: {isolate: n3}}}\n");
     let mut drill = nodes.home.start("run s.yaml");
     drill.wait_for("fault 1: injected");
-    let agent = nodes.helpers().into_iter().find(|name| name.contains("-n3-")).unwrap();
+    let agent = nodes.run_containers().into_iter().find(|name| name.contains("-n3-")).unwrap();
     docker(&format!("kill --signal KILL {agent}"));
     drill.end().expect(3, &["of its links were unaffected until a new agent"]);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
 }
 
 /// During a partition, a user connects two nodes to another network. They must not reach each other there either.
@@ -152,7 +152,7 @@ fn partition_covers_networks_that_are_added_later() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2"]);
+    let before = nodes.snapshots(["n1", "n2"]);
     nodes.scenario("  - {at: 1s, for: 20s, inject: {partition: {isolate: n3}}}\n");
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
@@ -167,7 +167,7 @@ fn partition_covers_networks_that_are_added_later() {
         all.split('/').find(|at| !at.starts_with("10.")).unwrap().to_string()
     };
     let (second, third) = (at("n2"), at("n3"));
-    let refused = |to: &str| nodes.refuses("n1", to, 9999);
+    let refused = |to: &str| nodes.is_refused("n1", to, 9999);
     eventually("n3 is cut off there", || match refused(&third) {
         false => Ok(()),
         true => Err(format!("{third} answers")),
@@ -178,14 +178,14 @@ fn partition_covers_networks_that_are_added_later() {
         true => Ok(()),
         false => Err(format!("{third} does not answer")),
     });
-    let ran = drill.end();
+    let output = drill.end();
     for node in ["n1", "n2", "n3"] {
         docker(&format!("network disconnect {other} {}", nodes.container(node)));
     }
     docker(&format!("network rm {other}"));
-    ran.expect(3, &["its networks changed"]);
-    assert_eq!(before, nodes.look_at(["n1", "n2"]));
-    nodes.assert_no_helpers();
+    output.expect(3, &["its networks changed"]);
+    assert_eq!(before, nodes.snapshots(["n1", "n2"]));
+    nodes.assert_no_run_containers();
 }
 
 #[test]
@@ -198,8 +198,8 @@ fn crashed_node_is_restarted_by_its_restart_policy() {
         "  - {at: 1s, for: 3s, inject: {crash: {nodes: n1}}}\n  - {at: 6s, for: 1s, inject: {kill: {nodes: \
          n2}}}\n",
     );
-    nodes.home.at_work("run s.yaml -v").expect(0, &["is gone", "is down (exit code 137)"]);
-    nodes.assert_no_helpers();
+    nodes.home.run_with_retries("run s.yaml -v").expect(0, &["is gone", "is down (exit code 137)"]);
+    nodes.assert_no_run_containers();
 }
 
 /// During a partition, a user restarts the node, which gives it a new network namespace.
@@ -212,14 +212,16 @@ fn partition_survives_a_restart_of_the_node() {
     nodes.scenario("  - {at: 1s, for: 60s, inject: {partition: {isolate: n3}}}\n");
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
-    let cut = nodes.look("n3");
+    let cut = nodes.snapshot("n3");
     docker(&format!("restart --time 0 {}", nodes.container("n3")));
-    eventually("the new namespace has the rules of the old", || match nodes.look("n3") == cut {
-        true => Ok(()),
-        false => Err(format!("{}\n---\n{cut}", nodes.look("n3"))),
+    eventually("the new namespace has the rules of the old", || {
+        match nodes.snapshot("n3") == cut {
+            true => Ok(()),
+            false => Err(format!("{}\n---\n{cut}", nodes.snapshot("n3"))),
+        }
     });
-    drill.enough().expect(3, &["n3 died"]);
-    nodes.assert_no_helpers();
+    drill.interrupt().expect(3, &["n3 died"]);
+    nodes.assert_no_run_containers();
 }
 
 /// Another container takes the node's address while the node is down, so the node gets a new one.
@@ -228,9 +230,9 @@ fn clients_follow_a_node_to_its_new_address() {
     if !engine() {
         return;
     }
-    let lone = Lone::start();
-    let before = lone.address();
-    lone.home.write(
+    let single_node = SingleNode::start();
+    let before = single_node.address();
+    single_node.home.write(
         "s.yaml",
         &format!(
             "name: moved\ntarget: {{docker: {{containers: [{}], ports: {{client: 7000}}}}}}\nworkload: \
@@ -238,13 +240,13 @@ fn clients_follow_a_node_to_its_new_address() {
              steady_state: {{window: 900ms, success: 20%, rate: 10%}}\nfaults:\n  - {{at: 1s, for: 10s, \
              inject: {{stop: {{nodes: all}}}}}}\nrecover: 6s\nchecks: [linearizable, {{lost-writes: {{max: 0}}}}, \
              {{recovery: {{within: 30s, from: heal}}}}]\n",
-            lone.name
+            single_node.name
         ),
     );
-    let mut drill = lone.home.start("run s.yaml -v");
+    let mut drill = single_node.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
-    lone.stand_at(&before);
+    single_node.occupy_address(&before);
     drill.wait_for("fault 1: healed");
-    assert_ne!(lone.address(), before, "else this test tests nothing");
+    assert_ne!(single_node.address(), before, "else this test tests nothing");
     drill.end().expect(0, &[]);
 }

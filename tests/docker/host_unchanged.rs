@@ -11,7 +11,7 @@ use std::process::Command;
 
 use firedrill_testkit::containers::{IMAGE, docker, engine};
 use firedrill_testkit::lock::Lock;
-use firedrill_testkit::{Going, Home, eventually};
+use firedrill_testkit::{Home, RunningProcess, eventually};
 use rustix::process::Signal;
 
 /// Everything that a drill could leave behind or remove, one item per line.
@@ -71,7 +71,7 @@ fn files(folder: &Path, without: &[&str]) -> String {
 }
 
 /// This process and its ancestors. An orphan gets one of them as its parent: init, or a closer subreaper.
-fn own_line() -> Vec<String> {
+fn ancestors() -> Vec<String> {
     let parent = |pid: &String| {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         stat.rsplit_once(") ")?.1.split(' ').nth(1).map(String::from)
@@ -82,11 +82,11 @@ fn own_line() -> Vec<String> {
 /// The processes of this PID namespace, each with its PID and start time. Only processes that a drill could leave
 /// behind: orphans, and children of the engine or of this test. Other programs on this machine may start more.
 fn processes() -> String {
-    let own = fs::read_link("/proc/self/ns/pid").unwrap();
-    let (parents, mut found) = (own_line(), String::new());
+    let this_namespace = fs::read_link("/proc/self/ns/pid").unwrap();
+    let (parents, mut found) = (ancestors(), String::new());
     for entry in fs::read_dir("/proc").unwrap().flatten() {
         let path = entry.path();
-        if fs::read_link(path.join("ns/pid")).ok().as_ref() != Some(&own) {
+        if fs::read_link(path.join("ns/pid")).ok().as_ref() != Some(&this_namespace) {
             continue;
         }
         let stat = fs::read_to_string(path.join("stat")).unwrap_or_default();
@@ -135,7 +135,7 @@ fn scenario(end: End, target: &str) -> String {
 }
 
 /// Starts one drill for each way to end, all at once.
-fn start(home: &Home, target: &str, kind: &str) -> Vec<(End, Going)> {
+fn start(home: &Home, target: &str, kind: &str) -> Vec<(End, RunningProcess)> {
     let start = |end: End| {
         let file = format!("{kind}-{end:?}.yaml");
         home.write(&file, &scenario(end, target));
@@ -144,19 +144,19 @@ fn start(home: &Home, target: &str, kind: &str) -> Vec<(End, Going)> {
     ENDS.map(start).into()
 }
 
-fn finish((end, mut drill): (End, Going)) {
+fn finish((end, mut drill): (End, RunningProcess)) {
     if let End::Interrupted | End::Killed = end {
         drill.wait_for("fault 1: injected");
         drill.signal(if let End::Killed = end { Signal::KILL } else { Signal::INT });
     }
-    let ran = drill.end();
+    let output = drill.end();
     let expected = match end {
         End::Passed => Some(0),
         End::Failed => Some(1),
         End::Interrupted => Some(3),
         End::Killed => None,
     };
-    assert_eq!(ran.code, expected, "{end:?}: {}\n{}", ran.out, ran.err);
+    assert_eq!(output.code, expected, "{end:?}: {}\n{}", output.out, output.err);
 }
 
 #[test]

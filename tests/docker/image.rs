@@ -4,13 +4,13 @@ use std::fs;
 
 use firedrill_testkit::Home;
 use firedrill_testkit::containers;
-use firedrill_testkit::images::{Registry, bare, for_arm64, name};
+use firedrill_testkit::images::{Registry, for_arm64, name, stripped_binary};
 
 /// Returns the output of `docker run NAME --version`, and removes the image.
 fn version_in_docker(name: &str) -> String {
-    let said = containers::docker(&format!("run --rm --network none {name} --version"));
+    let output = containers::docker(&format!("run --rm --network none {name} --version"));
     containers::docker(&format!("image rm {name}"));
-    said
+    output
 }
 
 #[test]
@@ -19,7 +19,8 @@ fn docker_loads_the_image_from_a_file_and_directly() {
         return;
     }
     let home = Home::new();
-    let (binary, version) = (bare(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
+    let (binary, version) =
+        (stripped_binary(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
     let other = for_arm64(&home, &binary);
     for more in [String::new(), format!(" --binary {}", other.display())] {
         let (binary, name) = (format!("--binary {}{more}", binary.display()), name("filed"));
@@ -44,7 +45,7 @@ fn docker_pulls_the_pushed_image() {
     }
     let home = Home::new();
     let Some(registry) = Registry::start(&home, "") else { return };
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let other = for_arm64(&home, &binary);
     let reference = format!("127.0.0.1:{}/firedrill/agent:1", registry.port);
     let (binary, other) = (binary.display(), other.display());

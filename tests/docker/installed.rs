@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use firedrill_testkit::containers::{Nodes, Stranger, docker, engine};
-use firedrill_testkit::{Home, Ran};
+use firedrill_testkit::containers::{Nodes, Outsider, docker, engine};
+use firedrill_testkit::{Home, RunOutput};
 
 /// Links the binary without the project's flags, against the library of this test build. This takes seconds, whereas
 /// `cargo install` would compile all dependencies again.
@@ -38,7 +38,7 @@ fn dynamic(home: &Home) -> PathBuf {
 }
 
 /// Like [`Home::run`], with this binary.
-fn run(binary: &Path, home: &Home, arguments: &str) -> Ran {
+fn run(binary: &Path, home: &Home, arguments: &str) -> RunOutput {
     let usual = home.command(arguments);
     let mut command = Command::new(binary);
     command.args(usual.get_args()).current_dir(usual.get_current_dir().unwrap());
@@ -62,7 +62,7 @@ fn dynamic_binary_drills_containers() {
     let libraries = String::from_utf8_lossy(&libraries.stdout).into_owned();
     assert!(libraries.contains("libc.so.6 => /"), "it is linked dynamically: {libraries}");
 
-    let outside = Stranger::beside(&nodes);
+    let outside = Outsider::next_to(&nodes);
     // The agent resolves the outside host with the C library.
     nodes.brief_scenario(&format!(
         "  - {{at: 1s, for: 1s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 4s, for: 1s, inject: {{latency: \
@@ -73,7 +73,7 @@ fn dynamic_binary_drills_containers() {
     let cut = format!("n3 -> {} (", outside.0);
     let proven = ["n3 -> n1: none of 3 datagrams arrived", "answered after", &cut, "no answer"];
     run(&binary, &nodes.home, "run s.yaml -v").expect(0, &proven);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
 
     let name = format!("lab.local/dynamic:{:08x}", rand::random::<u32>());
     let image = format!("image --tag {name} --docker --binary {}", binary.display());

@@ -5,15 +5,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use firedrill_testkit::containers::{Nodes, engine, try_docker};
-use firedrill_testkit::parallel::{Coverage, instants};
-use firedrill_testkit::{Going, eventually};
+use firedrill_testkit::parallel::{Coverage, kill_times};
+use firedrill_testkit::{RunningProcess, eventually};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// The duration of each fault, in milliseconds.
-const HOLDS: u64 = 700;
+const FAULT_MS: u64 = 700;
 
 /// Groups of faults that are injected at the same time, separated by `;`, and whether Docker restarts the containers.
 /// The faults of a group affect different nodes or different parts of n3, so that each is reverted separately.
@@ -46,7 +46,7 @@ const FAULTS: [(&str, &str, bool); 6] = [
 ];
 
 /// The faults that the agent of n3 enforces when it is killed.
-const HELD: [(&str, &str); 3] = [
+const AGENT_FAULTS: [(&str, &str); 3] = [
     ("partition", "partition: {isolate: n3, clients: true}"),
     ("latency", "latency: {nodes: n3, latency: 100ms, jitter: 10ms}"),
     (
@@ -62,24 +62,24 @@ fn steps(inject: &str, length: &str) -> String {
     inject.split(';').map(step).collect()
 }
 
-fn look(nodes: &Nodes) -> [String; 3] {
-    nodes.look_at(NODES)
+fn snapshot(nodes: &Nodes) -> [String; 3] {
+    nodes.snapshots(NODES)
 }
 
 fn same(before: &[String; 3], nodes: &Nodes) -> Result<(), String> {
-    let now = look(nodes);
+    let now = snapshot(nodes);
     match *before == now {
         true => Ok(()),
         false => Err(format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n"))),
     }
 }
 
-fn drill_until(nodes: &Nodes, said: &str) -> Going {
-    firedrill_testkit::drill_until(&nodes.home, said, || nodes.home.start("run s.yaml"))
+fn drill_until(nodes: &Nodes, marker: &str) -> RunningProcess {
+    firedrill_testkit::drill_until(&nodes.home, marker, || nodes.home.start("run s.yaml"))
 }
 
 /// Waits `after` milliseconds. Returns whether the runner is still running.
-fn sees(drill: &mut Going, after: u64) -> bool {
+fn is_running_after(drill: &mut RunningProcess, after: u64) -> bool {
     thread::sleep(Duration::from_millis(after));
     drill.child.try_wait().unwrap().is_none()
 }
@@ -87,24 +87,24 @@ fn sees(drill: &mut Going, after: u64) -> bool {
 /// Asserts that the nodes return to their previous state and stay in it, with no process left that could change it.
 fn assert_as_before(nodes: &Nodes, before: &[String; 3], reached: &str, what: &str) {
     nodes.home.assert_nothing_left();
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     eventually(&format!("{what}: the nodes are as before"), || same(before, nodes));
     let since = Instant::now();
-    eventually(&format!("{what}: everyone reaches everyone"), || match nodes.reached() {
+    eventually(&format!("{what}: everyone reaches everyone"), || match nodes.reachability() {
         now if now == reached => Ok(()),
         now => Err(now),
     });
     if what.contains("clock") {
-        eventually(&format!("{what}: n3 has the right time"), || match nodes.clock_off("n3") {
+        eventually(&format!("{what}: n3 has the right time"), || match nodes.clock_offset("n3") {
             off if off < 2 => Ok(()),
             off => Err(format!("off by {off} s")),
         });
     }
     thread::sleep(Duration::from_millis(500).saturating_sub(since.elapsed()));
-    if let Err(why) = same(before, nodes) {
-        panic!("{what}: the nodes did not stay as they were: {why}");
+    if let Err(reason) = same(before, nodes) {
+        panic!("{what}: the nodes did not stay as they were: {reason}");
     }
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     std::fs::remove_dir_all(nodes.home.path("reports")).unwrap();
 }
 
@@ -112,12 +112,12 @@ fn assert_as_before(nodes: &Nodes, before: &[String; 3], reached: &str, what: &s
 fn running(restarts: bool) -> (Nodes, [String; 3], String) {
     let restarts = if restarts { "always" } else { "no" };
     let nodes = Nodes::running(&format!("--tmpfs /full:size=4m --restart {restarts}"));
-    eventually("everyone reaches everyone", || match nodes.reached() {
+    eventually("everyone reaches everyone", || match nodes.reachability() {
         all if !all.contains("false") => Ok(()),
         some => Err(some),
     });
-    let before = look(&nodes);
-    let reached = nodes.reached();
+    let before = snapshot(&nodes);
+    let reached = nodes.reachability();
     (nodes, before, reached)
 }
 
@@ -128,30 +128,30 @@ fn kill_runner(i: usize, coverage: Coverage) {
     }
     let (name, inject, restarts) = FAULTS[i];
     let (nodes, before, reached) = running(restarts);
-    nodes.brief_scenario(&steps(inject, &format!("{HOLDS}ms")));
+    nodes.brief_scenario(&steps(inject, &format!("{FAULT_MS}ms")));
     let text = nodes.home.read("s.yaml") + "blast_radius: {nodes: 3, zones: 3}\n";
     nodes.home.write("s.yaml", &text);
-    let mut met = 0;
-    let instants = instants(&mut ChaCha8Rng::seed_from_u64(i as u64), 100..900, HOLDS, coverage);
-    for instant in &instants {
-        let mut drill = drill_until(&nodes, instant.0);
-        met += usize::from(sees(&mut drill, instant.1));
+    let mut hits = 0;
+    let times = kill_times(&mut ChaCha8Rng::seed_from_u64(i as u64), 100..900, FAULT_MS, coverage);
+    for kill_time in &times {
+        let mut drill = drill_until(&nodes, kill_time.0);
+        hits += usize::from(is_running_after(&mut drill, kill_time.1));
         drill.signal(Signal::KILL);
         drill.end();
         if nodes.home.runs().is_empty() {
             continue; // killed before the drill began
         }
-        assert_as_before(&nodes, &before, &reached, &format!("{name}, killed {instant:?}"));
+        assert_as_before(&nodes, &before, &reached, &format!("{name}, killed {kill_time:?}"));
     }
-    assert!(met > instants.len() / 2, "{name}: only {met} kills met a drill that went");
+    assert!(hits > times.len() / 2, "{name}: only {hits} kills met a drill that went");
 }
 
-/// Kills the agent that holds the entry `i` of [`HELD`].
+/// Kills the agent that holds the entry `i` of [`AGENT_FAULTS`].
 fn kill_agent(i: usize, coverage: Coverage) {
     if !engine() {
         return;
     }
-    let (name, inject) = HELD[i];
+    let (name, inject) = AGENT_FAULTS[i];
     let (nodes, before, reached) = running(false);
     nodes.brief_scenario(&steps(inject, "2s"));
     let mut rng = ChaCha8Rng::seed_from_u64(100 + i as u64);
@@ -163,32 +163,33 @@ fn kill_agent(i: usize, coverage: Coverage) {
         ("fault 1: injected", 1980..2150),
     ];
     let agents = |nodes: &Nodes| -> Vec<String> {
-        nodes.helpers().into_iter().filter(|name| name.contains("-n3-")).collect()
+        nodes.run_containers().into_iter().filter(|name| name.contains("-n3-")).collect()
     };
-    let mut met = 0;
+    let mut hits = 0;
     let spans = if coverage == Coverage::Full { &spans[..] } else { &spans[1..3] };
-    for (said, span) in spans.iter().cloned() {
-        let instant = (said, rng.random_range(span));
-        let what = format!("{name}, agent killed {instant:?}");
-        let mut drill = drill_until(&nodes, instant.0);
+    for (marker, span) in spans.iter().cloned() {
+        let kill_time = (marker, rng.random_range(span));
+        let what = format!("{name}, agent killed {kill_time:?}");
+        let mut drill = drill_until(&nodes, kill_time.0);
         let [old] = &agents(&nodes)[..] else { panic!("{what}: not one agent beside n3") };
-        sees(&mut drill, instant.1);
+        is_running_after(&mut drill, kill_time.1);
         let killed = try_docker(&format!("kill --signal KILL {old}"));
-        met += usize::from(killed.status.success());
+        hits += usize::from(killed.status.success());
         eventually(&format!("{what}: nothing holds, or another agent does"), || {
             match agents(&nodes).iter().any(|name| name != old) {
                 true => Ok(()),
                 false => same(&before, &nodes),
             }
         });
-        let ran = drill.end();
+        let output = drill.end();
         // On a busy machine, the system may not reach a steady state. Then no fault was injected.
-        let well = matches!(ran.code, Some(0 | 3)) || ran.err.contains("steady state NOT reached");
-        let well = well && !ran.err.contains("panicked");
-        assert!(well, "{what}: {:?}\n{}\n{}", ran.code, ran.out, ran.err);
+        let is_ok =
+            matches!(output.code, Some(0 | 3)) || output.err.contains("steady state NOT reached");
+        let is_ok = is_ok && !output.err.contains("panicked");
+        assert!(is_ok, "{what}: {:?}\n{}\n{}", output.code, output.out, output.err);
         assert_as_before(&nodes, &before, &reached, &what);
     }
-    assert!(2 * met >= spans.len(), "{name}: only {met} agents were there to be killed");
+    assert!(2 * hits >= spans.len(), "{name}: only {hits} agents were there to be killed");
 }
 
 /// Kills the runner while it starts a Compose project.
@@ -197,18 +198,18 @@ fn kill_runner_during_startup(coverage: Coverage) {
         return;
     }
     let mut rng = ChaCha8Rng::seed_from_u64(200);
-    let instants: Vec<u64> = (0..6).map(|i| i * 500 + rng.random_range(0..500)).collect();
+    let times: Vec<u64> = (0..6).map(|i| i * 500 + rng.random_range(0..500)).collect();
     let step = if coverage == Coverage::Full { 1 } else { 2 };
-    for instant in instants.iter().rev().step_by(step) {
+    for kill_time in times.iter().rev().step_by(step) {
         let nodes = Nodes::planned("");
         nodes.brief_scenario("  - {at: 600ms, for: 1s, inject: {kill: {nodes: n3}}}\n");
         let mut drill = nodes.home.start("run s.yaml");
-        sees(&mut drill, *instant);
+        is_running_after(&mut drill, *kill_time);
         drill.signal(Signal::KILL);
         drill.end();
         nodes.home.assert_nothing_left();
         if !nodes.home.runs().is_empty() {
-            nodes.assert_no_helpers();
+            nodes.assert_no_run_containers();
         }
     }
 }

@@ -64,7 +64,7 @@ impl Project {
     }
 
     /// Runs a drill until it is conclusive.
-    fn drill(&self, ports: &str, workload: &str, rest: &str) -> firedrill_testkit::Ran {
+    fn drill(&self, ports: &str, workload: &str, rest: &str) -> firedrill_testkit::RunOutput {
         let scenario = format!(
             "name: members
 target: {{docker: {{project: {}, ports: {ports}}}}}
@@ -75,7 +75,7 @@ steady_state: {{window: 900ms, success: 20%, rate: 10%}}
             self.name
         );
         self.home.write("s.yaml", &scenario);
-        self.home.conclusive(|| self.home.command("run s.yaml --yes"))
+        self.home.run_until_conclusive(|| self.home.command("run s.yaml --yes"))
     }
 }
 
@@ -104,10 +104,11 @@ fn only_servers_are_followers_and_only_a_failed_drill_leaves_its_keys() {
     docker(&format!("{cli} set users 1"));
     let ports = "{client: {primary: 6379, replica: 6379}, sentinel: {watch: 26379}}";
     let checks = "checks: [convergence, {redundancy: {within: 60s}}]";
-    let ran = project.drill(ports, "client: redis", &format!("{}\n{checks}", pause("followers")));
+    let output =
+        project.drill(ports, "client: redis", &format!("{}\n{checks}", pause("followers")));
     let same = "the same on 2 nodes; not replicas: watch, worker";
-    let ran = ran.expect(0, &["primary leads", "pause replica", same, "removed the keys"]);
-    assert!(!ran.out.contains("pause replica, "), "{}", ran.out);
+    let output = output.expect(0, &["primary leads", "pause replica", same, "removed the keys"]);
+    assert!(!output.out.contains("pause replica, "), "{}", output.out);
     assert_eq!(docker(&format!("{cli} keys *")), "users");
 
     let failing = r#"duration: 2s
@@ -130,7 +131,7 @@ fn leader_is_the_server_behind_a_proxy() {
         [("{client: {proxy: 6432}}", "set"), ("{client: {db: 5432, proxy: 6432}}", "convergence")]
     {
         let rest = format!("{}\nchecks: [{check}]", pause("leader"));
-        let ran = project.drill(ports, "client: postgres", &rest);
-        ran.expect(0, &["db leads", "pause db", "removed the rows"]);
+        let output = project.drill(ports, "client: postgres", &rest);
+        output.expect(0, &["db leads", "pause db", "removed the rows"]);
     }
 }

@@ -9,17 +9,17 @@ use firedrill_testkit::containers::{IMAGE, docker, engine, try_docker};
 use rustix::process::Signal;
 
 /// A volume with data and a network that exist before the drill, both with fixed names.
-struct Before {
+struct Existing {
     home: Home,
     name: String,
 }
 
-impl Before {
-    fn new() -> Before {
+impl Existing {
+    fn new() -> Existing {
         let name = format!("precious-{:08x}", rand::random::<u32>());
         docker(&format!("volume create {name}"));
         docker(&format!("network create {name}"));
-        let before = Before { home: Home::new(), name };
+        let before = Existing { home: Home::new(), name };
         fs::write(before.data().join("mine"), "seven years of messages").unwrap();
         before
     }
@@ -65,7 +65,7 @@ impl Before {
     }
 }
 
-impl Drop for Before {
+impl Drop for Existing {
     fn drop(&mut self) {
         try_docker(&format!("volume rm {}", self.name));
         try_docker(&format!("network rm {}", self.name));
@@ -77,9 +77,9 @@ fn existing_volume_and_network_survive_a_drill() {
     if !engine() {
         return;
     }
-    let before = Before::new();
-    before.write(&Before::store(), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
-    before.home.at_work("run s.yaml").expect(0, &["PASS"]);
+    let before = Existing::new();
+    before.write(&Existing::store(), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
+    before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     before.assert_kept();
 }
 
@@ -88,12 +88,12 @@ fn existing_volume_and_network_survive_the_heal_after_sigkill() {
     if !engine() {
         return;
     }
-    let before = Before::new();
-    before.write(&Before::store(), "  - {at: 1s, for: 60s, inject: {pause: {nodes: n1}}}\n");
+    let before = Existing::new();
+    before.write(&Existing::store(), "  - {at: 1s, for: 60s, inject: {pause: {nodes: n1}}}\n");
     let mut drill = before.home.start("run s.yaml");
     drill.wait_for("fault 1: injected").signal(Signal::KILL);
     drill.end();
-    let run = before.home.the_run().file_name().unwrap().to_string_lossy().to_lowercase();
+    let run = before.home.run_folder().file_name().unwrap().to_string_lossy().to_lowercase();
     let label = format!("label=com.docker.compose.project=firedrill-{run}");
     firedrill_testkit::eventually("the watchdog removes the project", || {
         let left = docker(&format!("ps --all --quiet --filter {label}"));
@@ -112,13 +112,13 @@ fn running_copy_of_the_project_is_not_disturbed() {
     if !engine() {
         return;
     }
-    let before = Before::new();
+    let before = Existing::new();
     let (name, port) = (&before.name, 20_000 + rand::random::<u16>() % 10_000);
     let more = format!(
         "    container_name: {name}\n    ports: ['127.0.0.1:{port}:7000']\n  migrate:\n    image: {IMAGE}\n    \
          command: [--version]\n"
     );
-    let store = Before::store()
+    let store = Existing::store()
         .replace("'data:/data'", "'data:/data', './settings:/settings', './logs:/logs'");
     before.write(&(store + &more), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
     let scenario =
@@ -133,17 +133,17 @@ fn running_copy_of_the_project_is_not_disturbed() {
     };
     compose("up --detach n1");
     fs::remove_dir(before.home.path("logs")).unwrap();
-    let look = || {
+    let snapshot = || {
         docker(&format!("inspect --format {{{{.State.StartedAt}}}}{{{{.State.Running}}}} {name}"))
     };
-    let running = look();
+    let running = snapshot();
     let files = || before.home.path("settings").read_dir().unwrap().count();
     before
         .home
         .run("plan s.yaml")
         .expect(0, &["is used by container", "/settings, which contains data"]);
-    before.home.at_work("run s.yaml").expect(0, &["PASS"]);
-    assert_eq!((look(), files()), (running, 1));
+    before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    assert_eq!((snapshot(), files()), (running, 1));
     assert!(!before.home.path("logs").exists(), "the drill creates no folder on the host");
 
     // A drill must not start a second server on data that the running project writes to.

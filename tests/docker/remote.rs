@@ -33,11 +33,11 @@ fn faults_heal_provably_without_a_route_to_the_containers() {
         ("DOCKER_CERT_PATH", &certificates),
     ];
     let nodes = nodes_with(FAULTS);
-    let before = nodes.look_at(["n1", "n2", "n3"]);
+    let before = nodes.snapshots(["n1", "n2", "n3"]);
     engine.drill("runner", &nodes.home, &over_tls).end().expect(0, &MEASURED);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-    assert_eq!(before[1..], nodes.look_at(["n1", "n2", "n3"])[1..]);
+    assert_eq!(before[1..], nodes.snapshots(["n1", "n2", "n3"])[1..]);
 
     // The cut affects the traffic of real clients, which come from another address than the measurements.
     let nodes = nodes_with(
@@ -46,7 +46,7 @@ fn faults_heal_provably_without_a_route_to_the_containers() {
     let mut drill = engine.drill("runner", &nodes.home, &over_tls);
     drill.wait_for("fault 1: injected");
     assert_eq!(["n1", "n3"].map(|node| reaches(&engine, &nodes, node)), [true, false]);
-    drill.enough();
+    drill.interrupt();
     assert!(reaches(&engine, &nodes, "n3"), "the cut has healed");
 
     let unpublished = Nodes::running("");
@@ -80,15 +80,15 @@ fn engine_of_the_current_context_is_drilled_over_ssh() {
     of_client("context create nowhere --docker host=ssh://root@198.18.0.2:2223");
     of_client("context use there");
     engine.drill("runner", &nodes.home, &[]).end().expect(0, &MEASURED);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 
     let absent = engine.drill("runner", &nodes.home, &[("DOCKER_CONTEXT", "nowhere")]).end();
-    let said = format!("{}{}", absent.out, absent.err);
+    let printed = format!("{}{}", absent.out, absent.err);
     let expected = "no Docker engine answers at ssh://root@198.18.0.2:2223 (Docker context \
                     `nowhere`, set in DOCKER_CONTEXT): ssh: connect to host 198.18.0.2 port 2223: \
                     Connection refused";
-    assert_eq!(said.matches(expected).count(), 1, "{said}");
+    assert_eq!(printed.matches(expected).count(), 1, "{printed}");
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn process_crashes_and_limits_hold_with_remapped_users() {
     drill.expect(0, &["is gone"]);
     assert_ne!(pid("n1"), crashed, "the restart policy has started a new process");
     assert_eq!(limits(&pid("n2")), limited);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
@@ -123,7 +123,7 @@ fn rootless_podman_is_found_and_drilled() {
         |nodes: &Nodes| engine.drill("engine", &nodes.home, &[("XDG_RUNTIME_DIR", &runtime)]);
     let measured = ["podman/podman.sock", "none of 3 datagrams arrived", "is down (exit code 137)"];
     drill(&nodes).end().expect(0, &measured);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 
     // Its port forwarder connects from within the container, so a cut does not affect the clients.
@@ -132,5 +132,5 @@ fn rootless_podman_is_found_and_drilled() {
     );
     let mut drill = drill(&nodes);
     drill.wait_for("fault 1: injected, NOT PROVEN");
-    drill.enough().expect(3, &["past their links; run firedrill in a container"]);
+    drill.interrupt().expect(3, &["past their links; run firedrill in a container"]);
 }

@@ -3,15 +3,15 @@
 //! be confirmed, and must be gone afterwards.
 
 use firedrill_testkit::containers;
-use firedrill_testkit::containers::{Nodes, Stranger, docker, engine};
+use firedrill_testkit::containers::{Nodes, Outsider, docker, engine};
 use firedrill_testkit::eventually;
 use rustix::process::Signal;
 
 /// A separate file system of limited size.
-const OWN_DISK: &str = "--tmpfs /full:size=16m";
+const PRIVATE_DISK: &str = "--tmpfs /full:size=16m";
 
 /// Faults that affect only n3, each with a part of the proof's message.
-const TAKEN: [(&str, &str); 10] = [
+const RESOURCE_FAULTS: [(&str, &str); 10] = [
     ("cpu-limit: {nodes: n3, cpus: 0.5}", "50000"),
     ("memory-limit: {nodes: n3, limit: 512MiB}", "536870912"),
     ("process-limit: {nodes: n3, processes: 200}", "pids.max is 200"),
@@ -39,23 +39,23 @@ fn resource_faults_are_confirmed_and_reverted() {
     if !engine() {
         return;
     }
-    let nodes = Nodes::running(OWN_DISK);
-    let before = nodes.look("n3");
+    let nodes = Nodes::running(PRIVATE_DISK);
+    let before = nodes.snapshot("n3");
     // Three faults at a time. The last one runs alone, because it affects DNS like the one before it.
     let line = |(i, (inject, _)): (usize, &(&str, &str))| {
         format!("  - {{at: {}ms, for: 1s, inject: {{{inject}}}}}\n", 1000 + 2500 * (i / 3 + i / 8))
     };
-    nodes.scenario(&TAKEN.iter().enumerate().map(line).collect::<String>());
-    let mut said: Vec<&str> = TAKEN.iter().map(|(_, proof)| *proof).collect();
-    said.extend([
+    nodes.scenario(&RESOURCE_FAULTS.iter().enumerate().map(line).collect::<String>());
+    let mut output: Vec<&str> = RESOURCE_FAULTS.iter().map(|(_, proof)| *proof).collect();
+    output.extend([
         "read without cache in",
         "its original limits are restored",
         "/full has room",
         "clock of n3 (dc3) by -10m: healed",
     ]);
-    nodes.home.at_work("run s.yaml -v").expect(0, &said);
-    assert_eq!(before, nodes.look("n3"));
-    nodes.assert_no_helpers();
+    nodes.home.run_with_retries("run s.yaml -v").expect(0, &output);
+    assert_eq!(before, nodes.snapshot("n3"));
+    nodes.assert_no_run_containers();
     nodes.home.run("heal").expect(0, &["nothing to heal"]);
 }
 
@@ -66,21 +66,21 @@ fn stricter_of_two_overlapping_limits_applies() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look("n3");
+    let before = nodes.snapshot("n3");
     nodes.scenario(
         "  - {at: 1s, for: 6s, inject: {cpu-limit: {nodes: n3, cpus: 0.3}}}\n  - {at: 1s, for: 12s, inject: \
          {cpu-limit: {nodes: n3, cpus: 0.6}}}\n",
     );
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 2: injected");
-    assert!(nodes.look("n3").contains("30000"), "{}", nodes.look("n3"));
+    assert!(nodes.snapshot("n3").contains("30000"), "{}", nodes.snapshot("n3"));
     drill.wait_for("fault 1: healed");
-    eventually("the wider one holds", || match nodes.look("n3") {
+    eventually("the wider one holds", || match nodes.snapshot("n3") {
         now if now.contains("60000") => Ok(()),
         now => Err(now),
     });
     drill.end().expect(0, &[]);
-    assert_eq!(before, nodes.look("n3"));
+    assert_eq!(before, nodes.snapshot("n3"));
 }
 
 /// After the agent is killed, its cgroup limits remain. Its CPU stress stops until a new agent starts, and the report
@@ -91,7 +91,7 @@ fn killed_agent_is_replaced_and_the_gap_is_reported() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look("n3");
+    let before = nodes.snapshot("n3");
     nodes.scenario(
         "  - {at: 1s, for: 10s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 10s, inject: \
          {cpu-stress: {nodes: n3, workers: 1}}}\n",
@@ -102,11 +102,11 @@ fn killed_agent_is_replaced_and_the_gap_is_reported() {
         let command = docker(&format!("inspect --format {{{{.Args}}}} {name}"));
         name.contains("-n3-") && command.contains("agent-within")
     };
-    let helpers = nodes.helpers();
+    let helpers = nodes.run_containers();
     docker(&format!("kill --signal KILL {}", helpers.iter().find(within).unwrap()));
     drill.end().expect(3, &["its faults had no effect until a new agent applied them"]);
-    assert_eq!(before, nodes.look("n3"));
-    nodes.assert_no_helpers();
+    assert_eq!(before, nodes.snapshot("n3"));
+    nodes.assert_no_run_containers();
 }
 
 /// A restarted node has new control groups, which must get the limit again.
@@ -115,7 +115,7 @@ fn limit_survives_a_restart_of_the_node() {
     if !engine() {
         return;
     }
-    let nodes = Nodes::running(OWN_DISK);
+    let nodes = Nodes::running(PRIVATE_DISK);
     nodes.scenario(
         "  - {at: 1s, for: 60s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 60s, inject: \
          {disk-full: {nodes: n3, path: /full}}}\n",
@@ -123,16 +123,16 @@ fn limit_survives_a_restart_of_the_node() {
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     docker(&format!("restart --time 0 {}", nodes.container("n3")));
-    eventually("the new groups have the old limit", || match nodes.look("n3") {
+    eventually("the new groups have the old limit", || match nodes.snapshot("n3") {
         now if now.contains("50000") => Ok(()),
         now => Err(now),
     });
-    drill.enough().expect(3, &["n3 died"]);
-    eventually("and their own after it", || match nodes.look("n3") {
+    drill.interrupt().expect(3, &["n3 died"]);
+    eventually("and their own after it", || match nodes.snapshot("n3") {
         now if !now.contains("50000") => Ok(()),
         now => Err(now),
     });
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
 }
 
 /// A container without a separate file system shares the host's disk.
@@ -155,13 +155,13 @@ fn port_cut_leaves_other_ports_open() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look("n3");
+    let before = nodes.snapshot("n3");
     // Nodes communicate on port 7001, so n3 is isolated. Clients use port 7000 and continue.
     nodes.scenario(&one_after_the_other(&[
         "partition: {isolate: n3, ports: [7001]}",
         "partition: {isolate: n3, ports: [client], clients: true}",
     ]));
-    nodes.home.at_work("run s.yaml -v").expect(
+    nodes.home.run_with_retries("run s.yaml -v").expect(
         0,
         &[
             "n1 -> n3:7001: no answer",
@@ -171,7 +171,7 @@ fn port_cut_leaves_other_ports_open() {
             "clients -> n3:7000: accepted",
         ],
     );
-    assert_eq!(before, nodes.look("n3"));
+    assert_eq!(before, nodes.snapshot("n3"));
 }
 
 #[test]
@@ -191,23 +191,23 @@ fn outside_host_is_cut_off_by_name() {
         return;
     }
     let nodes = Nodes::running("");
-    let stranger = Stranger::beside(&nodes);
-    let outside = stranger.0.clone();
+    let outsider = Outsider::next_to(&nodes);
+    let outside = outsider.0.clone();
     nodes.scenario(&one_after_the_other(&[&format!(
         "partition: {{isolate: n3, outside: [{outside}], ports: [9999]}}"
     )]));
-    let ran = nodes.home.run("run s.yaml -v");
-    drop(stranger);
+    let output = nodes.home.run("run s.yaml -v");
+    drop(outsider);
     let cut = format!("n3 -> {outside} (");
     let (no, yes) = (":9999): no answer", ":9999): refused");
-    ran.expect(0, &[&cut, no, yes]);
-    nodes.assert_no_helpers();
+    output.expect(0, &[&cut, no, yes]);
+    nodes.assert_no_run_containers();
     std::fs::remove_dir_all(nodes.home.path("reports")).unwrap();
     nodes.scenario(&one_after_the_other(&[&format!(
         "partition: {{isolate: n3, outside: [{outside}]}}"
     )]));
     nodes.home.run("run s.yaml").expect(3, &[&outside, "cannot resolve"]);
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
 }
 
 #[test]
@@ -215,25 +215,25 @@ fn resources_are_restored_after_the_runner_is_killed() {
     if !engine() {
         return;
     }
-    let nodes = Nodes::running(OWN_DISK);
-    let before = nodes.look("n3");
-    let faults: String = TAKEN
+    let nodes = Nodes::running(PRIVATE_DISK);
+    let before = nodes.snapshot("n3");
+    let faults: String = RESOURCE_FAULTS
         .iter()
         .map(|(inject, _)| format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"))
         .collect();
     nodes.scenario(&faults);
     let mut drill = nodes.home.start("run s.yaml");
-    for fault in 1..=TAKEN.len() {
+    for fault in 1..=RESOURCE_FAULTS.len() {
         drill.wait_for(&format!("fault {fault}: injected"));
     }
-    assert_ne!(before, nodes.look("n3"), "what is taken can be seen");
+    assert_ne!(before, nodes.snapshot("n3"), "what is taken can be seen");
     drill.signal(Signal::KILL);
     drill.end();
-    eventually("the node is as it was", || match nodes.look("n3") {
+    eventually("the node is as it was", || match nodes.snapshot("n3") {
         now if now == before => Ok(()),
         now => Err(now),
     });
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
 }
 
@@ -249,21 +249,21 @@ fn skewed_clock_recovers_after_everything_is_killed() {
     let mut drill = nodes.home.start("run s.yaml");
     drill.wait_for("fault 1: injected");
     // On a busy machine, it takes time until the agent skews a new process.
-    eventually("the clock is wrong", || match nodes.clock_off("n3") {
+    eventually("the clock is wrong", || match nodes.clock_offset("n3") {
         7190..7210 => Ok(()),
         off => Err(format!("off by {off} s")),
     });
-    assert!(nodes.clock_off("n1") < 2, "n1 is not struck");
+    assert!(nodes.clock_offset("n1") < 2, "n1 is not struck");
     drill.signal(Signal::KILL);
-    nodes.helpers().iter().filter(|name| name.contains("-n3-")).for_each(|name| {
+    nodes.run_containers().iter().filter(|name| name.contains("-n3-")).for_each(|name| {
         containers::try_docker(&format!("kill --signal KILL {name}"));
     });
     drill.end();
-    eventually("the clock is right", || match nodes.clock_off("n3") {
+    eventually("the clock is right", || match nodes.clock_offset("n3") {
         off if off < 2 => Ok(()),
         off => Err(format!("off by {off} s")),
     });
-    nodes.assert_no_helpers();
+    nodes.assert_no_run_containers();
 }
 
 /// The nodes communicate only over IPv6, so the partition is effective only if it covers IPv6.
@@ -272,31 +272,31 @@ fn partition_covers_ipv6() {
     if !engine() {
         return;
     }
-    let nodes = Nodes::speaking_ipv6();
-    let before = nodes.look("n3");
-    let of = "{{range.NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}";
-    let address = |n| docker(&format!("inspect --format {of} {}", nodes.container(n)));
+    let nodes = Nodes::with_ipv6();
+    let before = nodes.snapshot("n3");
+    let template = "{{range.NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}";
+    let address = |n| docker(&format!("inspect --format {template} {}", nodes.container(n)));
     let (n1, n3) = (address("n1"), address("n3"));
-    let outside = Stranger::beside(&nodes);
-    let stranger = docker(&format!("inspect --format {of} {}", outside.0));
-    assert!([&n1, &n3, &stranger].iter().all(|one| one.starts_with("fd0f:")), "{n1} {stranger}");
+    let outside = Outsider::next_to(&nodes);
+    let outsider = docker(&format!("inspect --format {template} {}", outside.0));
+    assert!([&n1, &n3, &outsider].iter().all(|one| one.starts_with("fd0f:")), "{n1} {outsider}");
     nodes.scenario(&format!(
         "  - {{at: 1s, for: 8s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 10s, for: 1s, inject: \
          {{partition: {{isolate: n3, ports: [7001]}}}}}}\n  - {{at: 12s, for: 1s, inject: {{partition: \
-         {{isolate: n3, outside: ['{stranger}'], ports: [9999]}}}}}}\n"
+         {{isolate: n3, outside: ['{outsider}'], ports: [9999]}}}}}}\n"
     ));
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
-    let arrives = || nodes.arrives("n1", &n3, 7001);
+    let arrives = || nodes.can_connect("n1", &n3, 7001);
     assert!(!arrives(), "n3 is isolated");
     drill.wait_for("fault 1: healed");
     eventually("it is reached", || if arrives() { Ok(()) } else { Err("not yet".into()) });
-    let ran = drill.end();
+    let output = drill.end();
     let (no, yes) = (
-        format!("n3 -> {stranger} ([{stranger}]:9999): no answer"),
-        format!("n3 -> {stranger} ([{stranger}]:9999): refused"),
+        format!("n3 -> {outsider} ([{outsider}]:9999): no answer"),
+        format!("n3 -> {outsider} ([{outsider}]:9999): refused"),
     );
-    ran.expect(0, &["n1 -> n3:7001: no answer", "n1 -> n3:7001: accepted", &no, &yes]);
-    assert_eq!(before, nodes.look("n3"));
-    nodes.assert_no_helpers();
+    output.expect(0, &["n1 -> n3:7001: no answer", "n1 -> n3:7001: accepted", &no, &yes]);
+    assert_eq!(before, nodes.snapshot("n3"));
+    nodes.assert_no_run_containers();
 }

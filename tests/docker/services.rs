@@ -9,7 +9,7 @@ use std::time::Duration;
 use firedrill::history::file;
 use firedrill_testkit::containers;
 use firedrill_testkit::containers::{docker, engine, try_docker};
-use firedrill_testkit::{Going, Home, eventually};
+use firedrill_testkit::{Home, RunningProcess, eventually};
 use rustix::process::Signal;
 
 /// A web server. Its arguments are the port, the seconds before it starts to listen, and the seconds for which it
@@ -97,20 +97,20 @@ impl Project {
         );
     }
 
-    fn start(&self) -> Going {
+    fn start(&self) -> RunningProcess {
         self.home.start("run s.yaml -v")
     }
 
     fn container(&self, service: &str) -> String {
-        docker(&format!("ps --quiet --no-trunc {}", self.only(service)))
+        docker(&format!("ps --quiet --no-trunc {}", self.container_of(service)))
     }
 
     /// The name of a service's container, which depends on the version of Compose.
     fn name_of(&self, service: &str) -> String {
-        docker(&format!("ps --all --format {{{{.Names}}}} {}", self.only(service)))
+        docker(&format!("ps --all --format {{{{.Names}}}} {}", self.container_of(service)))
     }
 
-    fn only(&self, service: &str) -> String {
+    fn container_of(&self, service: &str) -> String {
         let label = "--filter label=com.docker.compose";
         format!("{label}.project={} {label}.service={service}", self.name)
     }
@@ -118,9 +118,9 @@ impl Project {
 
 impl Drop for Project {
     fn drop(&mut self) {
-        let own = format!("label=com.docker.compose.project={}", self.name);
+        let project_filter = format!("label=com.docker.compose.project={}", self.name);
         for (list, remove) in [("ps --all", "rm --force --volumes"), ("network ls", "network rm")] {
-            let ids = try_docker(&format!("{list} --quiet --filter {own}")).stdout;
+            let ids = try_docker(&format!("{list} --quiet --filter {project_filter}")).stdout;
             let ids = String::from_utf8_lossy(&ids).replace('\n', " ");
             if !ids.trim().is_empty() {
                 try_docker(&format!("{remove} {ids}"));
@@ -135,15 +135,15 @@ fn answers(port: u16) -> bool {
 }
 
 fn answers_to(at: &str, request: &str) -> bool {
-    let ask = || -> std::io::Result<bool> {
+    let exchange = || -> std::io::Result<bool> {
         let mut stream = TcpStream::connect(at)?;
         stream.set_read_timeout(Some(Duration::from_secs(60)))?;
         stream.write_all(request.as_bytes())?;
-        let mut said = String::new();
-        stream.read_to_string(&mut said)?;
-        Ok(said.contains(" 200 "))
+        let mut output = String::new();
+        stream.read_to_string(&mut output)?;
+        Ok(output.contains(" 200 "))
     };
-    ask().unwrap_or(false)
+    exchange().unwrap_or(false)
 }
 
 const CUT: &str = "  - {at: 1s, for: 1s, inject: {partition: {isolate: a}}}\n";
@@ -161,10 +161,16 @@ fn completed_services_and_one_off_containers_are_not_nodes() {
     let noted =
         format!("{} has exited with code 0, so it is not a node", project.name_of("migrate"));
     project.home.run("plan s.yaml").expect(0, &["a (default), b (default)", &noted]);
-    project.home.at_work("run s.yaml -v").expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
+    project
+        .home
+        .run_with_retries("run s.yaml -v")
+        .expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
     // Before the project runs, firedrill cannot know which services exit by themselves.
     project.scenario("compose: compose.yaml, ports: {client: 8000}", CUT);
-    project.home.at_work("run s.yaml -v").expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
+    project
+        .home
+        .run_with_retries("run s.yaml -v")
+        .expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
     let kill = "  - {at: 1s, for: 1s, inject: {kill: {nodes: migrate}}}\n";
     project.scenario("compose: compose.yaml, ports: {client: 8000}", kill);
     project.home.run("run s.yaml").expect(3, &["migrate", "name the services that are nodes"]);
@@ -178,7 +184,7 @@ fn pause_is_healed_when_the_node_accepts_connections_again() {
     let project = Project::up("  a: {WEB(8000 0 3)}\n  b: {WEB(8000 0 0)}\n");
     project
         .scenario("ports: {client: 8000}", "  - {at: 1s, for: 2s, inject: {pause: {nodes: a}}}\n");
-    project.home.at_work("run s.yaml -v").expect(0, &["PASS", "healed"]);
+    project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS", "healed"]);
 }
 
 #[test]
@@ -208,10 +214,10 @@ fn commands_may_stop_a_container_or_close_its_port() {
     let mut drill = project.start();
     drill.wait_for("fault 1: healed");
     assert!(!project.container("a").is_empty(), "it runs again during the drill");
-    let said = ["PASS", "reports that the fault has ended", "no node died unexpectedly"];
-    drill.end().expect(0, &said);
+    let expected = ["PASS", "reports that the fault has ended", "no node died unexpectedly"];
+    drill.end().expect(0, &expected);
     // A closed port proves nothing about the command, so firedrill does not wait until it is open.
-    let record = file::read(&project.home.the_run().join("history.jsonl.zst")).unwrap();
+    let record = file::read(&project.home.run_folder().join("history.jsonl.zst")).unwrap();
     let injected = record.faults[1].injected.as_ref().unwrap();
     let took = injected.measured.since(injected.effective);
     assert!(took < Duration::from_secs(10), "{took:?}");
@@ -237,8 +243,8 @@ fn links_are_measured_on_a_shared_network() {
         "  - {at: 1s, for: 1s, inject: {partition: {isolate: a}}}\n  - {at: 4s, for: 1s, inject: {partition: \
          {halves: [b, c]}}}\n",
     );
-    let said = ["c -> a: none of 3", "c -> a: 3 of 3", "b -> a: 3 of 3", "no common network"];
-    project.home.at_work("run s.yaml -v").expect(0, &said);
+    let expected = ["c -> a: none of 3", "c -> a: 3 of 3", "b -> a: 3 of 3", "no common network"];
+    project.home.run_with_retries("run s.yaml -v").expect(0, &expected);
 }
 
 #[test]
@@ -253,15 +259,15 @@ fn published_port_is_ready_when_the_service_answers() {
         .scenario("ports: {client: 8000}", "  - {at: 1s, for: 1s, inject: {kill: {nodes: a}}}\n");
     let mut drill = project.start();
     drill.wait_for("a is ready");
-    assert!(answers(port), "ready before it listened: {}", drill.said());
+    assert!(answers(port), "ready before it listened: {}", drill.stderr());
     drill.wait_for("fault 1: healed");
-    assert!(answers(port), "healed before it listened: {}", drill.said());
+    assert!(answers(port), "healed before it listened: {}", drill.stderr());
     drill.end().expect(0, &["PASS"]);
     // The name of the port makes no difference for the heal.
     project.scenario("ports: {http: 8000}", "  - {at: 3s, for: 1s, inject: {kill: {nodes: a}}}\n");
     let mut drill = project.start();
     drill.wait_for("fault 1: healed");
-    assert!(answers(port), "healed before it listened: {}", drill.said());
+    assert!(answers(port), "healed before it listened: {}", drill.stderr());
     drill.end().expect(0, &["PASS"]);
 }
 
@@ -282,13 +288,13 @@ fn partition_survives_force_recreate() {
     assert_ne!(before, project.container("a"));
     // Compose needs seconds for this, and more on a busy machine.
     eventually("the new container is ready", || {
-        let said = drill.said();
-        if said.matches("a is ready").count() > 1 { Ok(()) } else { Err(said) }
+        let printed = drill.stderr();
+        if printed.matches("a is ready").count() > 1 { Ok(()) } else { Err(printed) }
     });
-    let ran = drill.enough();
-    let said = format!("{}{}", ran.out, ran.err);
-    assert!(!said.contains("NOT PROVEN") && !said.contains("No such container"), "{said}");
-    ran.expect(3, &["a died", "b -> a: 3 of 3"]);
+    let output = drill.interrupt();
+    let printed = format!("{}{}", output.out, output.err);
+    assert!(!printed.contains("NOT PROVEN") && !printed.contains("No such container"), "{printed}");
+    output.expect(3, &["a died", "b -> a: 3 of 3"]);
 }
 
 /// The start of another container makes the runner search for its nodes. If the runner is behind, it finds the new
@@ -309,10 +315,10 @@ fn death_is_reported_if_the_new_container_is_found_first() {
     project.compose("up --detach --force-recreate --no-deps a");
     drill.signal(Signal::CONT);
     eventually("the new container is ready", || {
-        let said = drill.said();
-        if said.matches("a is ready").count() > 1 { Ok(()) } else { Err(said) }
+        let output = drill.stderr();
+        if output.matches("a is ready").count() > 1 { Ok(()) } else { Err(output) }
     });
-    drill.enough().expect(3, &["a died"]);
+    drill.interrupt().expect(3, &["a died"]);
 }
 
 #[test]
@@ -325,10 +331,13 @@ fn services_may_have_different_ports_or_none() {
     let web = "  a: {WEB(8000 0 0), expose: ['8000']}\n";
     let declared = Project::up(&format!("{web}{balancer}"));
     declared.scenario("ports: {client: 8000}", CUT);
-    declared.home.at_work("run s.yaml -v").expect(0, &["PASS", "balancer -> a: none of 3"]);
+    declared
+        .home
+        .run_with_retries("run s.yaml -v")
+        .expect(0, &["PASS", "balancer -> a: none of 3"]);
     let project = Project::up(&format!("{web}{balancer}{worker}"));
     project.scenario("ports: {client: {a: 8000, balancer: 8080}}", CUT);
-    project.home.at_work("run s.yaml -v").expect(0, &["PASS", "worker -> a: none of 3"]);
+    project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS", "worker -> a: none of 3"]);
     project.scenario("ports: {client: {a: 8000, balancr: 8080}}", CUT);
     project.home.run("plan s.yaml").expect(2, &["`balancr`", "the nodes are a, balancer, worker"]);
     project.scenario("ports: {client: 8000}, ready: {timeout: 1s}", CUT);
@@ -348,8 +357,8 @@ fn client_bandwidth_is_limited_in_each_direction() {
         )
     };
     project.scenario("ports: {client: 8000}", &(fault("from", "1s") + &fault("both", "13s")));
-    let of = "{{range.NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-    let address = docker(&format!("inspect --format {of} {}", project.container("a")));
+    let template = "{{range.NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+    let address = docker(&format!("inspect --format {template} {}", project.container("a")));
     let mut drill = project.start();
     for number in [1, 2] {
         drill.wait_for(&format!("fault {number}: injected"));
@@ -358,7 +367,7 @@ fn client_bandwidth_is_limited_in_each_direction() {
             format!("POST / HTTP/1.0\r\nContent-Length: {length}\r\n\r\n{}", "x".repeat(length));
         assert!(answers_to(&format!("{address}:8000"), &upload));
         let took = begin.elapsed();
-        assert!(took > Duration::from_secs(2), "300 kB in {took:?}: {}", drill.said());
+        assert!(took > Duration::from_secs(2), "300 kB in {took:?}: {}", drill.stderr());
     }
     let up = format!("clients -> {address}: a burst of 19 datagrams took");
     let down = format!("{address} -> clients: a burst of 19 datagrams took");
@@ -373,8 +382,8 @@ fn limit_that_changes_nothing_is_not_a_fault() {
     let project = Project::up("  a: {WEB(8000 0 0), cpus: 0.5}\n");
     let limit = "  - {at: 1s, for: 1s, inject: {cpu-limit: {nodes: a, cpus: 1}}}\n";
     project.scenario("ports: {client: 8000}", limit);
-    let said = ["already as low, so the fault has no effect", "INCONCLUSIVE"];
-    project.home.run("run s.yaml").expect(3, &said);
+    let expected = ["already as low, so the fault has no effect", "INCONCLUSIVE"];
+    project.home.run("run s.yaml").expect(3, &expected);
 }
 
 #[test]
@@ -389,7 +398,7 @@ fn bandwidth_limit_is_confirmed_on_a_saturated_link() {
     );
     let large = project.home.read("s.yaml").replace("path: /", "path: /20000");
     project.home.write("s.yaml", &large);
-    project.home.at_work("run s.yaml -v").expect(0, &["PASS"]);
+    project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS"]);
 }
 
 /// The starter's image is not available without a registry, so a copy of this machine's busybox replaces it.
@@ -411,7 +420,8 @@ fn starter_for_docker_plans_and_runs() {
     let compose = home.read("s-compose.yaml").replace("busybox:1.37", &image);
     home.write("s-compose.yaml", &compose);
     home.run("plan s.yaml").expect(0, &["kill web-", "web-3"]);
-    let ran = home.conclusive(|| home.command("run s.yaml --yes --set workload.rate=20/s"));
+    let output =
+        home.run_until_conclusive(|| home.command("run s.yaml --yes --set workload.rate=20/s"));
     docker(&format!("rmi --force {image}"));
-    ran.expect(0, &["PASS  my-first-drill"]);
+    output.expect(0, &["PASS  my-first-drill"]);
 }

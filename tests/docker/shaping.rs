@@ -26,7 +26,7 @@ fn link_faults_are_confirmed_and_healed() {
         return;
     }
     let nodes = Nodes::running("");
-    let before = nodes.look_at(["n1", "n2", "n3"]);
+    let before = nodes.snapshots(["n1", "n2", "n3"]);
     let step = |(i, (fault, _)): (usize, &(&str, &str))| {
         format!("  - {{at: {}s, for: 1s, inject: {{{fault}}}}}\n", 1 + 3 * i)
     };
@@ -36,11 +36,11 @@ fn link_faults_are_confirmed_and_healed() {
     let netem = plan.out.contains("traffic shaping: the kernel's netem\n");
     let because = ["through a TAP device: this kernel does not have sch_netem"];
     plan.expect(0, if netem { &[] } else { &because });
-    let ran = nodes.home.run("run s.yaml -v");
+    let output = nodes.home.run("run s.yaml -v");
     let measured: Vec<&str> = FAULTS.iter().map(|(_, measured)| *measured).collect();
-    ran.expect(0, &measured);
-    nodes.assert_no_helpers();
-    assert_eq!(before, nodes.look_at(["n1", "n2", "n3"]), "every fault is healed");
+    output.expect(0, &measured);
+    nodes.assert_no_run_containers();
+    assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]), "every fault is healed");
 }
 
 /// The note in the journal is enough to remove the devices of a killed agent, either with `firedrill heal` or by hand.
@@ -69,8 +69,8 @@ fn devices_of_a_killed_agent_are_removed() {
     let note = Restore { engine: None, pin: None, what };
     leave();
     assert!(left() > 0);
-    let said = firedrill::target::docker::revert(&note).unwrap().unwrap();
-    assert!(said.ends_with("removed 2 network devices"), "{said}");
+    let output = firedrill::target::docker::revert(&note).unwrap().unwrap();
+    assert!(output.ends_with("removed 2 network devices"), "{output}");
     assert_eq!((left(), firedrill::target::docker::revert(&note).unwrap()), (0, None));
     leave();
     let by_hand = Command::new("sh").arg("-c").arg(note.by_hand()).output().unwrap();

@@ -23,7 +23,7 @@ resolvers docker
 ";
 
 #[test]
-fn a_web_service_behind_a_load_balancer() {
+fn outage_behind_a_load_balancer_matches_the_witness() {
     if !engine() {
         return;
     }
@@ -77,10 +77,10 @@ recover: 4s
     let mut drill = home.start("run s.yaml --json j.json");
     drill.wait_for("load begins");
     let witness = Witness::start(&[], "http", &address);
-    let ran = drill.end();
-    let seen = witness.end();
+    let output = drill.end();
+    let observed = witness.end();
     compose("down --volumes --timeout 0");
-    assert!(seen.least > 500.0, "the witness saw no outage: {seen:?}\n{}", ran.out);
-    assert_agrees(&home, &seen, &ran);
-    ran.expect(0, &["PASS"]);
+    assert!(observed.min_ms > 500.0, "the witness saw no outage: {observed:?}\n{}", output.out);
+    assert_agrees(&home, &observed, &output);
+    output.expect(0, &["PASS"]);
 }

@@ -1,10 +1,10 @@
 //! How clients reach the pods of a real cluster: directly, or through the API server.
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, at, cluster, items, so};
+use firedrill_testkit::lab::{Members, cluster, ensure, items, text_at};
 use rustix::process::Signal;
 
-fn prepared(members: &Members, faults: &str) {
+fn prepare(members: &Members, faults: &str) {
     members.scenario(faults);
     let text = members.home.read("s.yaml");
     let text = text.replace("selector: app=etcd", "selector: app=etcd, clients: port-forward");
@@ -18,7 +18,7 @@ fn prepared(members: &Members, faults: &str) {
 fn port_forwarding_follows_replacement_pods() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    prepared(
+    prepare(
         &members,
         "  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n  - {at: 6s, for: 3s, inject: {partition: {isolate: \
          etcd-2}}}\n",
@@ -28,11 +28,11 @@ fn port_forwarding_follows_replacement_pods() {
     members.home.write("s.yaml", &text);
     let warned = ["over the API server (port-forward)", "pods/portforward"];
     members.home.start_command(members.command("plan s.yaml")).end().expect(0, &warned);
-    let said = ["over the API server (port-forward)", "fault 1 kill: healed", "PASS  pods"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    let expected = ["over the API server (port-forward)", "fault 1 kill: healed", "PASS  pods"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
     members.assert_no_agents();
     members.home.assert_nothing_left();
-    let history = members.home.the_run().join("history.jsonl.zst");
+    let history = members.home.run_folder().join("history.jsonl.zst");
     let record = firedrill::history::file::read(&history).unwrap();
     let healed = record.faults[0].healed.as_ref().unwrap().issued;
     let served = record.operations.iter().any(|operation| {
@@ -42,9 +42,10 @@ fn port_forwarding_follows_replacement_pods() {
     assert!(served, "nobody was served by the pod that took the place of the first");
     // The plan has only the local ports of the port-forwarding, and no pod addresses.
     let pods = members.get("pods");
-    let log = members.home.the_run().join("plan.json");
+    let log = members.home.run_folder().join("plan.json");
     let plan = std::fs::read_to_string(log).unwrap();
-    let addresses: Vec<String> = items(&pods).iter().map(|pod| at(pod, "/status/podIP")).collect();
+    let addresses: Vec<String> =
+        items(&pods).iter().map(|pod| text_at(pod, "/status/podIP")).collect();
     assert_eq!(addresses.len(), 3);
     assert!(addresses.iter().all(|address| !plan.contains(address)), "{plan}");
 }
@@ -53,13 +54,13 @@ fn port_forwarding_follows_replacement_pods() {
 fn plan_refuses_to_partition_forwarded_clients() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    prepared(
+    prepare(
         &members,
         "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1, clients: true}}}\n",
     );
-    let said = ["s.yaml:3:", "etcd-1", "cannot be cut off from it"];
+    let expected = ["s.yaml:3:", "etcd-1", "cannot be cut off from it"];
     for command in ["plan s.yaml", "run s.yaml"] {
-        members.home.start_command(members.command(command)).end().expect(2, &said);
+        members.home.start_command(members.command(command)).end().expect(2, &expected);
     }
     // Direct clients can be partitioned from the pods.
     let text = members.home.read("s.yaml").replace("clients: port-forward", "clients: auto");
@@ -72,8 +73,8 @@ fn assert_nothing_made(members: &Members) {
     eventually("nothing of it is left in the cluster", || {
         let lists = ["jobs", "pods", "configmaps"].map(|kind| members.get(kind));
         let all = lists.iter().flat_map(items);
-        let left: Vec<String> = all.map(|object| at(object, "/metadata/name")).collect();
-        so(left == ["etcd-0", "etcd-1", "etcd-2", "kube-root-ca.crt"], || left.join(" "))
+        let left: Vec<String> = all.map(|object| text_at(object, "/metadata/name")).collect();
+        ensure(left == ["etcd-0", "etcd-1", "etcd-2", "kube-root-ca.crt"], || left.join(" "))
     });
 }
 
@@ -85,16 +86,16 @@ fn drill_in_cluster_returns_record_and_exit_code() {
         .scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1, clients: true}}}\n");
     let run = "run s.yaml --in-cluster --junit junit.xml --json report.json --metrics drill.prom";
     // The drill's service account does not exist yet.
-    let said = ["s.yaml:3:", "no service account firedrill-pods", "manifests rbac"];
-    members.home.start_command(members.command(run)).end().expect(2, &said);
-    members.allow_what_it_needs();
-    let said = ["fault 1: injected", "fault 1: healed", "PASS  pods"];
-    let out = members.home.conclusive(|| members.command(run)).expect(0, &said);
+    let expected = ["s.yaml:3:", "no service account firedrill-pods", "manifests rbac"];
+    members.home.start_command(members.command(run)).end().expect(2, &expected);
+    members.grant_permissions();
+    let expected = ["fault 1: injected", "fault 1: healed", "PASS  pods"];
+    let out = members.home.run_until_conclusive(|| members.command(run)).expect(0, &expected);
     assert!(
         out.out.contains("PASS  pods") && !out.err.contains("PASS  pods"),
         "each to its stream"
     );
-    let history = members.home.the_run().join("history.jsonl.zst");
+    let history = members.home.run_folder().join("history.jsonl.zst");
     assert!(firedrill::history::file::read(&history).unwrap().operations.len() > 100);
     assert!(members.home.read("junit.xml").contains("name=\"pods\""));
     let report: serde_json::Value =
@@ -105,18 +106,18 @@ fn drill_in_cluster_returns_record_and_exit_code() {
     };
     assert!(members.home.read("drill.prom").contains(&verdict("pass")));
     // The record can be checked again on this machine.
-    let again = format!("check {}", members.home.the_run().display());
+    let again = format!("check {}", members.home.run_folder().display());
     members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
     assert_nothing_made(&members);
 
     // The exit code reports a failed drill.
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let text = members.home.read("s.yaml");
     members
         .home
         .write("s.yaml", &text.replace("checks: [", "checks: [{availability: {at_least: 100%}}, "));
     std::fs::remove_dir_all(members.home.path("reports")).unwrap();
-    members.home.conclusive(|| members.command(run)).expect(1, &["FAIL  pods"]);
+    members.home.run_until_conclusive(|| members.command(run)).expect(1, &["FAIL  pods"]);
     assert!(members.home.read("junit.xml").contains("<failure"));
     assert!(members.home.read("drill.prom").contains(&verdict("fail")));
     assert_nothing_made(&members);
@@ -137,7 +138,7 @@ checks: [{probe: {name: health, within: 30s, from: heal}}]
 ";
     members.home.write("s.yaml", &(kept + health));
     let pods = members.get("pods");
-    let address = at(&items(&pods)[0], "/status/podIP");
+    let address = text_at(&items(&pods)[0], "/status/podIP");
     let probe = format!(
         "probes: [{{name: health, http: {{url: 'http://{address}:2379/health', auth: {{token: {{file: token}}}}}}}}]\n"
     );
@@ -149,12 +150,13 @@ checks: [{probe: {name: health, within: 30s, from: heal}}]
     let rights = members.home.write("rbac.yaml", &rights);
     members.kubectl(&format!("apply -f {}", rights.display()));
     let run = format!("run s.yaml --in-cluster {option}");
-    let said = ["observation begins", "PASS  pods", "run s.yaml --config shared/firedrill.yaml"];
-    members.home.conclusive(|| members.command(&run)).expect(0, &said);
+    let expected =
+        ["observation begins", "PASS  pods", "run s.yaml --config shared/firedrill.yaml"];
+    members.home.run_until_conclusive(|| members.command(&run)).expect(0, &expected);
     std::fs::remove_dir_all(members.home.path("shared")).unwrap();
-    let copy = std::fs::read_to_string(members.home.the_run().join("firedrill.yaml")).unwrap();
+    let copy = std::fs::read_to_string(members.home.run_folder().join("firedrill.yaml")).unwrap();
     assert!(copy.contains("name: health") && !copy.contains("Open5esame"), "{copy}");
-    let again = format!("check {}", members.home.the_run().display());
+    let again = format!("check {}", members.home.run_folder().display());
     members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
     assert_nothing_made(&members);
 }
@@ -164,17 +166,17 @@ fn ctrl_c_heals_and_removes_drill_in_cluster() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     members.scenario("  - {at: 1s, for: 60s, inject: {partition: {isolate: etcd-1}}}\n");
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let before = members.networks();
     let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
     drill.wait_for("fault 1: injected");
     assert_ne!(members.networks(), before);
     drill.signal(Signal::INT);
-    let said = ["healing all faults, then reporting", "interrupted", "INCONCLUSIVE  pods"];
-    drill.end().expect(3, &said);
+    let expected = ["healing all faults, then reporting", "interrupted", "INCONCLUSIVE  pods"];
+    drill.end().expect(3, &expected);
     members.assert_no_agents();
     assert_eq!(members.networks(), before);
-    assert!(members.home.the_run().join("history.jsonl.zst").exists());
+    assert!(members.home.run_folder().join("history.jsonl.zst").exists());
     assert_nothing_made(&members);
 }
 
@@ -184,7 +186,7 @@ fn drill_in_cluster_heals_after_its_monitor_dies() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let before = members.networks();
     let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
     drill.wait_for("fault 1: injected");
@@ -192,8 +194,10 @@ fn drill_in_cluster_heals_after_its_monitor_dies() {
     drill.end();
     let pod = members.kubectl("get pods -l batch.kubernetes.io/job-name -o name");
     eventually("the drill has stopped", || {
-        let said = members.kubectl(&format!("logs {pod}"));
-        so(said.contains("fault 1: healed") && said.contains("ended with 3"), || said.clone())
+        let output = members.kubectl(&format!("logs {pod}"));
+        ensure(output.contains("fault 1: healed") && output.contains("ended with 3"), || {
+            output.clone()
+        })
     });
     members.assert_no_agents();
     assert_eq!(members.networks(), before);
@@ -206,9 +210,9 @@ fn missing_image_is_reported_and_job_removed() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     members.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: etcd-1}}}\n");
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let run = "run s.yaml --in-cluster --image lab.local/nothing:1 --set target.kubernetes.image_pull_policy=Never";
-    let said = ["s.yaml:3:", "does not start", "lab.local/nothing:1"];
-    members.home.start_command(members.command(run)).end().expect(2, &said);
+    let expected = ["s.yaml:3:", "does not start", "lab.local/nothing:1"];
+    members.home.start_command(members.command(run)).end().expect(2, &expected);
     assert_nothing_made(&members);
 }

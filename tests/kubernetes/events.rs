@@ -2,11 +2,11 @@
 //! times at which the cluster noticed the faults.
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, cluster, items, so};
+use firedrill_testkit::lab::{Members, cluster, ensure, items};
 use serde_json::Value;
 
 /// Adds a Service that routes clients only to ready members.
-fn prepared(members: &Members, faults: &str) {
+fn prepare(members: &Members, faults: &str) {
     let service = "apiVersion: v1\nkind: Service\nmetadata: {name: ready}\nspec: {selector: {app: etcd}, ports: \
                    [{port: 2379}]}\n";
     let file = members.home.write("service.yaml", service);
@@ -16,13 +16,13 @@ fn prepared(members: &Members, faults: &str) {
         let slices = items(&slices).iter();
         let all = slices.filter_map(|slice| slice["endpoints"].as_array()).flatten();
         let ready = all.filter(|endpoint| endpoint["conditions"]["ready"] == true).count();
-        so(ready == 3, || format!("{ready} are ready"))
+        ensure(ready == 3, || format!("{ready} are ready"))
     });
     members.scenario(faults);
 }
 
 /// The cluster's reactions to each fault, from the report.
-fn noticed(members: &Members) -> Vec<Vec<String>> {
+fn reactions(members: &Members) -> Vec<Vec<String>> {
     let report: Value = serde_json::from_str(&members.home.read("report.json")).unwrap();
     let faults = report["runs"][0]["faults"].as_array().unwrap().clone();
     let lines = |fault: &Value| {
@@ -44,15 +44,18 @@ fn after(lines: &[String], begins: &str) -> (bool, f64) {
 fn pods_have_events_and_report_has_reactions() {
     let Some(cluster) = cluster() else { return };
     let mut members = cluster.members();
-    members.may_all = true;
-    prepared(
+    members.has_optional_permissions = true;
+    prepare(
         &members,
         "  - {at: 1s, for: 5s, inject: {pause: {nodes: etcd-0}}}\n  - {at: 8s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n",
     );
-    let struck = members.pod("etcd-1").0;
-    let said = ["detected by the cluster", "left the endpoints of ready", "PASS  pods"];
-    members.home.conclusive(|| members.command("run s.yaml --json report.json")).expect(0, &said);
-    let faults = noticed(&members);
+    let victim = members.pod("etcd-1").0;
+    let expected = ["detected by the cluster", "left the endpoints of ready", "PASS  pods"];
+    members
+        .home
+        .run_until_conclusive(|| members.command("run s.yaml --json report.json"))
+        .expect(0, &expected);
+    let faults = reactions(&members);
     // The pause is longer than the readiness probe allows, which runs every second and fails after three attempts.
     let paused = &faults[0];
     // Pods and endpoints have separate watches, so either event may arrive first.
@@ -69,17 +72,17 @@ fn pods_have_events_and_report_has_reactions() {
     );
     eventually("each fault is told on its pod, as it was, and its heal", || {
         let events = members.get("events?fieldSelector=reportingComponent=firedrill");
-        let told = |reason: &str, pod: &str| {
+        let find_event = |reason: &str, pod: &str| {
             let mut all = events["items"].as_array().unwrap().iter();
             all.any(|e| e["reason"] == reason && e["involvedObject"]["name"] == pod)
         };
         let of_old = events["items"].as_array().unwrap().iter().any(|event| {
-            event["involvedObject"]["uid"] == struck.as_str() && event["reason"] == "FaultInjected"
+            event["involvedObject"]["uid"] == victim.as_str() && event["reason"] == "FaultInjected"
         });
         let all = ["etcd-0", "etcd-1"]
             .iter()
-            .all(|pod| told("FaultInjected", pod) && told("FaultHealed", pod));
-        so(all && of_old, || events.to_string())
+            .all(|pod| find_event("FaultInjected", pod) && find_event("FaultHealed", pod));
+        ensure(all && of_old, || events.to_string())
     });
     let described = members.kubectl("describe pod etcd-0");
     assert!(
@@ -100,8 +103,9 @@ fn liveness_restart_is_not_an_unexpected_death() {
     );
     let restarts = || ["etcd-0", "etcd-1"].map(|pod| members.pod(pod).1);
     let before = restarts();
-    let said = ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    let expected =
+        ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
     assert!(restarts().iter().zip(before).all(|(now, before)| *now > before));
 }
 
@@ -111,27 +115,27 @@ mod exclusive {
     /// These faults affect no pod directly, but the Events explain why a Kubernetes node is cordoned or a pod is
     /// missing.
     #[test]
-    fn machines_and_controllers_have_events() {
+    fn nodes_and_controllers_have_events() {
         let Some(cluster) = cluster() else { return };
         let mut members = cluster.members();
-        members.may_all = true;
+        members.has_optional_permissions = true;
         members.scenario(
         "  - {at: 1s, for: 1s, inject: {cordon: {nodes: etcd-0}}}\n  - {at: 3s, for: 1s, inject: {scale: {to: 2}}}\n",
     );
         let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
         members.home.write("s.yaml", &text);
-        let machine = members.machine_of("etcd-0");
-        let said = ["fault 1 cordon: healed", "fault 2 scale: healed"];
-        members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
-        let run = members.home.the_run().file_name().unwrap().to_string_lossy().to_string();
+        let kube_node = members.node_of("etcd-0");
+        let expected = ["fault 1 cordon: healed", "fault 2 scale: healed"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &expected);
+        let run = members.home.run_folder().file_name().unwrap().to_string_lossy().to_string();
         for (describe, fault) in
-            [(format!("node {machine}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]
+            [(format!("node {kube_node}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]
         {
             let described = members.kubectl(&format!("describe {describe}"));
-            for said in
+            for expected in
                 [format!("drill {run}, {fault}: "), format!("drill {run}, {fault} is healed")]
             {
-                assert!(described.contains(&said), "no `{said}`: {described}");
+                assert!(described.contains(&expected), "no `{expected}`: {described}");
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use firedrill::history::{NodeEvent, NodeEventKind, file};
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{at, cluster, so};
+use firedrill_testkit::lab::{cluster, ensure, text_at};
 use rustix::process::Signal;
 
 #[test]
@@ -33,7 +33,9 @@ fn partition_heals_after_sigkill() {
     assert_ne!(members.networks(), before);
     drill.signal(Signal::KILL);
     drill.end();
-    eventually("what it held is gone", || so(members.networks() == before, || "not yet".into()));
+    eventually("what it held is gone", || {
+        ensure(members.networks() == before, || "not yet".into())
+    });
     members.assert_no_agents();
 }
 
@@ -48,7 +50,7 @@ fn second_drill_of_the_same_pods_is_refused() {
     let second = second.expect(3, &["has an agent there", "drill pods-"]);
     assert!(!second.out.contains("NOT RESTORED"), "{}", second.out);
     assert!(members.network("etcd-1").contains("drop"), "the first drill's fault holds");
-    first.enough().expect(3, &["fault 1 partition: healed"]);
+    first.interrupt().expect(3, &["fault 1 partition: healed"]);
     members.assert_no_agents();
 }
 
@@ -63,12 +65,12 @@ fn replacement_pod_is_partitioned() {
     members.kubectl("delete pod etcd-1 --grace-period=0 --force --wait=false");
     eventually("another pod of its name is cut off", || {
         let now = members.try_get("pods/etcd-1")?;
-        let address = at(&now, "/status/podIP");
+        let address = text_at(&now, "/status/podIP");
         let another = !address.is_empty() && now["metadata"]["uid"] != *uid;
-        so(another && members.network("etcd-1").contains("drop"), || address)
+        ensure(another && members.network("etcd-1").contains("drop"), || address)
     });
     // The drill is inconclusive, because someone else ended a node.
-    drill.enough().expect(3, &["etcd-1 died unexpectedly", "fault 1 partition: healed"]);
+    drill.interrupt().expect(3, &["etcd-1 died unexpectedly", "fault 1 partition: healed"]);
     assert!(!members.networks().iter().any(|network| network.contains("drop")));
 }
 
@@ -81,13 +83,13 @@ fn members_recover_from_kill_crash_and_pause() {
         "  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-0}}}\n  - {at: 12s, for: 3s, inject: {crash: {nodes: \
          etcd-1}}}\n  - {at: 20s, for: 2s, inject: {pause: {nodes: etcd-2}}}\n",
     );
-    let said = ["is gone", "ended by signal 9", "threads stand still"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    let expected = ["is gone", "ended by signal 9", "threads stand still"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
     assert_ne!(members.pod("etcd-0").0, killed, "another pod took its place");
     let (same, more) = members.pod("etcd-1");
     assert!(same == crashed && more > restarts, "the same pod, another process: {more} restarts");
     // The crash counts from the signal. The cluster reports it later.
-    let record = file::read(&members.home.the_run().join("history.jsonl.zst")).unwrap();
+    let record = file::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap();
     let crash = record.faults[1].injected.as_ref().unwrap();
     let of_it = |event: &&NodeEvent| event.node.as_str() == "etcd-1" && event.at > crash.issued;
     let reported = record.nodes.iter().filter(of_it);
@@ -100,38 +102,54 @@ fn members_recover_from_kill_crash_and_pause() {
 fn impossible_drills_are_refused_before_any_change() {
     let Some(cluster) = cluster() else { return };
     let mut members = cluster.members();
-    members.may_all = true; // only events report immediately that an image cannot be pulled
+    members.has_optional_permissions = true; // only events report immediately that an image cannot be pulled
     let partition = "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1}}}\n";
     members.scenario(partition);
-    let told = |arguments: &str, code, said: &[&str]| {
-        members.home.start_command(members.command(arguments)).end().expect(code, said);
+    let assert_output = |arguments: &str, code, expected: &[&str]| {
+        members.home.start_command(members.command(arguments)).end().expect(code, expected);
     };
     let image = "--set target.kubernetes.agent_image=";
-    told(
+    assert_output(
         &format!("run s.yaml {image}lab.local/nobody:1"),
         3,
         &["lab.local/nobody:1", "firedrill image"],
     );
     let unknown = "--set target.kubernetes.zones.etcd-9=x";
-    told(&format!("plan s.yaml {unknown}"), 2, &["etcd-9 is none of the nodes: etcd-0, etcd-1"]);
-    told("plan s.yaml --set target.kubernetes.selector=app=nobody", 2, &["no pod", "app=nobody"]);
-    told("plan s.yaml --set target.kubernetes.namespace=kube-system", 2, &["kube-system"]);
-    told("plan s.yaml --set target.kubernetes.context=nobody", 2, &["nobody", "`context`"]);
+    assert_output(
+        &format!("plan s.yaml {unknown}"),
+        2,
+        &["etcd-9 is none of the nodes: etcd-0, etcd-1"],
+    );
+    assert_output(
+        "plan s.yaml --set target.kubernetes.selector=app=nobody",
+        2,
+        &["no pod", "app=nobody"],
+    );
+    assert_output("plan s.yaml --set target.kubernetes.namespace=kube-system", 2, &["kube-system"]);
+    assert_output(
+        "plan s.yaml --set target.kubernetes.context=nobody",
+        2,
+        &["nobody", "`context`"],
+    );
     let without = members.home.read("s.yaml").replace(", agent_image: ", ", context: ");
     members.home.write("without.yaml", &without.replace(&cluster.image, "lab"));
-    told("plan without.yaml", 2, &["without.yaml:", "agent_image", "firedrill image"]);
+    assert_output("plan without.yaml", 2, &["without.yaml:", "agent_image", "firedrill image"]);
     members.scenario("  - {at: 1s, for: 2s, inject: {latency: {nodes: etcd-1, latency: 9ms}}}\n");
     let impossible = ["s.yaml:", "lab.local/nobody:1", "firedrill image"];
-    told(&format!("plan s.yaml {image}lab.local/nobody:1"), 2, &impossible);
+    assert_output(&format!("plan s.yaml {image}lab.local/nobody:1"), 2, &impossible);
     let memory = "  - {at: 1s, for: 2s, inject: {memory-limit: {nodes: etcd-1, limit: 10MiB}}}\n";
     members.scenario(memory);
-    told("plan s.yaml", 2, &["s.yaml:", "memory-limit", "or use target docker"]);
+    assert_output("plan s.yaml", 2, &["s.yaml:", "memory-limit", "or use target docker"]);
     // Without a controller, the cluster does not replace this pod.
     let pod = "run bare --image lab.local/pause:1 --labels app=bare --restart Never";
     members.kubectl(pod);
     members.kubectl("wait pod bare --for condition=Ready --timeout 30s");
     members.scenario("  - {at: 1s, for: 2s, inject: {kill: {nodes: bare}}}\n");
     let bare = "--set target.kubernetes.selector=app=bare --set target.kubernetes.ports={}";
-    told(&format!("run s.yaml {bare} --set workload.client=store"), 2, &["bare", "no controller"]);
+    assert_output(
+        &format!("run s.yaml {bare} --set workload.client=store"),
+        2,
+        &["bare", "no controller"],
+    );
     members.assert_no_agents();
 }

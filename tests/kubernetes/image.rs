@@ -1,11 +1,11 @@
 //! An agent image for two architectures: each Kubernetes node of a cluster pulls and runs the variant for its own.
 
 use firedrill_testkit::Home;
-use firedrill_testkit::images::{bare, for_arm64, name};
+use firedrill_testkit::images::{for_arm64, name, stripped_binary};
 use firedrill_testkit::lab;
 
 #[test]
-fn machine_runs_its_variant_of_a_multi_arch_image() {
+fn node_runs_its_variant_of_a_multi_arch_image() {
     let Some(cluster) = lab::cluster() else { return };
     if !cluster.is_lab() {
         return println!(
@@ -13,7 +13,7 @@ fn machine_runs_its_variant_of_a_multi_arch_image() {
         );
     }
     let (home, name) = (Home::new(), name("both"));
-    let binary = bare(&home);
+    let binary = stripped_binary(&home);
     let other = for_arm64(&home, &binary);
     let (binary, other) = (binary.display(), other.display());
     home.run(&format!("image --tag {name} --tar both.tar --binary {other} --binary {binary}"))
@@ -26,12 +26,12 @@ fn machine_runs_its_variant_of_a_multi_arch_image() {
     ));
     let done = format!("wait pod {pod} --for jsonpath={{.status.phase}}=Succeeded --timeout 40s");
     let ended = cluster.try_kubectl(&done);
-    let (said, pods) = (
+    let (output, pods) = (
         cluster.try_kubectl(&format!("logs {pod}")),
         cluster.kubectl(&format!("describe pod {pod}")),
     );
     cluster.kubectl(&format!("delete pod {pod} --wait=false"));
     assert!(ended.status.success(), "{pods}");
-    let said = String::from_utf8_lossy(&said.stdout);
-    assert_eq!(said.trim(), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
+    let output = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(output.trim(), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
 }

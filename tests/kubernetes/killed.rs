@@ -5,20 +5,20 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use firedrill_testkit::lab::{Cluster, Members, cluster, items, running_agents, so};
-use firedrill_testkit::parallel::{Coverage, instants};
-use firedrill_testkit::{Going, PATIENCE, within};
+use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, running_agents};
+use firedrill_testkit::parallel::{Coverage, kill_times};
+use firedrill_testkit::{RunningProcess, WAIT_TIMEOUT, wait_up_to};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
 use serde_json::Value;
 
 /// The duration of each fault in milliseconds when the runner is killed.
-const HOLDS: u64 = 700;
+const FAULT_MS: u64 = 700;
 /// The duration when an agent is killed. It is long enough for a new agent to start.
-const HOLDS_ON: u64 = 2000;
+const LONG_FAULT_MS: u64 = 2000;
 /// If an agent is killed in this period, the drill must report a gap.
-const HOLDING: std::ops::Range<u64> = 200..HOLDS_ON - 500;
+const MID_FAULT_MS: std::ops::Range<u64> = 200..LONG_FAULT_MS - 500;
 
 /// Faults that are injected at the same time, separated by `;`, and whether the pod and the process of etcd-2 survive
 /// them.
@@ -48,7 +48,7 @@ const FAULTS: [(&str, bool, bool); 7] = [
 
 /// Faults of the agent of etcd-2 when it is killed. A crash is not included, because it also ends the agent's
 /// container.
-const HELD: [&str; 5] = [
+const AGENT_FAULTS: [&str; 5] = [
     "partition: {isolate: etcd-2, clients: true}; dns: {nodes: etcd-2, answer: silence}",
     "partition: {isolate: etcd-2, ports: [2380], direction: to}; latency: {nodes: etcd-2, latency: 20ms}",
     "reject: {nodes: etcd-2}",
@@ -56,9 +56,9 @@ const HELD: [&str; 5] = [
     FAULTS[6].0,
 ];
 
-fn scenario(members: &Members, inject: &str, holds: u64) {
+fn scenario(members: &Members, inject: &str, fault_ms: u64) {
     let step =
-        |one: &str| format!("  - {{at: 600ms, for: {holds}ms, inject: {{{}}}}}\n", one.trim());
+        |one: &str| format!("  - {{at: 600ms, for: {fault_ms}ms, inject: {{{}}}}}\n", one.trim());
     members.scenario(&inject.split(';').map(step).collect::<String>());
     let text = members.home.read("s.yaml");
     let text = text
@@ -70,7 +70,7 @@ fn scenario(members: &Members, inject: &str, holds: u64) {
 
 /// The state of everything that a drill changes: each pod's network rules, paused processes and disk usage, the
 /// Kubernetes nodes, the controller, and the list of objects.
-fn look(
+fn snapshot(
     members: &Members,
     (pod_stays, process_stays): (bool, bool),
 ) -> Result<Vec<String>, String> {
@@ -79,46 +79,46 @@ fn look(
     let ready = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| Ok((pod, ready_pod(&pods, pod)?)));
     let ready = ready.into_iter().collect::<Result<Vec<_>, String>>()?;
     let mut all = vec![];
-    let machines = members.cluster.get("nodes");
+    let kube_nodes = members.cluster.get("nodes");
     let mut add = |kind: &str, object: &Value| {
         let (about, spec) = (&object["metadata"], &object["spec"]);
         let held = (&about["annotations"]["firedrill.held"], &about["labels"]["firedrill.run"]);
-        let own = match kind {
+        let details = match kind {
             "nodes" => format!("{} {} {held:?}", spec["unschedulable"], spec["taints"]),
             "statefulsets" => format!("{} {held:?}", spec["replicas"]),
             _ => String::new(),
         };
-        all.push(format!("{kind} {} {own}", about["name"]));
+        all.push(format!("{kind} {} {details}", about["name"]));
     };
-    items(&machines).iter().for_each(|machine| add("nodes", machine));
+    items(&kube_nodes).iter().for_each(|kube_node| add("nodes", kube_node));
     items(&pods).iter().for_each(|pod| add("pods", pod));
     for kind in ["statefulsets", "services", "endpointslices", "configmaps", "secrets", "jobs"] {
         items(&members.get(kind)).iter().for_each(|object| add(kind, object));
     }
-    for (pod, it) in ready {
-        let container = &it["status"]["containerStatuses"][0];
+    for (pod, item) in ready {
+        let container = &item["status"]["containerStatuses"][0];
         if pod_stays || pod != "etcd-2" {
-            all.push(it["metadata"]["uid"].to_string());
+            all.push(item["metadata"]["uid"].to_string());
         }
         if process_stays || pod != "etcd-2" {
             all.push(container["restartCount"].to_string());
         }
         // Reads whether the processes are paused, the disk usage as seen by the process, and the network rules. Load
         // and clock skew are not measured here; they end with the agents.
-        let (own, root) = (format!("{}-{pod}", members.namespace), "root");
+        let (details, root) = (format!("{}-{pod}", members.namespace), "root");
         let script = format!(
-            "for p in $(pgrep -f '[/]data/{own}'); do grep -h '^State' /proc/$p/task/*/status; df --output=used \
+            "for p in $(pgrep -f '[/]data/{details}'); do grep -h '^State' /proc/$p/task/*/status; df --output=used \
              /proc/$p/{root}/full; nsenter --target $p --net sh -c 'nft list ruleset; ip -o link; tc qdisc'; done"
         );
-        let seen = members.inside(it["spec"]["nodeName"].as_str().unwrap(), &script);
+        let inspection = members.inside(item["spec"]["nodeName"].as_str().unwrap(), &script);
         let (states, rest): (Vec<&str>, Vec<&str>) =
-            seen.lines().partition(|line| line.starts_with("State:"));
+            inspection.lines().partition(|line| line.starts_with("State:"));
         if states.is_empty() {
             return Err(format!("{pod} has no process"));
         }
-        let still =
+        let stopped =
             states.iter().filter(|state| state.contains("T (") || state.contains("t (")).count();
-        all.push(format!("{pod} stands still: {still}"));
+        all.push(format!("{pod} stands still: {stopped}"));
         // A device's number and address are different in each pod.
         let rest = rest.join("\n");
         all.push(if pod_stays { rest } else { filters(&rest) });
@@ -130,7 +130,7 @@ fn ready_pod<'a>(pods: &'a Value, name: &str) -> Result<&'a Value, String> {
     let pod = items(pods).iter().find(|pod| pod["metadata"]["name"] == name);
     let pod = pod.ok_or_else(|| format!("{name} is not there"))?;
     let is_ready = pod["status"]["containerStatuses"][0]["ready"] == true;
-    so(is_ready && pod["metadata"]["deletionTimestamp"].is_null(), || {
+    ensure(is_ready && pod["metadata"]["deletionTimestamp"].is_null(), || {
         format!("{name} is not ready")
     })?;
     Ok(pod)
@@ -142,23 +142,23 @@ fn filters(network: &str) -> String {
     network.lines().filter(no_device).collect::<Vec<_>>().join("\n")
 }
 
-fn drill_until(members: &Members, said: &str) -> Going {
+fn drill_until(members: &Members, marker: &str) -> RunningProcess {
     let start = || members.home.start_command(members.command("run s.yaml"));
-    firedrill_testkit::drill_until(&members.home, said, start)
+    firedrill_testkit::drill_until(&members.home, marker, start)
 }
 
-fn as_before(members: &Members, before: &[String], stays: (bool, bool), what: &str) {
+fn assert_restored(members: &Members, before: &[String], stays: (bool, bool), what: &str) {
     members.home.assert_nothing_left();
     members.assert_no_agents();
     let same = || {
-        let now = look(members, stays)?;
-        so(now == before, || format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n")))
+        let now = snapshot(members, stays)?;
+        ensure(now == before, || format!("{}\n--- was ---\n{}", now.join("\n"), before.join("\n")))
     };
     // On a busy machine, the kubelet starts pods late.
-    within(4 * PATIENCE, &format!("{what}: all is as before"), same);
+    wait_up_to(4 * WAIT_TIMEOUT, &format!("{what}: all is as before"), same);
     thread::sleep(Duration::from_millis(300));
-    if let Err(why) = same() {
-        panic!("{what}: it did not stay as it was: {why}");
+    if let Err(reason) = same() {
+        panic!("{what}: it did not stay as it was: {reason}");
     }
 }
 
@@ -168,20 +168,20 @@ fn kill_runner(number: usize, coverage: Coverage) {
     let (inject, pod_stays, process_stays) = FAULTS[number];
     let stays = (pod_stays, process_stays);
     let members = cluster.members_with_disks();
-    scenario(&members, inject, HOLDS);
-    let before = look(&members, stays).unwrap();
-    let mut met = 0;
+    scenario(&members, inject, FAULT_MS);
+    let before = snapshot(&members, stays).unwrap();
+    let mut hits = 0;
     let mut rng = ChaCha8Rng::seed_from_u64(number as u64);
-    let instants = instants(&mut rng, 100..1500, HOLDS, coverage);
-    for (at, instant) in instants.iter().enumerate() {
-        let what = format!("{inject}, killed {instant:?}");
-        let mut drill = drill_until(&members, instant.0);
-        thread::sleep(Duration::from_millis(instant.1));
-        met += usize::from(drill.child.try_wait().unwrap().is_none());
+    let times = kill_times(&mut rng, 100..1500, FAULT_MS, coverage);
+    for (at, kill_time) in times.iter().enumerate() {
+        let what = format!("{inject}, killed {kill_time:?}");
+        let mut drill = drill_until(&members, kill_time.0);
+        thread::sleep(Duration::from_millis(kill_time.1));
+        hits += usize::from(drill.child.try_wait().unwrap().is_none());
         // In every third round, and in the second of a sample, the watchdog is killed, too. Then `heal` has to
         // revert the remaining changes.
-        let no_heir = if coverage == Coverage::Full { at % 3 == 2 } else { at == 1 };
-        if no_heir {
+        let kills_watchdog = if coverage == Coverage::Full { at % 3 == 2 } else { at == 1 };
+        if kills_watchdog {
             for (pid, command) in members.home.processes() {
                 if command.contains("watchdog") {
                     let _ = rustix::process::kill_process(pid, Signal::KILL);
@@ -193,73 +193,76 @@ fn kill_runner(number: usize, coverage: Coverage) {
         if members.home.runs().is_empty() {
             continue; // killed before the drill began
         }
-        if no_heir {
+        if kills_watchdog {
             let healed = members.command("heal").output().unwrap();
-            let said = String::from_utf8_lossy(&healed.stderr).to_string();
-            assert!(healed.status.success(), "{what}: {said}");
+            let stderr = String::from_utf8_lossy(&healed.stderr).to_string();
+            assert!(healed.status.success(), "{what}: {stderr}");
         }
-        as_before(&members, &before, stays, &what);
+        assert_restored(&members, &before, stays, &what);
         if inject.starts_with("crash") {
             // The cluster restarts a container with increasing delays if it crashes often. A new pod has no such
             // delay.
             members.kubectl("delete pod etcd-2 --wait=false");
-            as_before(&members, &before, stays, "another pod");
+            assert_restored(&members, &before, stays, "another pod");
         }
         std::fs::remove_dir_all(members.home.path("reports")).unwrap();
     }
-    assert!(met > instants.len() / 2, "{inject}: only {met} kills met a drill that went");
+    assert!(hits > times.len() / 2, "{inject}: only {hits} kills met a drill that went");
 }
 
 /// Six times in milliseconds after the injection starts: two each during injection, fault and heal.
-fn instants_of_agents(rng: &mut ChaCha8Rng) -> Vec<u64> {
-    let spans =
-        [(0..100, 2), (HOLDING.start..HOLDING.end - 200, 2), (HOLDS_ON - 200..HOLDS_ON + 100, 2)];
+fn agent_kill_times(rng: &mut ChaCha8Rng) -> Vec<u64> {
+    let spans = [
+        (0..100, 2),
+        (MID_FAULT_MS.start..MID_FAULT_MS.end - 200, 2),
+        (LONG_FAULT_MS - 200..LONG_FAULT_MS + 100, 2),
+    ];
     let draw = |(span, count): (std::ops::Range<u64>, usize)| {
         (0..count).map(|_| rng.random_range(span.clone())).collect::<Vec<_>>()
     };
     spans.into_iter().flat_map(draw).collect()
 }
 
-/// Kills the agent that holds the entry `number` of [`HELD`].
+/// Kills the agent that holds the entry `number` of [`AGENT_FAULTS`].
 fn kill_agent(number: usize, coverage: Coverage) {
     let Some(cluster) = lab_cluster() else { return };
-    let (inject, stays) = (HELD[number], (true, true));
+    let (inject, stays) = (AGENT_FAULTS[number], (true, true));
     let members = cluster.members_with_disks();
-    let machine = members.machine_of("etcd-2");
-    scenario(&members, inject, HOLDS_ON);
-    let before = look(&members, stays).unwrap();
-    let mut met = 0;
-    let instants = instants_of_agents(&mut ChaCha8Rng::seed_from_u64(number as u64));
-    let instants = if coverage == Coverage::Full { &instants[..] } else { &instants[2..3] };
-    for &instant in instants {
-        let what = format!("{inject}, its agent killed after {instant} ms");
+    let kube_node = members.node_of("etcd-2");
+    scenario(&members, inject, LONG_FAULT_MS);
+    let before = snapshot(&members, stays).unwrap();
+    let mut hits = 0;
+    let times = agent_kill_times(&mut ChaCha8Rng::seed_from_u64(number as u64));
+    let times = if coverage == Coverage::Full { &times[..] } else { &times[2..3] };
+    for &kill_time in times {
+        let what = format!("{inject}, its agent killed after {kill_time} ms");
         let drill = drill_until(&members, "fault 1: injecting");
-        let began = Instant::now();
+        let started_at = Instant::now();
         // The agent of an earlier drill may still be shutting down.
         let all = running_agents(&members.get("pods/etcd-2"));
         let agent = all.last().unwrap_or_else(|| panic!("{what}: none is there"));
-        thread::sleep(Duration::from_millis(instant).saturating_sub(began.elapsed()));
+        thread::sleep(Duration::from_millis(kill_time).saturating_sub(started_at.elapsed()));
         let kill = format!("ctr -n k8s.io task kill -s SIGKILL {agent} && echo killed || true");
-        let killed = members.inside(&machine, &kill).contains("killed");
-        let within = began.elapsed().as_millis() as u64;
-        met += usize::from(killed);
-        let ran = drill.end();
-        let well = matches!(ran.code, Some(0 | 3)) && !ran.err.contains("panicked");
-        assert!(well, "{what}: {:?}\n{}\n{}", ran.code, ran.out, ran.err);
-        let words = ran.out.split_whitespace().collect::<Vec<_>>().join(" ");
-        let gap = words.contains("its agent was gone: ") && words.contains("until a new agent");
+        let killed = members.inside(&kube_node, &kill).contains("killed");
+        let killed_at_ms = started_at.elapsed().as_millis() as u64;
+        hits += usize::from(killed);
+        let output = drill.end();
+        let is_ok = matches!(output.code, Some(0 | 3)) && !output.err.contains("panicked");
+        assert!(is_ok, "{what}: {:?}\n{}\n{}", output.code, output.out, output.err);
+        let report = output.out.split_whitespace().collect::<Vec<_>>().join(" ");
+        let gap = report.contains("its agent was gone: ") && report.contains("until a new agent");
         // On a busy machine, the injection may still be in progress.
-        let told = gap || words.contains("the connection to the agent was lost");
+        let is_reported = gap || report.contains("the connection to the agent was lost");
         assert!(
-            told || !killed || !HOLDING.contains(&within),
+            is_reported || !killed || !MID_FAULT_MS.contains(&killed_at_ms),
             "{what}: no gap is told\n{}\n{}",
-            ran.out,
-            ran.err
+            output.out,
+            output.err
         );
-        as_before(&members, &before, stays, &what);
+        assert_restored(&members, &before, stays, &what);
         std::fs::remove_dir_all(members.home.path("reports")).unwrap();
     }
-    assert!(3 * met >= 2 * instants.len(), "{inject}: only {met} kills met an agent");
+    assert!(3 * hits >= 2 * times.len(), "{inject}: only {hits} kills met an agent");
 }
 
 fn lab_cluster() -> Option<&'static Cluster> {

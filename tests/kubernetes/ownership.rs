@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, at, cluster, items, so};
+use firedrill_testkit::lab::{Members, cluster, ensure, items, text_at};
 use rustix::process::Signal;
 
 /// A finished job, whose pod the members' selector matches too.
@@ -21,7 +21,7 @@ spec:
 "#;
 
 #[test]
-fn a_finished_jobs_pod_gets_no_agent() {
+fn pod_of_a_finished_job_gets_no_agent() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
         println!("skipped: the job's image is the lab's");
         return;
@@ -34,12 +34,12 @@ fn a_finished_jobs_pod_gets_no_agent() {
         items(&all).first().cloned().unwrap_or_default()
     };
     eventually("the job is finished", || {
-        let phase = at(&finished(), "/status/phase");
-        so(phase == "Succeeded", || phase.clone())
+        let phase = text_at(&finished(), "/status/phase");
+        ensure(phase == "Succeeded", || phase.clone())
     });
-    let (before, name) = (finished(), at(&finished(), "/metadata/name"));
+    let (before, name) = (finished(), text_at(&finished(), "/metadata/name"));
     members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
-    let out = members.home.conclusive(|| members.command("run s.yaml -v"));
+    let out = members.home.run_until_conclusive(|| members.command("run s.yaml -v"));
     out.expect(0, &["fault 1 partition: healed"]);
     assert_eq!(finished()["spec"], before["spec"], "no agent was added");
     members.assert_no_agents();
@@ -54,9 +54,9 @@ fn objects(members: &Members) -> BTreeSet<String> {
     let kinds: Vec<&str> = kinds.lines().filter(|kind| !kind.starts_with("events")).collect();
     let names = members.kubectl(&format!("get {} --output=name", kinds.join(",")));
     let mut all: BTreeSet<String> = names.lines().map(String::from).collect();
-    for machine in items(&members.cluster.get("nodes")) {
-        let (labels, spec) = (&machine["metadata"]["labels"], &machine["spec"]);
-        all.insert(format!("{} {labels} {spec}", at(machine, "/metadata/name")));
+    for kube_node in items(&members.cluster.get("nodes")) {
+        let (labels, spec) = (&kube_node["metadata"]["labels"], &kube_node["spec"]);
+        all.insert(format!("{} {labels} {spec}", text_at(kube_node, "/metadata/name")));
     }
     all
 }
@@ -65,7 +65,7 @@ mod exclusive {
     use super::*;
 
     #[test]
-    fn drills_of_each_ending_and_heal_leave_every_object_as_it_was() {
+    fn drills_and_heal_leave_every_object_unchanged() {
         let Some(cluster) = cluster() else { return };
         let members = cluster.members();
         let before = objects(&members);
@@ -90,7 +90,7 @@ mod exclusive {
             eventually(&format!("{ending}: every object is as it was"), || {
                 let now = objects(&members);
                 let changed: Vec<_> = now.symmetric_difference(&before).collect();
-                so(changed.is_empty(), || format!("{changed:#?}"))
+                ensure(changed.is_empty(), || format!("{changed:#?}"))
             });
             members.assert_no_agents();
         }

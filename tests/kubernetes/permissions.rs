@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, cluster, items, so};
+use firedrill_testkit::lab::{Members, cluster, ensure, items};
 use serde_json::{Value, json};
 
 const FAULTS: &str = "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1}}}\n  - {at: 5s, for: 2s, inject: {kill: \
@@ -15,7 +15,7 @@ const FAULTS: &str = "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1
 const NAME: &str = "firedrill-pods";
 
 /// Writes a scenario for a StatefulSet. Each of its faults needs different permissions.
-fn prepared(members: &Members) {
+fn prepare(members: &Members) {
     members.scenario(FAULTS);
     let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
     members.home.write("s.yaml", &text);
@@ -87,7 +87,7 @@ fn plan_reports_each_missing_permission() {
     let plan = || command(&members, &kubeconfig, "plan s.yaml").output().unwrap();
     eventually("the roles are in force", || {
         let out = plan();
-        so(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
+        ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
     });
     let (before, mut missed) = (agents(&members), vec![]);
     let of_cluster = format!("clusterrole {NAME}-of-{}", members.namespace);
@@ -100,20 +100,20 @@ fn plan_reports_each_missing_permission() {
                 true => "ClusterRole",
                 false => members.namespace.as_str(),
             };
-            let said = ["s.yaml:3:", &verb, &resource, place, "kind: Role", "verbs: ["];
+            let expected = ["s.yaml:3:", &verb, &resource, place, "kind: Role", "verbs: ["];
             // The API server applies a changed role after a moment.
             eventually(&format!("{verb} {resource} is missed"), || {
                 let out = plan();
                 let err = String::from_utf8_lossy(&out.stderr).to_string();
-                let told = err.split("kind: Role").next().unwrap_or_default();
-                let all = said.iter().all(|words| err.contains(words));
+                let summary = err.split("kind: Role").next().unwrap_or_default();
+                let all = expected.iter().all(|output| err.contains(output));
                 // For the permissions that find the nodes, the message is the API server's own.
                 let ways = [
                     format!("{verb} {resource}"),
                     format!("cannot {verb} resource \"{resource}\""),
                 ];
-                let alone = ways.iter().any(|way| told.contains(way));
-                so(out.status.code() == Some(2) && all && alone, || err.clone())
+                let alone = ways.iter().any(|way| summary.contains(way));
+                ensure(out.status.code() == Some(2) && all && alone, || err.clone())
             });
             missed.push(format!("{verb} {resource}"));
         }
@@ -147,7 +147,7 @@ fn plan_reports_each_missing_permission() {
 fn missing_permission_names_its_fault() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    prepared(&members);
+    prepare(&members);
     apply(&members, "manifests rbac s.yaml");
     let kubeconfig = members.write_kubeconfig(NAME);
     // The account has the permissions for another scenario with weaker faults.
@@ -161,7 +161,7 @@ fn missing_permission_names_its_fault() {
         &text.replace("crash: {nodes: etcd-0}", "partition: {isolate: etcd-0}"),
     );
     apply(&members, "manifests rbac less.yaml");
-    let said = [
+    let expected = [
         "crash.yaml:3:",
         &format!(
             "delete pods etcd-0 to etcd-2 in namespace {}: for kill (line 9)",
@@ -171,13 +171,13 @@ fn missing_permission_names_its_fault() {
     ];
     eventually("the smaller role is in force", || {
         let out = command(&members, &kubeconfig, "plan crash.yaml").output().unwrap();
-        so(out.status.code() == Some(2), || format!("{out:?}"))
+        ensure(out.status.code() == Some(2), || format!("{out:?}"))
     });
     members
         .home
         .start_command(command(&members, &kubeconfig, "plan crash.yaml"))
         .end()
-        .expect(2, &said);
+        .expect(2, &expected);
     members
         .home
         .start_command(command(&members, &kubeconfig, "plan less.yaml"))
@@ -189,16 +189,16 @@ fn missing_permission_names_its_fault() {
 fn plan_detects_pod_security() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    prepared(&members);
+    prepare(&members);
     let label = |level: &str| {
         let label = format!("pod-security.kubernetes.io/enforce={level} --overwrite");
         cluster.kubectl(&format!("label namespace {} {label}", members.namespace));
     };
     let before = agents(&members);
     label("baseline");
-    let said = ["s.yaml:3:", "PodSecurity \"baseline", "NET_ADMIN", "enforce=privileged"];
+    let expected = ["s.yaml:3:", "PodSecurity \"baseline", "NET_ADMIN", "enforce=privileged"];
     for arguments in ["plan s.yaml", "run s.yaml"] {
-        members.home.start_command(members.command(arguments)).end().expect(2, &said);
+        members.home.start_command(members.command(arguments)).end().expect(2, &expected);
     }
     // A drill without agents is still allowed.
     let text = members
@@ -229,13 +229,13 @@ fn plan_refuses_unsupported_traffic_shaping() {
     members.kubectl(&format!("patch statefulset etcd --patch-file {}", patch.display()));
     eventually("etcd-2 runs under the other runtime, and all are ready", || {
         let pods = members.get("pods");
-        let of = |pod: &Value| {
+        let agents_of = |pod: &Value| {
             let conditions = pod["status"]["conditions"].as_array().cloned().unwrap_or_default();
             let ready = conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True");
             (ready, pod["spec"]["runtimeClassName"] == "no-devices")
         };
-        let all: Vec<_> = items(&pods).iter().map(of).collect();
-        so(all == [(true, false), (true, false), (true, true)], || format!("{all:?}"))
+        let all: Vec<_> = items(&pods).iter().map(agents_of).collect();
+        ensure(all == [(true, false), (true, false), (true, true)], || format!("{all:?}"))
     });
     let before = agents(&members);
     let slow = |node: &str| {
@@ -252,7 +252,7 @@ fn plan_refuses_unsupported_traffic_shaping() {
     plan().expect(2, &refused);
     eventually("what was asked is gone", || {
         let left = [members.get("jobs"), members.get("pods")].map(|list| items(&list).len());
-        so(left == [0, 3], || format!("{left:?}"))
+        ensure(left == [0, 3], || format!("{left:?}"))
     });
     assert_eq!(agents(&members), before, "nothing was touched");
     // Without the permission to create the test pod, the plan reports the result as unknown. The drill detects the
@@ -261,36 +261,36 @@ fn plan_refuses_unsupported_traffic_shaping() {
     let unknown = ["not known yet", "cannot create resource \"jobs\"", "done without"];
     let plan = command(&members, &account, "plan s.yaml");
     members.home.start_command(plan).end().expect(0, &unknown);
-    let ran = members.home.start_command(members.command("run s.yaml")).end();
-    let ran = ran.expect(3, &["etcd-2: traffic shaping is not available"]);
-    assert!(!ran.err.contains("load begins"), "{}", ran.err);
+    let output = members.home.start_command(members.command("run s.yaml")).end();
+    let output = output.expect(3, &["etcd-2: traffic shaping is not available"]);
+    assert!(!output.err.contains("load begins"), "{}", output.err);
     members.assert_no_agents();
 }
 
 /// Creates a volume claim, and a volume for it: a writable folder on one of the Kubernetes nodes.
 fn claimed(members: &Members, claim: &str) -> (&'static str, String) {
-    let (machine, namespace) = ("n1", &members.namespace);
+    let (kube_node, namespace) = ("n1", &members.namespace);
     let folder = format!("/var/lib/firedrill-records/{namespace}");
-    members.inside(machine, &format!("mkdir --parents --mode 777 {folder}"));
+    members.inside(kube_node, &format!("mkdir --parents --mode 777 {folder}"));
     let size = "accessModes: [ReadWriteOnce], storageClassName: ''";
-    let there = format!("{{key: kubernetes.io/hostname, operator: In, values: [{machine}]}}");
+    let affinity = format!("{{key: kubernetes.io/hostname, operator: In, values: [{kube_node}]}}");
     let text = format!(
         "apiVersion: v1\nkind: PersistentVolume\nmetadata: {{name: {namespace}}}\nspec: {{{size}, capacity: \
          {{storage: 64Mi}}, hostPath: {{path: {folder}}}, claimRef: {{namespace: {namespace}, name: {claim}}}, \
-         nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{there}]}}]}}}}}}\n---\n\
+         nodeAffinity: {{required: {{nodeSelectorTerms: [{{matchExpressions: [{affinity}]}}]}}}}}}\n---\n\
          apiVersion: v1\nkind: PersistentVolumeClaim\nmetadata: {{name: {claim}, namespace: {namespace}}}\n\
          spec: {{{size}, volumeName: {namespace}, resources: {{requests: {{storage: 64Mi}}}}}}\n"
     );
     let file = members.home.write("claim.yaml", &text);
     members.kubectl(&format!("apply -f {}", file.display()));
-    (machine, folder)
+    (kube_node, folder)
 }
 
 #[test]
 fn printed_cronjob_runs_a_drill() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    prepared(&members);
+    prepare(&members);
     apply(&members, "manifests rbac s.yaml");
     let mut job = format!("manifests cronjob s.yaml --image {} --seed 7", cluster.image);
     let folder = cluster.is_lab().then(|| claimed(&members, "records"));
@@ -306,15 +306,15 @@ fn printed_cronjob_runs_a_drill() {
     let ended = || members.get("jobs/now")["status"]["conditions"].to_string();
     // This takes the duration of the drill and of a container start.
     let is_over = || ["Complete", "Failed"].iter().any(|word| ended().contains(word));
-    let began = std::time::Instant::now();
-    while !is_over() && began.elapsed() < 3 * firedrill_testkit::PATIENCE {
+    let started_at = std::time::Instant::now();
+    while !is_over() && started_at.elapsed() < 3 * firedrill_testkit::WAIT_TIMEOUT {
         std::thread::sleep(std::time::Duration::from_millis(500));
     }
     let log = members.kubectl("logs job/now");
     assert!(ended().contains("Complete"), "{log}");
     assert!(log.contains("PASS  pods") && log.contains("--seed 7"), "{log}");
-    if let Some((machine, folder)) = folder {
-        let kept = members.inside(machine, &format!("find {folder} -name 'history.jsonl*'"));
+    if let Some((kube_node, folder)) = folder {
+        let kept = members.inside(kube_node, &format!("find {folder} -name 'history.jsonl*'"));
         assert_eq!(kept.lines().count(), 1, "{kept}");
     }
     members.assert_no_agents();
@@ -323,19 +323,19 @@ fn printed_cronjob_runs_a_drill() {
         members.home.read("s.yaml").replace("statefulset: etcd", "statefulset: etcd, context: lab");
     members.home.write("s.yaml", &text);
     let out = members.command(&job).output().unwrap();
-    let said = String::from_utf8_lossy(&out.stderr).to_string();
-    assert!(out.status.code() == Some(2) && said.contains("context"), "{said}");
+    let stderr = String::from_utf8_lossy(&out.stderr).to_string();
+    assert!(out.status.code() == Some(2) && stderr.contains("context"), "{stderr}");
     // The same applies to a program that the default image lacks. The user's own image may have it.
     members.home.write(
         "s.yaml",
         &(members.home.read("s.yaml").replace(", context: lab", "") + "setup: [{run: [sh]}]\n"),
     );
-    let said = ["s.yaml:12:15:", "runs `sh`", "--image"];
-    members.home.start_command(members.command(&job)).end().expect(2, &said);
-    let own = job.replace(&cluster.image, "registry.example.com/own:1");
+    let stderr = ["s.yaml:12:15:", "runs `sh`", "--image"];
+    members.home.start_command(members.command(&job)).end().expect(2, &stderr);
+    let with_other_image = job.replace(&cluster.image, "registry.example.com/own:1");
     members
         .home
-        .start_command(members.command(&own))
+        .start_command(members.command(&with_other_image))
         .end()
         .expect(0, &["registry.example.com/own:1"]);
 }
@@ -347,19 +347,19 @@ mod exclusive {
     fn printed_roles_are_sufficient() {
         let Some(cluster) = cluster() else { return };
         let members = cluster.members();
-        prepared(&members);
+        prepare(&members);
         apply(&members, "manifests rbac s.yaml");
         let kubeconfig = members.write_kubeconfig(NAME);
         let as_drill = |arguments: &str| command(&members, &kubeconfig, arguments);
         let without = ["delete pods", "done without, for it is not allowed: list events"];
         eventually("the roles are in force", || {
             let out = as_drill("plan s.yaml").output().unwrap();
-            so(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
+            ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
         });
         members.home.start_command(as_drill("plan s.yaml")).end().expect(0, &without);
         members
             .home
-            .conclusive(|| as_drill("run s.yaml"))
+            .run_until_conclusive(|| as_drill("run s.yaml"))
             .expect(0, &["fault 1 partition: healed"]);
     }
 
@@ -369,7 +369,7 @@ mod exclusive {
     fn optional_permissions_allow_healing_the_cluster() {
         let Some(cluster) = cluster() else { return };
         let mut members = cluster.members();
-        members.may_all = true;
+        members.has_optional_permissions = true;
         members.scenario("  - {at: 1s, for: 1s, inject: {scale: {to: 2}}}\n");
         let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
         members.home.write("s.yaml", &text);

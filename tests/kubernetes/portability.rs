@@ -9,7 +9,7 @@ use serde_json::Value;
 
 /// The planned faults of a run. Generic names replace the nodes' names, in the order of their zones.
 fn plan(home: &Home) -> Value {
-    let text = std::fs::read_to_string(home.the_run().join("plan.json")).unwrap();
+    let text = std::fs::read_to_string(home.run_folder().join("plan.json")).unwrap();
     let plan: Value = serde_json::from_str(&text).unwrap();
     let mut nodes: Vec<(String, String)> = plan["inventory"]
         .as_array()
@@ -26,7 +26,7 @@ fn plan(home: &Home) -> Value {
 }
 
 /// The names and results of the checks.
-fn judged(home: &Home) -> Vec<(String, String)> {
+fn verdicts(home: &Home) -> Vec<(String, String)> {
     let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let word = |case: &Value, name: &str| case[name].as_str().unwrap().to_string();
@@ -34,7 +34,7 @@ fn judged(home: &Home) -> Vec<(String, String)> {
 }
 
 /// Runs a scenario on each target. Returns the target's name and the run's folder.
-fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
+fn everywhere(scenario: &str, expected: &str) -> Option<Vec<(&'static str, Home)>> {
     if !containers::engine() {
         return None;
     }
@@ -70,7 +70,7 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
             command.envs(kubeconfig.as_ref().map(|path| ("KUBECONFIG", path)));
             command
         };
-        home.conclusive(command).expect(0, &[said]);
+        home.run_until_conclusive(command).expect(0, &[expected]);
         home.assert_nothing_left();
         (target, home)
     };
@@ -81,10 +81,10 @@ fn everywhere(scenario: &str, said: &str) -> Option<Vec<(&'static str, Home)>> {
 
 fn assert_the_same(all: &[(&str, Home)]) {
     let (first, others) = all.split_first().unwrap();
-    let (planned, of_first) = (plan(&first.1), judged(&first.1));
+    let (planned, of_first) = (plan(&first.1), verdicts(&first.1));
     for (target, home) in others {
         assert_eq!(plan(home), planned, "{target}");
-        assert_eq!(judged(home), of_first, "{target}");
+        assert_eq!(verdicts(home), of_first, "{target}");
     }
     let passed = |(_, status): &(String, String)| status == "pass";
     assert!(of_first.iter().all(passed), "{of_first:?}");

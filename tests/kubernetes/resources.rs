@@ -2,10 +2,10 @@
 //! the container and the death of its agent, and is reverted at the end.
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Members, cluster, so};
+use firedrill_testkit::lab::{Members, cluster, ensure};
 
 /// Faults on etcd-2, and the message that confirms each.
-const TAKEN: [(&str, &str); 4] = [
+const RESOURCE_FAULTS: [(&str, &str); 4] = [
     ("cpu-stress: {nodes: etcd-2, workers: 2, load: 50%}", "the stress process uses"),
     ("memory-stress: {nodes: etcd-2, size: 32MiB}", "expected 32MiB"),
     ("disk-full: {nodes: etcd-2, path: /full}", "/full is full"),
@@ -19,16 +19,17 @@ fn one_after_the_other(faults: &[&str]) -> String {
     faults.iter().enumerate().map(line).collect()
 }
 
-/// The processes on a pod's Kubernetes node whose command line contains `words`, from the last drill of these members.
-fn processes(members: &Members, pod: &str, words: &str) -> Vec<String> {
-    let machine = members.machine_of(pod);
+/// The processes on a pod's Kubernetes node whose command line contains `pattern`, from the last drill of these
+/// members.
+fn processes(members: &Members, pod: &str, pattern: &str) -> Vec<String> {
+    let kube_node = members.node_of(pod);
     let runs = members.home.runs();
     let run = runs.last().unwrap().file_name().unwrap().display();
-    let look = format!(
-        "for p in $(pgrep -f '[/]firedrill {words}'); do if tr '\\0' '\\n' </proc/$p/environ | grep -q '={run}'; then \
+    let script = format!(
+        "for p in $(pgrep -f '[/]firedrill {pattern}'); do if tr '\\0' '\\n' </proc/$p/environ | grep -q '={run}'; then \
          echo $p; fi; done"
     );
-    let found = members.inside(&machine, &look);
+    let found = members.inside(&kube_node, &script);
     found.lines().map(String::from).collect()
 }
 
@@ -36,10 +37,11 @@ fn processes(members: &Members, pod: &str, words: &str) -> Vec<String> {
 fn resource_faults_are_measured_and_reverted() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members_with_disks();
-    members.scenario(&one_after_the_other(&TAKEN.map(|(inject, _)| inject)));
-    let mut said: Vec<&str> = TAKEN.iter().map(|(_, proof)| *proof).collect();
-    said.extend(["the stress process has ended", "/full has room", "by -10m: healed"]);
-    let out = members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    members.scenario(&one_after_the_other(&RESOURCE_FAULTS.map(|(inject, _)| inject)));
+    let mut output: Vec<&str> = RESOURCE_FAULTS.iter().map(|(_, proof)| *proof).collect();
+    output.extend(["the stress process has ended", "/full has room", "by -10m: healed"]);
+    let out =
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &output);
     // All faults of a drill share one agent per pod.
     let pod = members.get("pods/etcd-2");
     let agents = pod["spec"]["ephemeralContainers"].as_array().unwrap();
@@ -63,7 +65,7 @@ fn folder_that_does_not_exist_leaves_nothing_to_heal() {
 #[test]
 fn restarted_container_gets_the_same_faults() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's Kubernetes nodes can be looked into");
+        println!("skipped: only the lab's Kubernetes nodes can be inspected");
         return;
     };
     let members = cluster.members_with_disks();
@@ -78,7 +80,7 @@ fn restarted_container_gets_the_same_faults() {
     drill.wait_for("fault 3: healed");
     eventually("another stress beside another process", || {
         let now = processes(&members, "etcd-0", "agent-stress");
-        so(now.len() == 1 && now != before, || format!("{now:?}"))
+        ensure(now.len() == 1 && now != before, || format!("{now:?}"))
     });
     drill.end().expect(0, &["/full has room", "the stress process has ended", "PASS  pods"]);
     assert!(processes(&members, "etcd-0", "agent").is_empty());
@@ -87,7 +89,7 @@ fn restarted_container_gets_the_same_faults() {
 #[test]
 fn killed_agent_is_replaced_and_gap_reported() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's Kubernetes nodes can be looked into");
+        println!("skipped: only the lab's Kubernetes nodes can be inspected");
         return;
     };
     let members = cluster.members();
@@ -98,18 +100,18 @@ fn killed_agent_is_replaced_and_gap_reported() {
             "nothing was taken from it until a new agent came",
         ),
     ];
-    for (inject, told) in faults {
+    for (inject, expected) in faults {
         members.scenario(&format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"));
         let mut drill = members.home.start_command(members.command("run s.yaml -v"));
         drill.wait_for("fault 1: injected");
         let agents = processes(&members, "etcd-1", "agent-within");
-        let machine = members.machine_of("etcd-1");
-        members.inside(&machine, &format!("kill -KILL {}", agents.join(" ")));
+        let kube_node = members.node_of("etcd-1");
+        members.inside(&kube_node, &format!("kill -KILL {}", agents.join(" ")));
         eventually("another agent is there", || {
             let now = processes(&members, "etcd-1", "agent-within");
-            so(!now.is_empty() && now != agents, || format!("{now:?}"))
+            ensure(!now.is_empty() && now != agents, || format!("{now:?}"))
         });
-        drill.enough().expect(3, &[told]);
+        drill.interrupt().expect(3, &[expected]);
         assert!(processes(&members, "etcd-1", "agent").is_empty());
     }
 }

@@ -26,12 +26,12 @@ fn api_server_is_reached_through_the_configured_proxy() {
         }
         command.envs(variables.iter().copied());
         members.home.start_command(command).end().expect(0, &["stop etcd-1"]);
-        let asked: Vec<String> = requests.try_iter().collect();
+        let connects: Vec<String> = requests.try_iter().collect();
         assert!(
-            asked.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
-            "{asked:?}"
+            connects.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
+            "{connects:?}"
         );
-        !asked.is_empty()
+        !connects.is_empty()
     };
     assert!(plan(&[("HTTPS_PROXY", &at)]));
     assert!(plan(&[("https_proxy", &proxy.to_string()), ("no_proxy", "example.com,")]));
@@ -80,7 +80,7 @@ fn restricted() -> Option<Members> {
         println!("skipped: only the lab has the image");
         return None;
     };
-    cluster.bring_busybox();
+    cluster.load_busybox();
     let home = Home::new();
     home.run("new s.yaml --target kubernetes").expect(0, &["kubectl apply -f s-pods.yaml"]);
     let members =
@@ -100,10 +100,13 @@ fn restricted() -> Option<Members> {
 #[test]
 fn drill_in_the_cluster_fits_a_quota() {
     let Some(members) = restricted() else { return };
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let image = &members.cluster.image;
     let run = format!("run s.yaml --in-cluster --image {image} --limits memory=512Mi");
-    members.home.conclusive(|| members.command(&run)).expect(0, &["PASS  my-first-drill"]);
+    members
+        .home
+        .run_until_conclusive(|| members.command(&run))
+        .expect(0, &["PASS  my-first-drill"]);
 
     let cron = format!("manifests cronjob s.yaml --image {image} --requests cpu=100m");
     let out = members.as_admin(&cron).output().unwrap();
@@ -112,7 +115,7 @@ fn drill_in_the_cluster_fits_a_quota() {
     members.kubectl("create job now --from cronjob/firedrill-my-first-drill");
     firedrill_testkit::eventually("the quota admits the job's pod", || {
         let job = members.get("jobs/now");
-        lab::so(job["status"]["active"] == 1, || job["status"].to_string())
+        lab::ensure(job["status"]["active"] == 1, || job["status"].to_string())
     });
 }
 
@@ -126,7 +129,7 @@ mod exclusive {
         let plan = members.home.start_command(members.command("plan s.yaml"));
         plan.end().expect(0, &["kill web-"]);
         let run = || members.command("run s.yaml");
-        members.home.conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
+        members.home.run_until_conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
 
         // An agent's image does not change which faults work there.
         let image = format!("deployment: web\n    agent_image: '{}'", members.cluster.image);
@@ -155,12 +158,15 @@ mod exclusive {
             members.home.write("all.yaml", &format!("{head}faults:\n{faults}checks:{checks}"));
             std::fs::remove_dir_all(members.home.path("reports")).unwrap();
             let healed: Vec<&str> = healed.iter().map(String::as_str).collect();
-            members.home.conclusive(|| members.command("run all.yaml")).expect(0, &healed);
+            members
+                .home
+                .run_until_conclusive(|| members.command("run all.yaml"))
+                .expect(0, &healed);
         }
 
         // The refusal of another fault names these.
         members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
-        let said = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
-        members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &said);
+        let expected = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
+        members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &expected);
     }
 }

@@ -5,15 +5,15 @@ use std::fs;
 use std::path::Path;
 
 use firedrill_testkit::eventually;
-use firedrill_testkit::lab::{Cluster, Members, cluster, items, so};
+use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items};
 
 fn shipped(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/kubernetes");
     fs::read_to_string(folder.join(name)).unwrap()
 }
 
-/// The performance of a system on a shared test machine does not depend on the scenario, so these limits are wider
-/// here.
+/// The performance of a system on a shared test machine does not depend on the scenario, so these limits are
+/// wider here.
 const LIMITS: [[&str; 2]; 5] = [
     ["at_least: 95%", "at_least: 70%"],
     ["recovery: {within: 10s}", "recovery: {within: 25s}"],
@@ -23,9 +23,9 @@ const LIMITS: [[&str; 2]; 5] = [
 ];
 
 /// Starts the system of a shipped manifest, and writes its shipped scenario.
-fn brought_up(cluster: &'static Cluster, manifest: &str, of: &str, scenario: &str) -> Members {
+fn deploy(cluster: &'static Cluster, manifest: &str, workload: &str, scenario: &str) -> Members {
     let here = |text: String| text.replace("firedrill/agent:0.1.0", &cluster.image);
-    let members = cluster.system(&here(shipped(manifest)), of);
+    let members = cluster.system(&here(shipped(manifest)), workload);
     let namespace = &members.namespace;
     let mut text =
         here(shipped(scenario)).replace("namespace: default", &format!("namespace: {namespace}"));
@@ -41,7 +41,7 @@ fn brought_up(cluster: &'static Cluster, manifest: &str, of: &str, scenario: &st
 fn member_without_data_fails_the_redundancy_check() {
     let Some(cluster) = cluster() else { return };
     let (manifest, scenario) = ("manifests/forgetful.yaml", "forgetful.yaml");
-    let members = brought_up(cluster, manifest, "statefulsets/forgetful", scenario);
+    let members = deploy(cluster, manifest, "statefulsets/forgetful", scenario);
     // After a crash, the cluster waits 10 s before it restarts the container. The timeout is long enough for one
     // restart after the heal.
     let text = members
@@ -50,14 +50,14 @@ fn member_without_data_fails_the_redundancy_check() {
         .replace("redundancy: {within: 60s}", "redundancy: {within: 20s}");
     let text = text.replace("    agent_image:", "    ready: {timeout: 5s}\n    agent_image:");
     members.home.write("s.yaml", &text.replace("recover: 15s", "recover: 5s"));
-    let said = ["FAIL  redundancy", "is not back", "ok    linearizable"];
+    let expected = ["FAIL  redundancy", "is not back", "ok    linearizable"];
     // A member that lost its data never recovers, so a repeated drill needs new pods for all members.
-    let anew = || {
+    let recreate = || {
         members.kubectl("delete pods --all");
         members.await_ready("statefulsets/forgetful");
         members.command("run s.yaml")
     };
-    members.home.conclusive(anew).expect(1, &said);
+    members.home.run_until_conclusive(recreate).expect(1, &expected);
 }
 
 mod long {
@@ -67,9 +67,9 @@ mod long {
     fn store_keeps_writes_after_three_leader_losses() {
         let Some(cluster) = cluster() else { return };
         let (manifest, scenario) = ("manifests/store.yaml", "store-leader-lost.yaml");
-        let members = brought_up(cluster, manifest, "statefulsets/store", scenario);
-        let said = ["PASS  store-leader-lost"];
-        members.home.conclusive(|| members.command("run s.yaml")).expect(0, &said);
+        let members = deploy(cluster, manifest, "statefulsets/store", scenario);
+        let expected = ["PASS  store-leader-lost"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &expected);
         members.home.assert_nothing_left();
     }
 
@@ -83,21 +83,21 @@ mod long {
                 println!("skipped: the lab's Kubernetes nodes alone have the image");
                 return;
             };
-            cluster.bring_busybox();
+            cluster.load_busybox();
             let members =
-                brought_up(cluster, "manifests/web.yaml", "deployments/web", "web-upgraded.yaml");
+                deploy(cluster, "manifests/web.yaml", "deployments/web", "web-upgraded.yaml");
             let home = &members.home;
-            members.allow_what_it_needs();
+            members.grant_permissions();
             let run = "run s.yaml --in-cluster -v";
-            home.conclusive(|| members.command(run)).expect(0, &["PASS  web-upgraded"]);
+            home.run_until_conclusive(|| members.command(run)).expect(0, &["PASS  web-upgraded"]);
             // One of three pods is paused, so 100% availability is not possible.
             let strict = home.read("s.yaml").replace(LIMITS[0][1], "at_least: 100%");
             home.write("strict.yaml", &strict);
-            let again = format!("check {} --scenario strict.yaml", home.the_run().display());
+            let again = format!("check {} --scenario strict.yaml", home.run_folder().display());
             home.run(&again).expect(1, &["FAIL  web-upgraded", "availability"]);
             eventually("nothing of it is left in the cluster", || {
                 let left = members.get("jobs");
-                so(items(&left).is_empty(), || left.to_string())
+                ensure(items(&left).is_empty(), || left.to_string())
             });
         }
     }

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use firedrill_testkit::lab;
-use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
-use firedrill_testkit::{Ran, eventually, within};
+use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, text_at};
+use firedrill_testkit::{RunOutput, eventually, wait_up_to};
 
 /// One web server behind a Service. On SIGTERM it writes a file on its Kubernetes node and continues until it is
 /// killed. A new pod is ready after 4 s at the earliest.
@@ -122,12 +122,10 @@ spec:
 fn lab() -> Option<&'static Cluster> {
     let cluster = cluster().filter(|cluster| cluster.is_lab());
     if cluster.is_none() {
-        println!(
-            "skipped: the lab's Kubernetes nodes alone have the image, and can be looked into"
-        );
+        println!("skipped: the lab's Kubernetes nodes alone have the image, and can be inspected");
     }
     cluster.inspect(|cluster| {
-        cluster.bring_busybox();
+        cluster.load_busybox();
     })
 }
 
@@ -150,7 +148,7 @@ fn change(members: &Members, from: &str, to: &str) {
     members.home.write("s.yaml", &text.replace(from, to));
 }
 
-fn run(members: &Members, arguments: &str) -> Ran {
+fn run(members: &Members, arguments: &str) -> RunOutput {
     members.home.start_command(members.command(arguments)).end()
 }
 
@@ -159,17 +157,17 @@ fn pod(members: &Members) -> (String, String) {
     let pods = members.get("pods?labelSelector=app=web");
     let stays = |pod: &&serde_json::Value| pod["metadata"]["deletionTimestamp"].is_null();
     let pod = items(&pods).iter().find(stays).unwrap();
-    (at(pod, "/metadata/name"), at(pod, "/spec/nodeName"))
+    (text_at(pod, "/metadata/name"), text_at(pod, "/spec/nodeName"))
 }
 
 /// Whether this pod's process received SIGTERM.
-fn was_asked(members: &Members, (pod, machine): &(String, String)) -> bool {
-    members.inside(machine, "ls /var/lib/firedrill-seen").contains(pod.as_str())
+fn got_sigterm(members: &Members, (pod, kube_node): &(String, String)) -> bool {
+    members.inside(kube_node, "ls /var/lib/firedrill-seen").contains(pod.as_str())
 }
 
 /// The longest time between successful operations.
 fn outage(members: &Members) -> Duration {
-    let history = members.home.the_run().join("history.jsonl.zst");
+    let history = members.home.run_folder().join("history.jsonl.zst");
     let record = firedrill::history::file::read(&history).unwrap();
     let answered = record.operations.iter().filter(|operation| operation.outcome.is_ok());
     let mut times: Vec<_> = answered.map(|operation| operation.invoked).collect();
@@ -184,9 +182,9 @@ fn kill_sends_no_sigterm_if_an_agent_can_join() {
     scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: web-1}}}\n");
     let first = pod(&members);
     // firedrill measures that the port is closed, whatever its name is.
-    let said = ["its process was killed by SIGKILL", ":8000, where it was,", "PASS  web"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
-    assert!(!was_asked(&members, &first));
+    let expected = ["its process was killed by SIGKILL", ":8000, where it was,", "PASS  web"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    assert!(!got_sigterm(&members, &first));
     // Clients wait until the new pod is a ready endpoint, although it responds earlier.
     assert!(outage(&members) > Duration::from_secs(3), "{:?}", outage(&members));
 
@@ -194,18 +192,22 @@ fn kill_sends_no_sigterm_if_an_agent_can_join() {
     assert_ne!(first, second);
     let image = format!(", agent_image: '{}'", cluster.image);
     change(&members, &image, "");
-    let asked = "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
-    run(&members, "plan s.yaml").expect(0, &[asked]);
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &[asked, "PASS  web"]);
-    within(Duration::from_secs(30), "it was asked", || {
-        so(was_asked(&members, &second), || "not yet".into())
+    let sigterm_note =
+        "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
+    run(&members, "plan s.yaml").expect(0, &[sigterm_note]);
+    members
+        .home
+        .run_until_conclusive(|| members.command("run s.yaml -v"))
+        .expect(0, &[sigterm_note, "PASS  web"]);
+    wait_up_to(Duration::from_secs(30), "it was asked", || {
+        ensure(got_sigterm(&members, &second), || "not yet".into())
     });
     // An agent cannot kill processes either if Pod Security denies its capabilities.
     let label = "pod-security.kubernetes.io/enforce=baseline --overwrite";
     cluster.kubectl(&format!("label namespace {} {label}", members.namespace));
     change(&members, "ports:", &format!("agent_image: '{}', ports:", cluster.image));
-    let said = ["asked to end first", "PodSecurity \"baseline"];
-    run(&members, "plan s.yaml").expect(0, &said);
+    let expected = ["asked to end first", "PodSecurity \"baseline"];
+    run(&members, "plan s.yaml").expect(0, &expected);
 }
 
 #[test]
@@ -213,7 +215,10 @@ fn pause_is_healed_when_the_port_is_open_again() {
     let Some(cluster) = lab() else { return };
     let members = cluster.system(LATE, "deployments/web");
     scenario(&members, "  - {at: 2s, for: 5s, inject: {pause: {nodes: web-1}}}\n");
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &["PASS  web"]);
+    members
+        .home
+        .run_until_conclusive(|| members.command("run s.yaml -v"))
+        .expect(0, &["PASS  web"]);
 }
 
 #[test]
@@ -223,8 +228,8 @@ fn command_may_stop_a_pod() {
     let (program, namespace) = (lab::folder().join("bin/kubectl"), &members.namespace);
     let config = cluster.kubeconfig().display();
     let kubectl = format!("{} --kubeconfig {config} --namespace {namespace}", program.display());
-    let words = kubectl.replace(' ', ", ");
-    let scale = |to: u8| format!("[{words}, scale, deployment/web, --replicas={to}]");
+    let argv = kubectl.replace(' ', ", ");
+    let scale = |to: u8| format!("[{argv}, scale, deployment/web, --replicas={to}]");
     let replicas = format!("{kubectl} get deployment web --output jsonpath={{.spec.replicas}}");
     let (inject, heal) = (scale(0), scale(1));
     scenario(
@@ -234,7 +239,10 @@ fn command_may_stop_a_pod() {
              prove: [sh, -c, 'test $({replicas}) = 0']\n        heal: {heal}\n"
         ),
     );
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &["PASS  web"]);
+    members
+        .home
+        .run_until_conclusive(|| members.command("run s.yaml -v"))
+        .expect(0, &["PASS  web"]);
 }
 
 #[test]
@@ -245,15 +253,15 @@ fn unusable_pods_ports_and_names_are_refused() {
     run(&members, "plan s.yaml").expect(0, &["kill web-1"]);
 
     change(&members, "ports: {http: 8000}", "ports: {}");
-    let said = ["s.yaml:3:", "client `http` connects to the pods", "the target has no `ports`"];
-    run(&members, "plan s.yaml").expect(2, &said);
+    let expected = ["s.yaml:3:", "client `http` connects to the pods", "the target has no `ports`"];
+    run(&members, "plan s.yaml").expect(2, &expected);
     change(&members, "ports: {}", "ports: {http: 8000}");
 
     let url = format!("http: {{url: 'http://web.{}.svc:8000/'}}", members.namespace);
     change(&members, "http: {}", &url);
-    let said = ["does not resolve", "run --in-cluster", "leave out `url`"];
-    run(&members, "plan s.yaml").expect(0, &said);
-    run(&members, "run s.yaml").expect(2, &said);
+    let expected = ["does not resolve", "run --in-cluster", "leave out `url`"];
+    run(&members, "plan s.yaml").expect(0, &expected);
+    run(&members, "run s.yaml").expect(2, &expected);
     change(&members, &url, "http: {}");
 
     // The second pod cannot be scheduled.
@@ -261,14 +269,14 @@ fn unusable_pods_ports_and_names_are_refused() {
     members.kubectl(&format!("patch deployment web --patch {nowhere}"));
     eventually("a pod is Pending, and the cluster says why", || {
         let pods = members.get("pods?labelSelector=app=web");
-        so(pods.to_string().contains("Unschedulable"), || pods.to_string())
+        ensure(pods.to_string().contains("Unschedulable"), || pods.to_string())
     });
-    let said = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
-    run(&members, "plan s.yaml").expect(2, &said);
+    let expected = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
+    run(&members, "plan s.yaml").expect(2, &expected);
     // `run` refuses a pod that has been pending for longer than the timeout. It would wait for a younger one.
     std::thread::sleep(std::time::Duration::from_secs(2));
     change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
-    run(&members, "run s.yaml").expect(2, &said);
+    run(&members, "run s.yaml").expect(2, &expected);
 }
 
 #[test]
@@ -281,15 +289,19 @@ fn faults_reach_the_application_next_to_sidecars() {
     change(&members, "recover: 9s", "recover: 2s");
     run(&members, "plan s.yaml").expect(0, &["faults of processes affect container web"]);
     let first = pod(&members);
-    let said = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
-    assert!(!was_asked(&members, &first));
+    let expected = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    assert!(!got_sigterm(&members, &first));
     members.assert_no_agents();
 
     // The pod has no readiness probe, so the cluster reports it as ready.
     change(&members, "ports: {http: 8000}", "ports: {http: 8001}, ready: {timeout: 1s}");
-    let ran = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
-    assert!(!ran.err.contains("is ready") && !ran.err.contains("load begins"), "{}", ran.err);
+    let output = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
+    assert!(
+        !output.err.contains("is ready") && !output.err.contains("load begins"),
+        "{}",
+        output.err
+    );
 }
 
 /// Three web servers that start and end at once.
@@ -319,10 +331,10 @@ fn scale_that_is_undone_or_refused_does_not_pass() {
     second.wait_for("has not given it back");
     members.kubectl("scale deployment web --replicas 3");
     first.wait_for("the fault ended early");
-    first.enough().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
+    first.interrupt().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
     let generation = || members.get("deployments/web")["metadata"]["generation"].clone();
     let before = generation();
-    second.enough().expect(3, &["fault 1: healed in"]);
+    second.interrupt().expect(3, &["fault 1: healed in"]);
     assert_eq!(generation(), before);
 }
 
@@ -339,7 +351,7 @@ fn forced_heal_stops_a_running_drill() {
         members.home.start_command(heal).end()
     };
     // A run that the user names has ended, but this one has not.
-    let name = members.home.the_run().file_name().unwrap().display().to_string();
+    let name = members.home.run_folder().file_name().unwrap().display().to_string();
     heal(&name).expect(4, &["its drill still runs, and has agents in web-"]);
     heal(&format!("{name} --force")).expect(0, &["its agents have ended"]);
     let pods = members.get("pods");

@@ -3,7 +3,7 @@
 
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab::nodes::first_process;
-use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
+use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, text_at};
 use firedrill_testkit::witness::{Witness, figure};
 
 fn lab() -> Option<&'static Cluster> {
@@ -17,7 +17,7 @@ fn lab() -> Option<&'static Cluster> {
 #[test]
 fn outage_of_a_single_replica_matches_the_witness() {
     let Some(cluster) = lab() else { return };
-    let image = cluster.bring_busybox();
+    let image = cluster.load_busybox();
     let members = cluster.system(
         &format!(
             "
@@ -59,19 +59,24 @@ recover: 12s
 "
         ),
     );
-    let service = format!("{}:8000", at(&members.get("services/web"), "/spec/clusterIP"));
+    let service = format!("{}:8000", text_at(&members.get("services/web"), "/spec/clusterIP"));
     let mut drill = members.home.start_command(members.command("run s.yaml --json j.json"));
     drill.wait_for("load begins");
-    let machine = first_process("n1");
-    let witness = Witness::start(&["nsenter", "--target", &machine, "--net"], "http", &service);
-    let ran = drill.end();
-    let seen = witness.end();
-    assert!(seen.least > 1_000.0, "the witness saw no outage: {seen:?}\n{}", ran.out);
-    let [outage, by] = ["longest_outage_ms", "outage_resolution_ms"]
+    let kube_node = first_process("n1");
+    let witness = Witness::start(&["nsenter", "--target", &kube_node, "--net"], "http", &service);
+    let output = drill.end();
+    let observed = witness.end();
+    assert!(observed.min_ms > 1_000.0, "the witness saw no outage: {observed:?}\n{}", output.out);
+    let [outage, resolution] = ["longest_outage_ms", "outage_resolution_ms"]
         .map(|name| figure(&members.home, "recovery", name));
     // kube-proxy and firedrill learn of a change of the endpoints at different times.
-    let close = (outage + by) * 2.0 >= seen.least && outage - by <= seen.most * 2.0;
-    assert!(close, "{outage} \u{b1} {by}, and the witness saw {seen:?}\n{}", ran.out);
+    let close = (outage + resolution) * 2.0 >= observed.min_ms
+        && outage - resolution <= observed.max_ms * 2.0;
+    assert!(
+        close,
+        "{outage} \u{b1} {resolution}, and the witness saw {observed:?}\n{}",
+        output.out
+    );
 }
 
 /// A Service and a Deployment with a web server in each zone. `before` is the shell command that precedes the server.
@@ -128,40 +133,44 @@ fn errors_without_a_readiness_probe_match_the_witness() {
     let Some(cluster) = lab() else { return };
     // The time counts from the first connection, because a busy kubelet reports the pod late.
     let start = "/busybox nc -l -p 8000 -e /busybox true; /busybox sleep 4";
-    let manifest = servers("web", cluster.bring_busybox(), start, "");
+    let manifest = servers("web", cluster.load_busybox(), start, "");
     let members = cluster.system(&manifest, "deployments/web");
     let rest = "faults: [{at: 2s, for: 1s, inject: {kill: {nodes: one}}}]
 checks: [{recovery: {within: 90s}}, {availability: {at_least: 99%}}]
 recover: 12s
 ";
     scenario(&members, "web", rest);
-    let service = format!("{}:8000", at(&members.get("services/web"), "/spec/clusterIP"));
+    let service = format!("{}:8000", text_at(&members.get("services/web"), "/spec/clusterIP"));
     let mut drill = members.home.start_command(members.command("run s.yaml"));
     drill.wait_for("fault 1: injected");
-    let machine = first_process("n1");
-    let witness = Witness::start(&["nsenter", "--target", &machine, "--net"], "http", &service);
-    let ran = drill.end();
-    let seen = witness.end();
-    assert!(seen.errors_for > 1_000.0, "the witness saw no errors: {seen:?}\n{}", ran.out);
+    let kube_node = first_process("n1");
+    let witness = Witness::start(&["nsenter", "--target", &kube_node, "--net"], "http", &service);
+    let output = drill.end();
+    let observed = witness.end();
+    assert!(
+        observed.errors_for > 1_000.0,
+        "the witness saw no errors: {observed:?}\n{}",
+        output.out
+    );
     // Not the recovery time, which has two parts if the new pod starts after the heal.
-    let history = members.home.the_run().join("history.jsonl.zst");
+    let history = members.home.run_folder().join("history.jsonl.zst");
     let record = firedrill::history::file::read(&history).unwrap();
     let failed = record.operations.iter().filter(|operation| !operation.outcome.is_ok());
     let last = failed.map(|operation| operation.invoked).max().unwrap();
     let injected = record.faults[0].injected.as_ref().unwrap().effective;
     let errors_for = last.since(injected).as_secs_f64() * 1e3;
-    println!("errors for {errors_for} ms, and the witness saw {seen:?}");
+    println!("errors for {errors_for} ms, and the witness saw {observed:?}");
     // kube-proxy and firedrill learn of a change of the endpoints at different times.
-    let close = errors_for * 2.0 >= seen.errors_for && errors_for <= seen.errors_for * 3.0;
-    assert!(close, "{errors_for}, and the witness saw {seen:?}\n{}", ran.out);
-    ran.expect(1, &["FAIL  availability", "firedrill acts as the load balancer"]);
+    let close = errors_for * 2.0 >= observed.errors_for && errors_for <= observed.errors_for * 3.0;
+    assert!(close, "{errors_for}, and the witness saw {observed:?}\n{}", output.out);
+    output.expect(1, &["FAIL  availability", "firedrill acts as the load balancer"]);
 }
 
 /// The pods of `app` are not nodes of the drill.
 #[test]
 fn lost_datacenter_reaches_only_its_kubelet() {
     let Some(cluster) = lab() else { return };
-    let image = cluster.bring_busybox();
+    let image = cluster.load_busybox();
     let probe = "readinessProbe: {httpGet: {path: /, port: 8000}, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 1}";
     let manifest = servers("db", image, ":", probe) + "---" + &servers("app", image, ":", "");
     let members = cluster.system(&manifest, "deployments/db");
@@ -173,22 +182,23 @@ checks: [{availability: {at_least: 1%}}]
     let note = "readiness probes and the zone's other pods are not affected";
     members.home.start_command(members.command("plan s.yaml")).end().expect(0, &[note]);
     // In the lab, each Kubernetes node is a zone with the same number.
-    let pod = |app: &str, machine: &str| {
+    let pod = |app: &str, kube_node: &str| {
         let pods = members.get(&format!("pods?labelSelector=app={app}"));
-        items(&pods).iter().find(|pod| at(pod, "/spec/nodeName") == machine).unwrap().clone()
+        items(&pods).iter().find(|pod| text_at(pod, "/spec/nodeName") == kube_node).unwrap().clone()
     };
     let (lost, other) = (pod("db", "n2"), pod("db", "n1"));
     let (near, far) = (pod("app", "n2"), pod("app", "n1"));
     // This Service has only the pod that will be lost.
-    let name = at(&lost, "/metadata/name");
+    let name = text_at(&lost, "/metadata/name");
     members.kubectl(&format!("label pod {name} role=primary"));
     members.apply(
         "{apiVersion: v1, kind: Service, metadata: {name: primary}, spec: {selector: {role: primary}, ports: [{port: 8000}]}}",
     );
-    let service = |name: &str| at(&members.get(&format!("services/{name}")), "/spec/clusterIP");
-    let address = |pod| at(pod, "/status/podIP");
+    let service =
+        |name: &str| text_at(&members.get(&format!("services/{name}")), "/spec/clusterIP");
+    let address = |pod| text_at(pod, "/status/podIP");
     let reaches = |from, to: &str| {
-        let (namespace, from) = (&members.namespace, at(from, "/metadata/name"));
+        let (namespace, from) = (&members.namespace, text_at(from, "/metadata/name"));
         let get = format!("/busybox timeout 2 /busybox wget -q -O - http://{to}:8000/");
         cluster
             .try_kubectl(&format!("--namespace {namespace} exec {from} -- {get}"))
@@ -205,7 +215,7 @@ checks: [{availability: {at_least: 1%}}]
     let await_open = || {
         eventually("all paths are open", || {
             let open = open();
-            so(open == [true; 4], || format!("{open:?}"))
+            ensure(open == [true; 4], || format!("{open:?}"))
         });
     };
     await_open();
@@ -213,12 +223,12 @@ checks: [{availability: {at_least: 1%}}]
     drill.wait_for("fault 1: injected");
     assert_eq!(open(), [false; 4]);
     eventually("the others reach each other", || {
-        so(reaches(&near, &address(&other)) && reaches(&lost, &address(&lost)), String::new)
+        ensure(reaches(&near, &address(&other)) && reaches(&lost, &address(&lost)), String::new)
     });
     // The cut has lasted for longer than the timeout of a probe.
     let now = members.get(&format!("pods/{name}"));
     assert_eq!(now["status"]["containerStatuses"][0]["ready"], true, "{now}");
-    drill.enough().expect(
+    drill.interrupt().expect(
         3,
         &["ok    fault 1 datacenter-loss: injected", "ok    fault 1 datacenter-loss: healed"],
     );

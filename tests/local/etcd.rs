@@ -22,7 +22,7 @@ fn assert_holds(name: &str) {
         drill
     };
     let proven = ["injected in ", "healed in ", "linearizable: ", "lost-writes: 0 of ", "PASS"];
-    home.conclusive(drill).expect(0, &proven);
+    home.run_until_conclusive(drill).expect(0, &proven);
 }
 
 #[test]

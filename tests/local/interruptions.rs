@@ -8,7 +8,7 @@ use rustix::process::{Signal, kill_process};
 
 /// A killed node and a custom fault: a file that exists during the fault. The paths are relative, because the commands
 /// run in the folder where firedrill was started.
-const OWN_FAULT: &str = r#"
+const CUSTOM_FAULT: &str = r#"
   - {at: 1s, for: 1500ms, inject: {kill: {nodes: one}}}
   - at: 1s
     for: 1500ms
@@ -20,22 +20,22 @@ const OWN_FAULT: &str = r#"
 "#;
 
 /// Starts a drill, and waits until both faults are injected.
-fn in_mid_fault(home: &Home, scenario: &str) -> firedrill_testkit::Going {
+fn start_until_fault(home: &Home, scenario: &str) -> firedrill_testkit::RunningProcess {
     home.write("s.yaml", scenario);
     let mut drill = home.start("run s.yaml --junit j.xml --json j.json");
     drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
     drill
 }
 
-fn broken_off_by(signal: Signal, said: &str) {
+fn assert_interrupted_by(signal: Signal, expected: &str) {
     let home = Home::new();
     // The faults and the load last longer than the test.
-    let long = with_faults(&OWN_FAULT.replace("1500ms", "60s"));
-    let mut drill = in_mid_fault(&home, &long.replace("duration: 3s", "duration: 2m"));
+    let long = with_faults(&CUSTOM_FAULT.replace("1500ms", "60s"));
+    let mut drill = start_until_fault(&home, &long.replace("duration: 3s", "duration: 2m"));
     drill.signal(signal);
-    let said =
-        [said, "healing all faults, then reporting", "fault 1: healed", "aborted: interrupted"];
-    drill.end().expect(3, &said).expect(3, &["INCONCLUSIVE  short"]);
+    let expected =
+        [expected, "healing all faults, then reporting", "fault 1: healed", "aborted: interrupted"];
+    drill.end().expect(3, &expected).expect(3, &["INCONCLUSIVE  short"]);
     home.assert_nothing_left();
     assert!(!home.path("own-fault").exists());
     let junit = home.read("j.xml");
@@ -48,12 +48,12 @@ fn broken_off_by(signal: Signal, said: &str) {
 
 #[test]
 fn ctrl_c_during_a_fault_heals_and_is_inconclusive() {
-    broken_off_by(Signal::INT, "Ctrl-C");
+    assert_interrupted_by(Signal::INT, "Ctrl-C");
 }
 
 #[test]
 fn sigterm_during_a_fault_heals_and_is_inconclusive() {
-    broken_off_by(Signal::TERM, "SIGTERM");
+    assert_interrupted_by(Signal::TERM, "SIGTERM");
 }
 
 /// The heal command hangs when it runs for the first time.
@@ -61,24 +61,24 @@ fn sigterm_during_a_fault_heals_and_is_inconclusive() {
 fn second_ctrl_c_leaves_a_hanging_heal_command_to_the_watchdog() {
     let home = Home::new();
     let hanging = "sh, -c, 'if [ -e once ]; then rm own-fault; else touch once; sleep 600; fi'";
-    let scenario = with_faults(OWN_FAULT).replace("rm, -f, own-fault", hanging);
-    let mut drill = in_mid_fault(&home, &scenario);
+    let scenario = with_faults(CUSTOM_FAULT).replace("rm, -f, own-fault", hanging);
+    let mut drill = start_until_fault(&home, &scenario);
     drill.signal(Signal::INT);
     eventually("the heal command runs", || exists(&home.path("once")));
     drill.signal(Signal::INT);
-    let words = [
+    let expected = [
         "Ctrl-C again: exiting without waiting",
         "NOT RESTORED",
         "rm own-fault; else",
         "(interrupted); the watchdog tries again", // and not: it took too long
     ];
-    drill.end().expect(4, &words);
+    drill.end().expect(4, &expected);
     eventually("the watchdog heals", || match home.path("own-fault").exists() {
         true => Err("own-fault is still there".into()),
         false => Ok(()),
     });
     home.assert_nothing_left();
-    let run = home.the_run();
+    let run = home.run_folder();
     home.run(&format!("heal {}", run.display())).expect(0, &["nothing to heal"]);
 }
 
@@ -134,14 +134,14 @@ fn ctrl_c_reports_remaining_scenarios_as_not_started() {
 #[test]
 fn runner_paused_beyond_its_lease_aborts_with_everything_healed() {
     let home = Home::new();
-    let long = OWN_FAULT.replace("1500ms", "60s");
+    let long = CUSTOM_FAULT.replace("1500ms", "60s");
     let scenario = with_faults(&long).replace("duration: 3s", "duration: 2m\nlease: 3s");
-    let mut drill = in_mid_fault(&home, &scenario);
+    let mut drill = start_until_fault(&home, &scenario);
     drill.signal(Signal::STOP);
     let runner = drill.child.id().to_string();
     eventually("the watchdog heals", || {
         let others: Vec<String> =
-            home.left().into_iter().filter(|l| !l.starts_with(&runner)).collect();
+            home.leftovers().into_iter().filter(|l| !l.starts_with(&runner)).collect();
         match others.is_empty() && !home.path("own-fault").exists() {
             true => Ok(()),
             false => Err(format!("{others:#?}")),
@@ -156,11 +156,11 @@ fn runner_paused_beyond_its_lease_aborts_with_everything_healed() {
 #[test]
 fn heal_reverts_faults_once_after_runner_and_watchdog_were_killed() {
     let home = Home::new();
-    let mut drill = in_mid_fault(
+    let mut drill = start_until_fault(
         &home,
-        &with_faults(OWN_FAULT).replace("1500ms", "30s").replace("duration: 3s", ""),
+        &with_faults(CUSTOM_FAULT).replace("1500ms", "30s").replace("duration: 3s", ""),
     );
-    let run = home.the_run();
+    let run = home.run_folder();
     let heal = format!("heal {}", run.display());
     home.run(&heal).expect(2, &["the drill is still running"]);
     home.run("heal").expect(0, &["nothing to heal"]);
@@ -171,7 +171,7 @@ fn heal_reverts_faults_once_after_runner_and_watchdog_were_killed() {
         [] => Ok(()),
         left => Err(format!("{left:?}")),
     });
-    assert_eq!(home.left().len(), 1, "the data folder: {:?}", home.left());
+    assert_eq!(home.leftovers().len(), 1, "the data folder: {:?}", home.leftovers());
     assert!(home.path("own-fault").exists());
     // Simulates a runner that was killed while it wrote to the journal.
     let journal = run.join("journal.jsonl");
@@ -190,13 +190,13 @@ fn heal_reverts_faults_once_after_runner_and_watchdog_were_killed() {
 fn failed_heal_command_is_reported_with_its_own_exit_code() {
     let home = Home::new();
     let failing = "sh, -c, 'echo no such tenant; exit 7'";
-    home.write("s.yaml", &with_faults(OWN_FAULT).replace("rm, -f, own-fault", failing));
-    let words = ["NOT RESTORED", "sh -c 'echo no such tenant; exit 7'", "exit code 7"];
-    home.run("run s.yaml --json j.json").expect(4, &words);
+    home.write("s.yaml", &with_faults(CUSTOM_FAULT).replace("rm, -f, own-fault", failing));
+    let expected = ["NOT RESTORED", "sh -c 'echo no such tenant; exit 7'", "exit code 7"];
+    home.run("run s.yaml --json j.json").expect(4, &expected);
     let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     assert_eq!(json["exit_code"], 4, "{json:#}");
     home.assert_nothing_left();
-    let run = home.the_run();
+    let run = home.run_folder();
     home.run(&format!("heal {}", run.display())).expect(4, &["not restored"]);
 }
 
@@ -232,12 +232,12 @@ fn full_disk_ends_the_drill_as_inconclusive_and_healed() {
         println!("skipped: no file system can be mounted here");
         return;
     }
-    let long = with_faults(OWN_FAULT).replace("1500ms", "60s").replace("50/s", "300/s");
+    let long = with_faults(CUSTOM_FAULT).replace("1500ms", "60s").replace("50/s", "300/s");
     home.write("s.yaml", &long.replace("duration: 3s", "duration: 2m"));
-    let ran = home.run("run s.yaml --out disk --junit j.xml");
+    let output = home.run("run s.yaml --out disk --junit j.xml");
     let heal = home.run("heal --out disk");
     let unmounted = mount("umount", &[]);
-    ran.expect(3, &["cannot write the history", "no storage space"]);
+    output.expect(3, &["cannot write the history", "no storage space"]);
     heal.expect(0, &[]);
     assert!(unmounted && !home.path("own-fault").exists());
     assert!(home.read("j.xml").contains("<error"));
@@ -277,7 +277,7 @@ fn history_of_a_killed_runner_contains_all_acknowledged_writes() {
     let home = Home::new();
     home.write("client.py", NOTING_CLIENT);
     fs::create_dir(home.path("notes")).unwrap();
-    let scenario = with_faults(OWN_FAULT)
+    let scenario = with_faults(CUSTOM_FAULT)
         .replace("client: store", "client: {exec: {command: [python3, client.py]}}")
         // The client stores no data, so consistency checks would fail.
         .replace("linearizable, {lost-writes: {max: 0}}", "{availability: {at_least: 0%}}")
@@ -285,7 +285,7 @@ fn history_of_a_killed_runner_contains_all_acknowledged_writes() {
         .replace("at: 1s", "at: 4s") // a busy machine needs time to start ten interpreters
         .replace("duration: 3s", "duration: 8s")
         .replace("success: 20%, rate: 10%", "success: 1%, rate: 1%");
-    let mut drill = in_mid_fault(&home, &scenario);
+    let mut drill = start_until_fault(&home, &scenario);
     eventually("there is enough to lose", || match acknowledged(&home).len() {
         n @ 0..=20 => Err(format!("only {n} writes were acknowledged")),
         _ => Ok(()),
@@ -295,7 +295,7 @@ fn history_of_a_killed_runner_contains_all_acknowledged_writes() {
     home.assert_nothing_left();
     assert!(!home.path("own-fault").exists(), "the watchdog runs the heal command");
 
-    let history = fs::read_to_string(home.the_run().join("history.jsonl")).unwrap();
+    let history = fs::read_to_string(home.run_folder().join("history.jsonl")).unwrap();
     let mut writes = std::collections::HashMap::new();
     let mut recorded = std::collections::HashSet::<(u64, i64)>::new();
     // The last line may be incomplete because of the kill.
@@ -313,7 +313,7 @@ fn history_of_a_killed_runner_contains_all_acknowledged_writes() {
     let missing: Vec<_> = acknowledged.iter().filter(|w| !recorded.contains(w)).collect();
     assert!(missing.is_empty(), "{missing:?} of {}", acknowledged.len());
 
-    let run = home.the_run();
+    let run = home.run_folder();
     home.run(&format!("check {}", run.display())).expect(3, &["the runner died"]);
 }
 
@@ -323,10 +323,10 @@ fn unsupported_fault_is_refused_before_anything_starts() {
     let loss = "  - {at: 1s, for: 1s, inject: {loss: {nodes: leader, loss: 10%}}}\n";
     home.write("s.yaml", &with_faults(loss));
     let drill = home.run("run s.yaml");
-    let why =
+    let reason =
         ["loss: not possible on target local: its proxies forward streams", "docker", "s.yaml:"];
-    let drill = drill.expect(2, &why);
+    let drill = drill.expect(2, &reason);
     assert!(!drill.err.contains("ready") && !drill.err.contains("fault 1"), "{}", drill.err);
-    home.run("plan s.yaml").expect(2, &why);
+    home.run("plan s.yaml").expect(2, &reason);
     assert!(home.runs().is_empty(), "nothing was begun");
 }

@@ -45,7 +45,7 @@ fn record_is_rebuilt_from_the_events_of_a_commanded_drill() {
         .block_on(async { tokio::join!(runner.run(&prepared, options, &mut commands), control) });
     assert_eq!(report.verdict, Status::Pass, "{report:#?}");
 
-    let recorded = Run::read(&find_history(&home.the_run()).unwrap()).unwrap();
+    let recorded = Run::read(&find_history(&home.run_folder()).unwrap()).unwrap();
     let pause = &recorded.record.faults[1];
     for change in [&pause.injected, &pause.healed].map(|change| change.as_ref().unwrap()) {
         assert!(change.unproven.is_none() && change.evidence[0].node.as_str() == "n2", "{pause:?}");

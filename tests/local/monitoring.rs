@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use firedrill_testkit::ports;
-use firedrill_testkit::{Home, Ran, eventually};
+use firedrill_testkit::{Home, RunOutput, eventually};
 
 /// Ends a server with the test.
 struct Server(Child);
@@ -35,7 +35,7 @@ fn is_installed() -> bool {
 
 /// Kills the only etcd member for 15 s. `rule`: when the alert fires. `checks`: with the placeholders PROMETHEUS and
 /// RECEIVER. `None`: the programs are not installed.
-fn drill(rule: &str, query: &str, checks: &str) -> Option<(Home, Ran)> {
+fn drill(rule: &str, query: &str, checks: &str) -> Option<(Home, RunOutput)> {
     if !is_installed() {
         return None;
     }
@@ -130,8 +130,8 @@ recover: 2s
             targets = home.path("targets.json").display()
         ),
     );
-    let ran = home.run("run s.yaml --metrics drill.prom");
-    Some((home, ran))
+    let output = home.run("run s.yaml --metrics drill.prom");
+    Some((home, output))
 }
 
 const DOWN: &str = "up{job=\"etcd\"} == 0";
@@ -142,8 +142,8 @@ fn alert_fires_arrives_and_is_resolved() {
     let checks = "  - probe: {name: up, at_least: 1, within: 15s, from: heal}
   - alert: {name: EtcdMemberDown, labels: {cluster: im}, prometheus: PROMETHEUS, fires: 5m, resolves: 5m, no_other_alerts: true}
   - alert: {name: EtcdMemberDown, receiver: RECEIVER, delivered: 5m}";
-    let Some((home, ran)) = drill(DOWN, UP, checks) else { return };
-    ran.expect(0, &["PASS", "EtcdMemberDown arrived"]);
+    let Some((home, output)) = drill(DOWN, UP, checks) else { return };
+    output.expect(0, &["PASS", "EtcdMemberDown arrived"]);
     let metrics = std::fs::File::open(home.path("drill.prom")).unwrap();
     let mut promtool = Command::new("promtool");
     let checked = promtool.args(["check", "metrics"]).stdin(metrics).status();
@@ -153,16 +153,16 @@ fn alert_fires_arrives_and_is_resolved() {
 #[test]
 fn broken_alert_fails_the_drill() {
     let checks = "  - alert: {name: EtcdMemberDown, prometheus: PROMETHEUS, fires: 5s}";
-    let Some((_, ran)) = drill("up{job=\"etdc\"} == 0", UP, checks) else { return };
-    ran.expect(1, &["FAIL", "EtcdMemberDown did not fire"]);
+    let Some((_, output)) = drill("up{job=\"etdc\"} == 0", UP, checks) else { return };
+    output.expect(1, &["FAIL", "EtcdMemberDown did not fire"]);
 }
 
 #[test]
 fn invalid_query_ends_the_drill_before_any_fault() {
     let checks = "  - probe: {name: up, at_least: 1}";
-    let Some((_, ran)) = drill(DOWN, "sum(up", checks) else { return };
-    let ran = ran.expect(3, &["probe up", "refused the query"]);
-    assert!(!ran.out.contains("injected (took"), "{}", ran.out);
+    let Some((_, output)) = drill(DOWN, "sum(up", checks) else { return };
+    let output = output.expect(3, &["probe up", "refused the query"]);
+    assert!(!output.out.contains("injected (took"), "{}", output.out);
 }
 
 #[test]
@@ -179,12 +179,12 @@ fn shipped_scenario_shows_the_alert_and_the_restart() {
     let limits = "--set faults.0.for=40s --set checks.0.alert.fires=30s \
                   --set checks.1.alert.delivered=35s --set checks.2.probe.within=40s \
                   --set checks.4.recovery.within=1m --set steady_state.wait=5m";
-    let ran = home.conclusive(|| {
+    let output = home.run_until_conclusive(|| {
         let mut command =
             home.command(&format!("run scenarios/monitoring/member-killed.yaml {limits}"));
         command.env("PATH", &path);
         command
     });
-    ran.expect(0, &["PASS  member-killed", "StoreMemberDown arrived", "replicas: back after"]);
+    output.expect(0, &["PASS  member-killed", "StoreMemberDown arrived", "replicas: back after"]);
     home.assert_nothing_left();
 }

@@ -4,7 +4,7 @@
 use std::process::{Child, Command, Stdio};
 
 use firedrill_testkit::ports;
-use firedrill_testkit::{Home, Ran, eventually};
+use firedrill_testkit::{Home, RunOutput, eventually};
 
 const RATIO: &str = r#"sum(rate(requests_total{code="500"}[5s])) / sum(rate(requests_total[5s]))"#;
 
@@ -124,18 +124,18 @@ receivers: [{{name: drill, webhook_configs: [{{url: 'http://127.0.0.1:{receiver}
                 "prometheus-alertmanager --config.file=alertmanager.yml --storage.path=notified --web.listen-address=127.0.0.1:{alertmanager} --cluster.listen-address="
             ),
         ] {
-            let mut words = line.split(' ');
-            let program = words.next().unwrap();
+            let mut parts = line.split(' ');
+            let program = parts.next().unwrap();
             let log = std::fs::File::create(shop.home.path(&format!("{program}.log"))).unwrap();
             let mut command = Command::new(program);
-            command.args(words).current_dir(shop.home.path("")).stdin(Stdio::null());
+            command.args(parts).current_dir(shop.home.path("")).stdin(Stdio::null());
             shop.servers.push(command.stdout(log).stderr(Stdio::null()).spawn().unwrap());
         }
         Some(shop)
     }
 
     /// Breaks the service for 12 s. `heal`: the command that is meant to repair it.
-    fn drill(&self, heal: &str, checks: &str) -> Ran {
+    fn drill(&self, heal: &str, checks: &str) -> RunOutput {
         let url = format!("'http://127.0.0.1:{}'", self.prometheus);
         let checks = checks
             .replace("PROMETHEUS", &url)
@@ -182,9 +182,9 @@ const PROBES: &str = "  - probe: {name: errors, at_most: 1%, within: 6s, from: h
 fn recovered_service_passes_although_its_rate_lags() {
     let Some(shop) = Shop::start() else { return };
     let alert = "  - alert: {name: Errors, labels: {site: berlin}, prometheus: PROMETHEUS, fires: 1m, resolves: 1m, receiver: RECEIVER, delivered: 1m}";
-    let ran = shop.drill("rm, -f, broken, injected", &format!("{PROBES}{alert}"));
+    let output = shop.drill("rm, -f, broken, injected", &format!("{PROBES}{alert}"));
     assert!(shop.last_status() == "200" && shop.home.read("python3.log").contains("500"));
-    ran.expect(0, &["PASS  rates", "lag 6.000 s"]);
+    output.expect(0, &["PASS  rates", "lag 6.000 s"]);
 }
 
 #[test]
@@ -202,9 +202,9 @@ fn broken_service_fails_and_missing_alerts_are_explained() {
     let alerts = "  - alert: {name: Silenced, receiver: RECEIVER, delivered: 5s}
   - alert: {name: Mistyped, prometheus: PROMETHEUS, fires: 5s}
   - alert: {name: Unrelated, prometheus: PROMETHEUS, fires: 5s}";
-    let ran = shop.drill("rm, -f, injected", &format!("{PROBES}{alerts}"));
+    let output = shop.drill("rm, -f, injected", &format!("{PROBES}{alerts}"));
     assert_eq!(shop.last_status(), "500");
-    ran.expect(
+    output.expect(
         1,
         &["was silenced in Alertmanager", "no alerting rule `Mistyped`", "its rule's `for` is 10m"],
     );

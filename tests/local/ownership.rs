@@ -6,7 +6,7 @@ use std::os::unix::fs::chown;
 use std::path::PathBuf;
 
 use firedrill_testkit::mock::{MockServer, Response};
-use firedrill_testkit::{Home, Ran, eventually};
+use firedrill_testkit::{Home, RunOutput, eventually};
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 /// A server that becomes a daemon: it starts a new session, gets another parent, and overwrites its environment.
@@ -26,7 +26,7 @@ duration: 3s
 "#;
 
 /// Runs `heal` without access to the machine's Docker engine, which may have runs of other tests.
-fn heal(home: &Home, arguments: &str) -> Ran {
+fn heal(home: &Home, arguments: &str) -> RunOutput {
     let mut command = home.command(&format!("heal {arguments}"));
     command.env("DOCKER_HOST", "unix:///dev/null");
     home.start_command(command).end()
@@ -50,13 +50,13 @@ fn daemonized_server_is_stopped_by_faults_and_by_the_end_of_the_drill() {
     // A process that `setup` starts in the background belongs to the user.
     let setup = "setup: [{run: [sh, -c, 'setsid sleep 600 >/dev/null 2>&1 & echo $! >own']}]\n";
     home.write("s.yaml", &format!("{DAEMON}{setup}"));
-    let ran = home.at_work("run s.yaml -v");
-    let own = Pid::from_raw(home.read("own").trim().parse().unwrap()).unwrap();
-    let lives = test_kill_process(own).is_ok();
-    let _ = kill_process(own, Signal::KILL);
-    ran.expect(0, &["none of its processes is left", "connection refused", "PASS  daemon"]);
+    let output = home.run_with_retries("run s.yaml -v");
+    let user_process = Pid::from_raw(home.read("own").trim().parse().unwrap()).unwrap();
+    let is_alive = test_kill_process(user_process).is_ok();
+    let _ = kill_process(user_process, Signal::KILL);
+    output.expect(0, &["none of its processes is left", "connection refused", "PASS  daemon"]);
     assert_eq!(servers(&home), []);
-    assert!(lives, "a daemon of set-up stays");
+    assert!(is_alive, "a daemon of set-up stays");
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn killed_in_setup(home: &Home) -> PathBuf {
     kill_process(home.process(" watchdog "), Signal::KILL).unwrap();
     drill.signal(Signal::KILL);
     drill.end();
-    home.the_run()
+    home.run_folder()
 }
 
 #[test]
@@ -112,19 +112,19 @@ fn heal_refuses_runs_of_other_machines_and_users_by_default() {
     let home = Home::new();
     let run = killed_in_setup(&home);
     let journal = run.join("journal.jsonl");
-    let own = fs::read_to_string(&journal).unwrap();
+    let user_process = fs::read_to_string(&journal).unwrap();
     let name = run.file_name().unwrap().to_str().unwrap();
 
     if rustix::process::geteuid().is_root() {
         chown(&journal, Some(12345), None).unwrap();
-        let said = ["belongs to another user", "rm -r ./data", "--allow-commands"];
-        heal(&home, "").expect(4, &said);
+        let expected = ["belongs to another user", "rm -r ./data", "--allow-commands"];
+        heal(&home, "").expect(4, &expected);
         chown(&journal, Some(0), None).unwrap();
     }
 
     let elsewhere = [r#""machine":""#, r#""boot":""#]
         .iter()
-        .fold(own, |text, field| text.replacen(field, &format!("{field}other-"), 1));
+        .fold(user_process, |text, field| text.replacen(field, &format!("{field}other-"), 1));
     fs::write(&journal, elsewhere).unwrap();
     heal(&home, "")
         .expect(4, &["the run was started elsewhere (machine ", "may still run there", "--force"]);

@@ -77,12 +77,12 @@ recover: 300ms
     drill("shop.example", "secret", by_name, &proxied).expect(0, &["PASS  access"]);
     assert_eq!(requests.recv().unwrap(), format!("CONNECT shop.example:{port} HTTP/1.1"));
 
-    for (password, tls, why) in [
+    for (password, tls, reason) in [
         ("wrong", right, "refused the login"),
         ("secret", &right.replace("ca: ca.pem", "ca: other.pem"), "certificate rejected"),
         ("secret", "ca: ca.pem, server_name: shop.example", "ertificate"),
     ] {
-        let ran = drill("127.0.0.1", password, tls, "").expect(3, &["probe one", why]);
-        assert!(!ran.out.contains("injected (took"), "{}", ran.out);
+        let output = drill("127.0.0.1", password, tls, "").expect(3, &["probe one", reason]);
+        assert!(!output.out.contains("injected (took"), "{}", output.out);
     }
 }

@@ -69,25 +69,29 @@ fn probes_judge_a_drill_without_workload() {
     let plan = home.run("plan s.yaml").expect(0, &["of observation, 1 fault", "probes: page"]);
     assert_no_clients(&plan.out);
     let outputs = "--json r.json --junit r.xml --metrics r.prom";
-    let ran = home.run(&format!("run s.yaml {outputs}"));
-    let ran = ran.expect(
+    let output = home.run(&format!("run s.yaml {outputs}"));
+    let output = output.expect(
         0,
         &["PASS", "observation begins", "ok    probe: page: ", "; required within 8s of the heal"],
     );
-    assert_no_clients(&ran.out);
-    assert_no_clients(&ran.err);
-    assert!(ran.err.contains("steady state holds: the probes meet their limits"), "{}", ran.err);
+    assert_no_clients(&output.out);
+    assert_no_clients(&output.err);
+    assert!(
+        output.err.contains("steady state holds: the probes meet their limits"),
+        "{}",
+        output.err
+    );
     let report: serde_json::Value = serde_json::from_str(&home.read("r.json")).unwrap();
     assert!(report["runs"][0].get("workload").is_none() && home.read("r.xml").contains("page"));
     for name in ["r.json", "r.xml", "r.prom"] {
         assert!(!home.read(name).contains("operations") && !home.read(name).contains("availab"));
     }
-    let record = home.the_run();
+    let record = home.run_folder();
     let again = home.run(&format!("check {}", record.display()));
     assert_no_clients(&again.expect(0, &["PASS", "ok    probe: page: "]).out);
-    let asked =
+    let requests =
         home.run(&format!("check {} --model register", record.join("history.jsonl.zst").display()));
-    asked.expect(2, &["judges the operations of clients, but the drill has no `workload`"]);
+    requests.expect(2, &["judges the operations of clients, but the drill has no `workload`"]);
     home.assert_nothing_left();
 }
 
@@ -102,8 +106,8 @@ fn probe_that_fails_for_too_long_aborts_the_drill() {
     let guard = "guards: [{abort_when: {probe: page, for: 600ms}}]\nrecover: 1s";
     let scenario = SCENARIO.replace("for: 2s", "for: 5m").replace("recover: 1s", guard);
     let home = home(&scenario, "none");
-    let ran = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1 kill: healed"]);
-    assert!(!ran.out.contains("PASS"), "{}", ran.out);
+    let output = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1 kill: healed"]);
+    assert!(!output.out.contains("PASS"), "{}", output.out);
     home.assert_nothing_left();
 }
 
@@ -120,8 +124,8 @@ fn blind_guard_prevents_the_fault_unless_that_is_allowed() {
             format!("guards: [{{abort_when: {{probe: errors, for: 1s{more}}}}}]\nrecover: 1s");
         home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml")
     };
-    let ran = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
-    assert!(!ran.err.contains("injecting"), "{}", ran.err);
+    let output = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
+    assert!(!output.err.contains("injecting"), "{}", output.err);
     guarded(", above: 1%, on_no_data: continue")
         .expect(0, &["guards: probe errors had no result for"]);
 }
@@ -148,10 +152,10 @@ fn planning_refuses_what_needs_clients() {
             1 => scenario.split("steady_state").next().unwrap().to_string(),
             _ => scenario,
         };
-        let ran = home(&scenario, "none").run("plan s.yaml").expect(2, &[]);
+        let output = home(&scenario, "none").run("plan s.yaml").expect(2, &[]);
         let place = format!("s.yaml:{line}:");
-        let errors = ran.err.lines().filter(|text| text.starts_with("s.yaml:"));
-        assert!(errors.count() == 1 && ran.err.starts_with(&place), "{to}: {}", ran.err);
-        assert!(ran.err.contains(message) && ran.err.contains(" = "), "{to}: {}", ran.err);
+        let errors = output.err.lines().filter(|text| text.starts_with("s.yaml:"));
+        assert!(errors.count() == 1 && output.err.starts_with(&place), "{to}: {}", output.err);
+        assert!(output.err.contains(message) && output.err.contains(" = "), "{to}: {}", output.err);
     }
 }

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use firedrill_testkit::{Home, Ran};
+use firedrill_testkit::{Home, RunOutput};
 
 /// Kills a follower for one second. The check verifies that it returns.
 const WORKLOAD: &str = r#"
@@ -32,11 +32,11 @@ workload: {{client: store, model: register, workers: 10, rate: 50/s, keys: 5, ti
 }
 
 /// The status and the summary of the check `redundancy` in the report.
-fn redundancy(home: &Home, ran: &Ran) -> (String, String) {
+fn redundancy(home: &Home, output: &RunOutput) -> (String, String) {
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let case = cases.iter().find(|case| case["name"] == "redundancy");
-    let case = case.unwrap_or_else(|| panic!("{}\n{}", ran.out, ran.err));
+    let case = case.unwrap_or_else(|| panic!("{}\n{}", output.out, output.err));
     let text = |field: &str| case[field].as_str().unwrap().to_string();
     (text("status"), text("summary"))
 }
@@ -45,13 +45,13 @@ fn redundancy(home: &Home, ran: &Ran) -> (String, String) {
 fn store_is_complete_after_a_killed_node_restarts() {
     let home = Home::new();
     home.write("s.yaml", &store("exec \"$@\""));
-    let ran = home.at_work("run s.yaml --json j.json");
-    let ran = ran.expect(0, &["caught up"]);
-    let (status, said) = redundancy(&home, &ran);
+    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = output.expect(0, &["caught up"]);
+    let (status, text) = redundancy(&home, &output);
     assert_eq!(status, "pass");
     // The member may be back at the first request after the heal or at a later one.
-    assert!(said.starts_with("all members caught up "), "{said}");
-    assert!(said.contains("allowed 3s"), "{said}");
+    assert!(text.starts_with("all members caught up "), "{text}");
+    assert!(text.contains("allowed 3s"), "{text}");
 }
 
 /// The node hangs when it is started the second time. It never listens, so the heal cannot be confirmed.
@@ -60,14 +60,14 @@ fn node_that_hangs_after_a_restart_is_reported_missing() {
     let home = Home::new();
     let once = "if [ -e \"$0\"/was ]; then exec sleep 600; fi; mkdir -p \"$0\"; : >\"$0\"/was; exec \"$@\"";
     home.write("s.yaml", &store(once));
-    let ran = home.at_work("run s.yaml --json j.json");
-    let ran = ran.expect(1, &["waiting for all members to catch up", "FAIL  lost-member"]);
-    let (status, said) = redundancy(&home, &ran);
-    assert_eq!(status, "fail", "{said}");
-    for words in
+    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = output.expect(1, &["waiting for all members to catch up", "FAIL  lost-member"]);
+    let (status, text) = redundancy(&home, &output);
+    assert_eq!(status, "fail", "{text}");
+    for part in
         [" is not back ", "allowed 3s: absent (", "not full since ", "the heal is not proven"]
     {
-        assert!(said.contains(words), "no `{words}`: {said}");
+        assert!(text.contains(part), "no `{part}`: {text}");
     }
 }
 
@@ -94,14 +94,13 @@ target:
 workload: {client: etcd, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}
 ";
     home.write("s.yaml", &(scenario.to_string() + WORKLOAD));
-    let ran = home.at_work("run s.yaml --json j.json");
-    let ran = ran.expect(1, &["FAIL  lost-member"]);
-    let (status, said) = redundancy(&home, &ran);
-    assert_eq!(status, "fail", "{said}");
-    for words in
-        [" is not back ", "allowed 3s: absent (", "not full since ", "its process died at "]
+    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = output.expect(1, &["FAIL  lost-member"]);
+    let (status, text) = redundancy(&home, &output);
+    assert_eq!(status, "fail", "{text}");
+    for part in [" is not back ", "allowed 3s: absent (", "not full since ", "its process died at "]
     {
-        assert!(said.contains(words), "no `{words}`: {said}");
+        assert!(text.contains(part), "no `{part}`: {text}");
     }
 }
 
@@ -120,11 +119,11 @@ workload: {{client: {{exec: {{command: [sh, client]}}}}, model: register, worker
         WORKLOAD.replace("follower", "one").replace("{lost-writes: {max: 0}}", "{node-deaths: {max: 0}}")
     );
     home.write("s.yaml", &scenario);
-    let ran = home.run("run s.yaml --json j.json");
-    assert_eq!(ran.code, Some(3), "{}\n{}", ran.out, ran.err);
-    let (status, said) = redundancy(&home, &ran);
-    assert_eq!(status, "inconclusive", "{said}");
-    for words in ["the state of n", "let your client answer the question `standings`"] {
-        assert!(said.contains(words), "no `{words}`: {said}");
+    let output = home.run("run s.yaml --json j.json");
+    assert_eq!(output.code, Some(3), "{}\n{}", output.out, output.err);
+    let (status, text) = redundancy(&home, &output);
+    assert_eq!(status, "inconclusive", "{text}");
+    for expected in ["the state of n", "let your client answer the question `standings`"] {
+        assert!(text.contains(expected), "no `{expected}`: {text}");
     }
 }

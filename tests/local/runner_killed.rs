@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use firedrill_testkit::parallel::at_once;
+use firedrill_testkit::parallel::map_parallel;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-const AT_ONCE: usize = 3;
+const CONCURRENCY: usize = 3;
 /// Longer than the nodes take to start and the watchdog takes to heal, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A short drill with many different states in which the runner can be killed: setup, starting nodes, a killed node, a
 /// paused node, a cut link, a custom fault, final reads, stopping nodes, teardown.
@@ -89,7 +89,7 @@ fn kill_after(delay: Duration, from_nodes: bool) -> (Vec<String>, Vec<String>) {
         .unwrap();
     let started = Instant::now();
     while from_nodes && nodes(&left(&temporary)) == 0 {
-        assert!(started.elapsed() < PATIENCE, "no nodes: {:?}", left(&temporary));
+        assert!(started.elapsed() < WAIT_TIMEOUT, "no nodes: {:?}", left(&temporary));
         thread::sleep(Duration::from_millis(5));
     }
     thread::sleep(delay);
@@ -99,7 +99,7 @@ fn kill_after(delay: Duration, from_nodes: bool) -> (Vec<String>, Vec<String>) {
     let killed = Instant::now();
     loop {
         let left = left(&temporary);
-        if left.is_empty() || killed.elapsed() > PATIENCE {
+        if left.is_empty() || killed.elapsed() > WAIT_TIMEOUT {
             return (before, left);
         }
         thread::sleep(Duration::from_millis(20));
@@ -110,11 +110,11 @@ fn assert_kills_leave_nothing(kills: usize) {
     let mut rng = ChaCha8Rng::seed_from_u64(30);
     // Half of the kills happen during the load, so that there is something to clean up even on a slow machine. The
     // others happen at any time, including setup and teardown.
-    let instants: Vec<(Duration, bool)> = (0..kills)
+    let times: Vec<(Duration, bool)> = (0..kills)
         .map(|i| (i % 2 == 0, if i % 2 == 0 { 0..4_500 } else { 50..8_500 }))
         .map(|(from_nodes, ms)| (Duration::from_millis(rng.random_range(ms)), from_nodes))
         .collect();
-    let had_nodes = at_once(AT_ONCE, &instants, |(delay, from_nodes)| {
+    let had_nodes = map_parallel(CONCURRENCY, &times, |(delay, from_nodes)| {
         let (before, left) = kill_after(*delay, *from_nodes);
         assert!(left.is_empty(), "killed after {delay:?}, left: {left:#?}; before: {before:#?}");
         nodes(&before) > 0

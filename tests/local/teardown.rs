@@ -7,7 +7,7 @@ use rustix::process::Signal;
 /// Appends a line each time it runs, and fails if the fault is still active.
 const TEARDOWN: &str = "teardown: [{run: [sh, -c, 'test ! -e own-fault && echo torn >> torn-down && rm -f set-up']}]\n";
 
-const OWN_FAULT: &str = r#"
+const CUSTOM_FAULT: &str = r#"
   - at: 1s
     for: 60s
     inject:
@@ -47,7 +47,7 @@ fn watchdog_heals_before_the_teardown() {
     let home = Home::new();
     let set_up = "setup: [{run: [sh, -c, 'touch set-up; sleep 600 & echo $! > daemon']}]\n";
     let teardown = TEARDOWN.replace("test !", "kill $(cat daemon) && test !");
-    let scenario = with_faults(OWN_FAULT).replace("duration: 3s", "duration: 2m");
+    let scenario = with_faults(CUSTOM_FAULT).replace("duration: 3s", "duration: 2m");
     home.write("s.yaml", &format!("{scenario}{set_up}{teardown}"));
     let mut drill = home.start("run s.yaml");
     drill.wait_for("fault 1: injected");
@@ -82,9 +82,9 @@ fn teardown_runs_once_after_a_normal_end_or_an_interrupt() {
     let home = Home::new();
     let set_up = "setup: [{run: [touch, set-up]}]\n";
     home.write("s.yaml", &format!("{SHORT}{set_up}{TEARDOWN}"));
-    let ran = home.run("run s.yaml");
+    let output = home.run("run s.yaml");
     // On a busy machine, the drill may be inconclusive, which does not matter here.
-    assert!(matches!(ran.code, Some(0 | 3)), "{ran:?}");
+    assert!(matches!(output.code, Some(0 | 3)), "{output:?}");
     assert_torn_down_once(&home);
 
     let home = Home::new();
@@ -103,12 +103,13 @@ fn failed_teardown_command_is_left_to_heal_and_others_still_run() {
     let fails = "sh, -c, 'echo tried >> tried; test -e granted || { echo no right; exit 7; }'";
     let teardown = TEARDOWN.replace("[{run", &format!("[{{run: [{fails}]}}, {{run"));
     home.write("s.yaml", &format!("{SHORT}{set_up}{teardown}"));
-    let words = ["NOT RESTORED", "`no-such-setup` could not be started", "exit code 7", "no right"];
-    home.run("run s.yaml").expect(4, &words);
+    let expected =
+        ["NOT RESTORED", "`no-such-setup` could not be started", "exit code 7", "no right"];
+    home.run("run s.yaml").expect(4, &expected);
     assert_eq!((home.read("tried"), home.read("torn-down")), ("tried\n".into(), "torn\n".into()));
     home.assert_nothing_left();
     home.write("granted", "");
-    let run = home.the_run();
+    let run = home.run_folder();
     home.run(&format!("heal {}", run.display())).expect(0, &["ran sh -c 'echo tried", "healed"]);
     assert_eq!(home.read("tried"), "tried\ntried\n");
     assert_torn_down_once(&home);

@@ -19,7 +19,7 @@ struct Module {
     /// The names that the file re-exports.
     exported: Vec<(String, Path)>,
     /// All names in the code.
-    words: BTreeSet<String>,
+    identifiers: BTreeSet<String>,
     /// All other absolute paths in the file.
     mentioned: Vec<Path>,
 }
@@ -41,16 +41,16 @@ impl Package {
         let (mut rest, mut exported) = (String::new(), vec![]);
         let mut lines = code.lines();
         while let Some(line) = lines.next() {
-            let words = line.trim_start();
-            let words = ["pub(crate) ", "pub(super) ", "pub "]
+            let identifiers = line.trim_start();
+            let identifiers = ["pub(crate) ", "pub(super) ", "pub "]
                 .iter()
-                .find_map(|visibility| words.strip_prefix(visibility))
-                .unwrap_or(words);
-            let Some(tree) = words.strip_prefix("use ") else {
-                if words.starts_with("mod ") {
+                .find_map(|visibility| identifiers.strip_prefix(visibility))
+                .unwrap_or(identifiers);
+            let Some(tree) = identifiers.strip_prefix("use ") else {
+                if identifiers.starts_with("mod ") {
                     continue;
                 }
-                module.defined.extend(defined(line, words));
+                module.defined.extend(defined(line, identifiers));
                 rest += line;
                 rest.push('\n');
                 continue;
@@ -66,11 +66,11 @@ impl Package {
             expand(&[], tree.trim_end().trim_end_matches(';'), names);
         }
         // A re-export is also an import if the file itself uses the name.
-        let words: BTreeSet<&str> =
+        let identifiers: BTreeSet<&str> =
             rest.split(|c: char| !(c.is_alphanumeric() || c == '_')).collect();
-        let used = exported.iter().filter(|(name, _)| words.contains(name.as_str()));
+        let used = exported.iter().filter(|(name, _)| identifiers.contains(name.as_str()));
         module.imported.extend(used.cloned());
-        module.words = words.into_iter().map(String::from).collect();
+        module.identifiers = identifiers.into_iter().map(String::from).collect();
         module.exported = exported;
         module.mentioned = mentioned(&rest);
         self.0.insert(path, module);
@@ -99,7 +99,7 @@ impl Package {
             module.imported.iter().partition(|(name, _)| name == "*");
         let mut used: Vec<Path> = named.into_iter().map(|(_, path)| path.clone()).collect();
         for (_, path) in all {
-            let names = module.words.iter().filter(|name| !module.defined.contains(*name));
+            let names = module.identifiers.iter().filter(|name| !module.defined.contains(*name));
             used.extend(names.map(|name| [path.as_slice(), std::slice::from_ref(name)].concat()));
         }
         used.extend(module.mentioned.iter().cloned());
@@ -145,14 +145,15 @@ impl Package {
             return None;
         }
         let names = module.exported.iter().chain(&module.imported);
-        let by_name = names.filter(|(own, _)| own == name || own == "*");
-        let elsewhere = by_name.filter_map(|(own, from)| {
+        let by_name =
+            names.filter(|(imported_name, _)| imported_name == name || imported_name == "*");
+        let elsewhere = by_name.filter_map(|(imported_name, from)| {
             let mut path = self.absolute(known, from)?;
-            if own == "*" {
+            if imported_name == "*" {
                 path.push(name.clone());
             }
             let found = self.find(&path, depth + 1)?;
-            (own != "*" || self.0[found].defined.contains(name)).then_some(found)
+            (imported_name != "*" || self.0[found].defined.contains(name)).then_some(found)
         });
         elsewhere.into_iter().next().or(Some(known))
     }
@@ -171,10 +172,10 @@ fn reach<'a>(edges: &BTreeMap<&'a Path, BTreeSet<&'a Path>>, from: &Path) -> BTr
 }
 
 /// The name of the item that begins in this line at the top level.
-fn defined(line: &str, words: &str) -> Option<String> {
+fn defined(line: &str, identifiers: &str) -> Option<String> {
     const ITEMS: &[&str] =
         &["struct", "enum", "trait", "type", "fn", "const", "static", "macro_rules!"];
-    let (kind, rest) = words.trim_start_matches("async ").split_once(' ')?;
+    let (kind, rest) = identifiers.trim_start_matches("async ").split_once(' ')?;
     let rest = if kind == "const" { rest.trim_start_matches("fn ") } else { rest };
     let is_item = !line.starts_with(' ') && ITEMS.contains(&kind);
     let name: String = rest.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
@@ -204,19 +205,20 @@ fn expand(before: &[String], tree: &str, into: &mut Vec<(String, Path)>) {
         }
         return;
     }
-    let (names, own) =
-        tree.split_once(" as ").map_or((tree, None), |(names, own)| (names, Some(own)));
+    let (names, imported_name) = tree
+        .split_once(" as ")
+        .map_or((tree, None), |(names, imported_name)| (names, Some(imported_name)));
     let mut path = path(names);
     path.pop_if(|last| last == "self");
     let Some(last) = path.last().cloned().filter(|_| !tree.is_empty()) else { return };
     path.pop_if(|last| last == "*");
-    into.push((own.map_or(last, |own| own.trim().into()), path));
+    into.push((imported_name.map_or(last, |imported_name| imported_name.trim().into()), path));
 }
 
 /// The paths in code that begin with `crate`, `super` or `self`.
 fn mentioned(code: &str) -> Vec<Path> {
-    let words = code.split(|c: char| !(c.is_alphanumeric() || c == '_' || c == ':'));
-    let names = words.map(|word| word.split("::").map(String::from).collect::<Path>());
+    let identifiers = code.split(|c: char| !(c.is_alphanumeric() || c == '_' || c == ':'));
+    let names = identifiers.map(|word| word.split("::").map(String::from).collect::<Path>());
     let is_path =
         |path: &Path| path.len() > 1 && ["crate", "super", "self"].contains(&path[0].as_str());
     names.filter(is_path).collect()

@@ -13,7 +13,7 @@ const SUMMARIES: &[(&str, &str)] = &[
 
 fn violations(source: &Source) -> Vec<Violation> {
     let is_check = source.path.starts_with("crates/check/src/check/");
-    let is_text = ["/text.rs", "/words.rs"].iter().any(|name| source.path.ends_with(name));
+    let is_text = source.path.ends_with("/text.rs");
     if !is_check || source.only_tests || is_text {
         return vec![];
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// Longer than any step takes, even on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Three nodes and three seconds of load. One node is killed for a second. Takes about 6 s.
 pub const SHORT: &str = r#"
@@ -36,7 +36,7 @@ pub struct Home {
 
 /// The result of a firedrill process that has exited.
 #[derive(Debug)]
-pub struct Ran {
+pub struct RunOutput {
     /// `None` if a signal terminated it.
     pub code: Option<i32>,
     pub out: String,
@@ -45,7 +45,7 @@ pub struct Ran {
 
 /// A running firedrill process.
 #[derive(Debug)]
-pub struct Going {
+pub struct RunningProcess {
     pub child: Child,
     out: PathBuf,
     err: PathBuf,
@@ -85,14 +85,14 @@ impl Home {
     }
 
     /// Runs a command until it exits.
-    pub fn run(&self, arguments: &str) -> Ran {
+    pub fn run(&self, arguments: &str) -> RunOutput {
         self.start(arguments).end()
     }
 
     /// Repeats a drill that was inconclusive because a node started too late or the clients completed too few
     /// operations, which happens on a busy machine. Keeps only the run folders of the last attempt.
-    pub fn at_work(&self, arguments: &str) -> Ran {
-        let idle = [
+    pub fn run_with_retries(&self, arguments: &str) -> RunOutput {
+        let busy_machine = [
             "not enough work",
             "the steady state did not hold",
             "machine was too busy",
@@ -100,40 +100,46 @@ impl Home {
             "too much for the demo store",
             "is running, but did not accept a connection",
         ];
-        let is_idle = |ran: &Ran| idle.iter().any(|words| one_line(&ran.out).contains(words));
-        self.until_not(|| self.command(arguments), is_idle)
+        let is_busy_machine = |output: &RunOutput| {
+            busy_machine.iter().any(|text| one_line(&output.out).contains(text))
+        };
+        self.retry_while(|| self.command(arguments), is_busy_machine)
     }
 
-    /// Like `at_work`, with a separate command, but repeats the drill until it is conclusive. On a busy machine, the
-    /// confirmation of a fault may also time out.
-    pub fn conclusive(&self, command: impl Fn() -> Command) -> Ran {
-        self.until_not(command, |_| true)
+    /// Like `run_with_retries`, with a separate command, but repeats the drill until it is conclusive. On a busy
+    /// machine, the confirmation of a fault may also time out.
+    pub fn run_until_conclusive(&self, command: impl Fn() -> Command) -> RunOutput {
+        self.retry_while(command, |_| true)
     }
 
-    fn until_not(&self, command: impl Fn() -> Command, is_vain: impl Fn(&Ran) -> bool) -> Ran {
+    fn retry_while(
+        &self,
+        command: impl Fn() -> Command,
+        should_retry: impl Fn(&RunOutput) -> bool,
+    ) -> RunOutput {
         const ATTEMPTS: usize = 5;
         for _ in 1..ATTEMPTS {
-            let ran = self.start_command(command()).end();
-            if ran.code != Some(3) || !is_vain(&ran) {
-                return ran;
+            let output = self.start_command(command()).end();
+            if output.code != Some(3) || !should_retry(&output) {
+                return output;
             }
-            println!("again: {}", ran.out);
+            println!("again: {}", output.out);
             fs::remove_dir_all(self.path("reports")).unwrap();
         }
         self.start_command(command()).end()
     }
 
     /// Starts a command without waiting for it.
-    pub fn start(&self, arguments: &str) -> Going {
+    pub fn start(&self, arguments: &str) -> RunningProcess {
         self.start_command(self.command(arguments))
     }
 
-    pub fn start_command(&self, mut command: Command) -> Going {
+    pub fn start_command(&self, mut command: Command) -> RunningProcess {
         static COUNT: std::sync::atomic::AtomicU32 = std::sync::atomic::AtomicU32::new(0);
         let count = COUNT.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         let (out, err) = (self.path(&format!("out-{count}")), self.path(&format!("err-{count}")));
         command.stdout(File::create(&out).unwrap()).stderr(File::create(&err).unwrap());
-        Going { child: command.spawn().unwrap(), out, err }
+        RunningProcess { child: command.spawn().unwrap(), out, err }
     }
 
     /// The run folders in `reports`.
@@ -145,7 +151,7 @@ impl Home {
     }
 
     /// The only run folder.
-    pub fn the_run(&self) -> PathBuf {
+    pub fn run_folder(&self) -> PathBuf {
         match &self.runs()[..] {
             [run] => run.clone(),
             other => panic!("not one run: {other:?}"),
@@ -162,10 +168,10 @@ impl Home {
             }
             let Ok(environment) = fs::read(entry.path().join("environ")) else { continue };
             // Searches text instead of bytes, because the standard library's text search is fast even in debug builds.
-            let carries = String::from_utf8_lossy(&environment).split('\0').any(|e| e == mark);
+            let has_mark = String::from_utf8_lossy(&environment).split('\0').any(|e| e == mark);
             let stat = fs::read_to_string(entry.path().join("stat")).unwrap_or_default();
             let dead = stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with(['Z', 'X']));
-            if carries && !dead {
+            if has_mark && !dead {
                 let command = fs::read(entry.path().join("cmdline")).unwrap_or_default();
                 let pid = entry.file_name().to_string_lossy().parse().unwrap();
                 let command = String::from_utf8_lossy(&command).replace('\0', " ");
@@ -175,18 +181,18 @@ impl Home {
         found
     }
 
-    /// The only process whose command line contains `words`.
-    pub fn process(&self, words: &str) -> Pid {
+    /// The only process whose command line contains `text`.
+    pub fn process(&self, text: &str) -> Pid {
         let mut all = self.processes();
-        all.retain(|(_, command)| command.contains(words));
+        all.retain(|(_, command)| command.contains(text));
         match &all[..] {
             [(pid, _)] => *pid,
-            other => panic!("not one process `{words}`: {other:?}"),
+            other => panic!("not one process `{text}`: {other:?}"),
         }
     }
 
     /// The remaining processes and temporary files.
-    pub fn left(&self) -> Vec<String> {
+    pub fn leftovers(&self) -> Vec<String> {
         let processes = self.processes();
         let mut left: Vec<String> =
             processes.iter().map(|(pid, c)| format!("{} {c}", pid.as_raw_nonzero())).collect();
@@ -196,7 +202,7 @@ impl Home {
     }
 
     pub fn assert_nothing_left(&self) {
-        eventually("nothing is left", || match &self.left()[..] {
+        eventually("nothing is left", || match &self.leftovers()[..] {
             [] => Ok(()),
             left => Err(format!("{left:#?}")),
         });
@@ -212,32 +218,32 @@ impl Drop for Home {
     }
 }
 
-impl Going {
+impl RunningProcess {
     /// The standard error output so far.
-    pub fn said(&self) -> String {
+    pub fn stderr(&self) -> String {
         fs::read_to_string(&self.err).unwrap()
     }
 
-    /// Waits until the output contains `words`.
-    pub fn wait_for(&mut self, words: &str) -> &mut Going {
-        let began = Instant::now();
-        while !self.said().contains(words) {
+    /// Waits until the output contains `text`.
+    pub fn wait_for(&mut self, text: &str) -> &mut RunningProcess {
+        let started_at = Instant::now();
+        while !self.stderr().contains(text) {
             let ended = self.child.try_wait().unwrap();
-            let late = began.elapsed() > PATIENCE;
-            assert!(ended.is_none() && !late, "no `{words}`, {ended:?}: {}", self.said());
+            let late = started_at.elapsed() > WAIT_TIMEOUT;
+            assert!(ended.is_none() && !late, "no `{text}`, {ended:?}: {}", self.stderr());
             std::thread::sleep(Duration::from_millis(10));
         }
         self
     }
 
-    pub fn signal(&mut self, signal: Signal) -> &mut Going {
+    pub fn signal(&mut self, signal: Signal) -> &mut RunningProcess {
         let pid = Pid::from_raw(self.child.id().cast_signed()).unwrap();
         kill_process(pid, signal).unwrap();
         self
     }
 
     /// Interrupts the drill with Ctrl-C. It then heals, writes its reports, and is inconclusive.
-    pub fn enough(mut self) -> Ran {
+    pub fn interrupt(mut self) -> RunOutput {
         self.signal(Signal::INT);
         self.end()
     }
@@ -253,45 +259,51 @@ impl Going {
             if length != printed {
                 (printed, last) = (length, Instant::now());
             }
-            if last.elapsed() > 2 * PATIENCE {
+            if last.elapsed() > 2 * WAIT_TIMEOUT {
                 let _ = self.child.kill();
-                panic!("does not end: {}", self.said());
+                panic!("does not end: {}", self.stderr());
             }
             std::thread::sleep(Duration::from_millis(10));
         }
     }
 
     /// Waits until the process has exited.
-    pub fn end(mut self) -> Ran {
+    pub fn end(mut self) -> RunOutput {
         let code = self.status().code();
-        Ran { code, out: fs::read_to_string(&self.out).unwrap(), err: self.said() }
+        RunOutput { code, out: fs::read_to_string(&self.out).unwrap(), err: self.stderr() }
     }
 }
 
 /// If a test fails during a drill, prints the drill's output.
-impl Drop for Going {
+impl Drop for RunningProcess {
     fn drop(&mut self) {
         if std::thread::panicking() {
             // The home may already be deleted, and a second panic would abort all tests.
-            let said = fs::read_to_string(&self.err).unwrap_or_default();
-            eprintln!("the drill said until then:\n{said}");
+            let output = fs::read_to_string(&self.err).unwrap_or_default();
+            eprintln!("output of the drill so far:\n{output}");
         }
     }
 }
 
-impl Ran {
-    /// Asserts the exit code, and that the output contains all `words`, regardless of line breaks. A drill that should
-    /// have passed may also be inconclusive because the clients completed too few operations on a busy machine, but
-    /// only for this reason.
-    pub fn expect(self, code: i32, words: &[&str]) -> Ran {
-        let said = [&self.out, &self.err].map(|text| (one_line(text), text.clone()));
-        let is_said = |w: &str| said.iter().any(|(one, all)| one.contains(w) || all.contains(w));
-        let idle = code == 0 && self.code == Some(3) && is_said(" inconclusive (enough work)");
-        let waived = |w: &str| idle && w.starts_with("PASS ");
-        let missing: Vec<&&str> = words.iter().filter(|w| !is_said(w) && !waived(w)).collect();
-        let well = (self.code == Some(code) || idle) && missing.is_empty();
-        let Ran { code: got, out, err } = &self;
-        assert!(well, "code {got:?}, wanted {code}; not said: {missing:?}\n{out}\n---\n{err}");
+impl RunOutput {
+    /// Asserts the exit code, and that the output contains all `expected_texts`, regardless of line breaks. A drill
+    /// that should have passed may also be inconclusive because the clients completed too few operations on a busy
+    /// machine, but only for this reason.
+    pub fn expect(self, code: i32, expected_texts: &[&str]) -> RunOutput {
+        let streams = [&self.out, &self.err].map(|text| (one_line(text), text.clone()));
+        let is_printed =
+            |w: &str| streams.iter().any(|(one, all)| one.contains(w) || all.contains(w));
+        let busy_machine =
+            code == 0 && self.code == Some(3) && is_printed(" inconclusive (enough work)");
+        let waived = |w: &str| busy_machine && w.starts_with("PASS ");
+        let missing: Vec<&&str> =
+            expected_texts.iter().filter(|w| !is_printed(w) && !waived(w)).collect();
+        let is_expected = (self.code == Some(code) || busy_machine) && missing.is_empty();
+        let RunOutput { code: got, out, err } = &self;
+        assert!(
+            is_expected,
+            "code {got:?}, expected {code}; not printed: {missing:?}\n{out}\n---\n{err}"
+        );
         assert!(!err.contains("panicked") && !err.contains("stack backtrace"), "{err}");
         self
     }
@@ -302,21 +314,25 @@ fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Waits up to [`PATIENCE`] until `holds` returns `Ok`.
-pub fn eventually(what: &str, holds: impl FnMut() -> Result<(), String>) {
-    within(PATIENCE, what, holds);
+/// Waits up to [`WAIT_TIMEOUT`] until `condition` returns `Ok`.
+pub fn eventually(what: &str, condition: impl FnMut() -> Result<(), String>) {
+    wait_up_to(WAIT_TIMEOUT, what, condition);
 }
 
-/// Waits until `holds` returns `Ok`. Calls it less often if it is slow or the wait is long, so that it does not slow
-/// down the system that it observes.
-pub fn within(longest: Duration, what: &str, mut holds: impl FnMut() -> Result<(), String>) {
-    let began = Instant::now();
+/// Waits until `condition` returns `Ok`. Calls it less often if it is slow or the wait is long, so that it does not
+/// slow down the system that it observes.
+pub fn wait_up_to(
+    timeout: Duration,
+    what: &str,
+    mut condition: impl FnMut() -> Result<(), String>,
+) {
+    let started_at = Instant::now();
     loop {
-        let looked = Instant::now();
-        let Err(why) = holds() else { return };
-        assert!(began.elapsed() < longest, "not so: {what}: {why}");
-        let pause =
-            (8 * looked.elapsed()).max((began.elapsed() / 10).min(Duration::from_millis(250)));
+        let checked_at = Instant::now();
+        let Err(reason) = condition() else { return };
+        assert!(started_at.elapsed() < timeout, "timed out waiting until {what}: {reason}");
+        let pause = (8 * checked_at.elapsed())
+            .max((started_at.elapsed() / 10).min(Duration::from_millis(250)));
         std::thread::sleep(pause.clamp(Duration::from_millis(20), Duration::from_secs(1)));
     }
 }
@@ -329,26 +345,30 @@ pub fn exists(path: &Path) -> Result<(), String> {
     }
 }
 
-/// Starts drills until the output of one contains `said`. On a busy machine, the agents may start too late, or the
+/// Starts drills until the output of one contains `marker`. On a busy machine, the agents may start too late, or the
 /// system may not reach a steady state. Then no fault is injected, and the drill is repeated.
-pub fn drill_until(home: &Home, said: &str, start: impl Fn() -> Going) -> Going {
+pub fn drill_until(
+    home: &Home,
+    marker: &str,
+    start: impl Fn() -> RunningProcess,
+) -> RunningProcess {
     for _ in 0..10 {
         let mut drill = start();
-        let began = Instant::now();
-        while !drill.said().contains(said) {
-            assert!(began.elapsed() < 2 * PATIENCE, "no `{said}`: {}", drill.said());
+        let started_at = Instant::now();
+        while !drill.stderr().contains(marker) {
+            assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "no `{marker}`: {}", drill.stderr());
             if drill.child.try_wait().unwrap().is_some() {
                 break;
             }
             std::thread::sleep(Duration::from_millis(5));
         }
-        if drill.said().contains(said) {
+        if drill.stderr().contains(marker) {
             return drill;
         }
-        let why = drill.said();
+        let reason = drill.stderr();
         let late =
             ["steady state NOT reached", "not run within", "answer within", "timed out after"];
-        assert!(late.iter().any(|words| why.contains(words)), "no `{said}`: {why}");
+        assert!(late.iter().any(|text| reason.contains(text)), "no `{marker}`: {reason}");
         fs::remove_dir_all(home.path("reports")).unwrap();
     }
     panic!("this machine is too busy: the steady state was never reached");

@@ -61,14 +61,14 @@ impl Drop for Registry {
 
 /// The binary without debug information, to keep the image small. Random bytes at its end give each test an image of
 /// its own: when a test removes its image, Docker also removes the names that others are just giving to it.
-pub fn bare(home: &Home) -> PathBuf {
-    let bare = home.path("firedrill");
+pub fn stripped_binary(home: &Home) -> PathBuf {
+    let stripped = home.path("firedrill");
     let mut strip = Command::new("strip");
-    strip.arg("-o").args([&bare, crate::binary()]);
+    strip.arg("-o").args([&stripped, crate::binary()]);
     assert!(strip.status().is_ok_and(|status| status.success()), "strip (Debian: binutils)");
-    let mut file = fs::File::options().append(true).open(&bare).unwrap();
+    let mut file = fs::File::options().append(true).open(&stripped).unwrap();
     file.write_all(&rand::random::<[u8; 8]>()).unwrap();
-    bare
+    stripped
 }
 
 /// The same binary, marked as an arm64 program. It would not run on arm64.
@@ -81,6 +81,6 @@ pub fn for_arm64(home: &Home, binary: &Path) -> PathBuf {
 }
 
 /// A unique image name.
-pub fn name(of: &str) -> String {
-    format!("lab.local/{of}:{:08x}", rand::random::<u32>())
+pub fn name(repository: &str) -> String {
+    format!("lab.local/{repository}:{:08x}", rand::random::<u32>())
 }

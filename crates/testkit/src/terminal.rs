@@ -3,10 +3,10 @@
 use std::io::Write;
 use std::process::{Command, Stdio};
 
-use super::{Going, Home};
+use super::{Home, RunningProcess};
 
-/// Starts firedrill in a new terminal. `said` returns the terminal's contents.
-pub fn in_terminal(home: &Home, arguments: &str) -> Going {
+/// Starts firedrill in a new terminal. `stderr` returns the terminal's contents.
+pub fn in_terminal(home: &Home, arguments: &str) -> RunningProcess {
     let plain = home.command(arguments);
     let mut command = Command::new("sh");
     // `script` creates the terminal and forwards its own input to it.
@@ -23,6 +23,6 @@ pub fn in_terminal(home: &Home, arguments: &str) -> Going {
     home.start_command(command)
 }
 
-pub fn answer(going: &mut Going, text: &str) {
-    going.child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
+pub fn answer(process: &mut RunningProcess, text: &str) {
+    process.child.stdin.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
 }

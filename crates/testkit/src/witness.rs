@@ -6,13 +6,13 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::{Home, Ran};
+use crate::{Home, RunOutput};
 
 /// What the witness saw: the longest time without service, in ms.
 #[derive(Debug)]
-pub struct Seen {
-    pub least: f64,
-    pub most: f64,
+pub struct ObservedOutage {
+    pub min_ms: f64,
+    pub max_ms: f64,
     /// From its start to the last error, also if other requests succeeded in between.
     pub errors_for: f64,
 }
@@ -42,15 +42,15 @@ impl Witness {
         Witness { process, output }
     }
 
-    pub fn end(mut self) -> Seen {
+    pub fn end(mut self) -> ObservedOutage {
         drop(self.process.stdin.take());
-        let mut said = String::new();
-        self.output.read_to_string(&mut said).unwrap();
+        let mut output = String::new();
+        self.output.read_to_string(&mut output).unwrap();
         self.process.wait().unwrap();
-        let seen: Value = serde_json::from_str(&said).unwrap();
-        let [least, most, errors_for] =
-            ["least", "most", "errors_for"].map(|name| seen[name].as_f64().unwrap());
-        Seen { least, most, errors_for }
+        let observed: Value = serde_json::from_str(&output).unwrap();
+        let [min_ms, max_ms, errors_for] =
+            ["least", "most", "errors_for"].map(|name| observed[name].as_f64().unwrap());
+        ObservedOutage { min_ms, max_ms, errors_for }
     }
 }
 
@@ -63,11 +63,15 @@ pub fn figure(home: &Home, check: &str, name: &str) -> f64 {
 }
 
 /// The report's longest outage holds what the witness saw.
-pub fn assert_agrees(home: &Home, seen: &Seen, ran: &Ran) {
-    let [outage, by] =
+pub fn assert_agrees(home: &Home, observed: &ObservedOutage, output: &RunOutput) {
+    let [outage, resolution] =
         ["longest_outage_ms", "outage_resolution_ms"].map(|name| figure(home, "recovery", name));
-    let agrees = outage - by <= seen.most && outage + by >= seen.least;
-    assert!(agrees, "{outage} \u{b1} {by}, and the witness saw {seen:?}\n{}", ran.out);
+    let agrees = outage - resolution <= observed.max_ms && outage + resolution >= observed.min_ms;
+    assert!(
+        agrees,
+        "{outage} \u{b1} {resolution}, and the witness saw {observed:?}\n{}",
+        output.out
+    );
     // A resolution that holds everything would agree with anything.
-    assert!(by < outage.max(1_000.0), "{outage} \u{b1} {by}\n{}", ran.out);
+    assert!(resolution < outage.max(1_000.0), "{outage} \u{b1} {resolution}\n{}", output.out);
 }

@@ -7,7 +7,7 @@ use std::net::{TcpListener, TcpStream};
 use firedrill_testkit::ports;
 
 #[test]
-fn reserved_ports_are_given_to_nobody_else() {
+fn reserved_ports_are_not_assigned_again() {
     let reserved = BTreeSet::from_iter(ports::several(300));
     assert_eq!(reserved.len(), 300);
     for _ in 0..1000 {

@@ -2,7 +2,7 @@
 //!
 //! `FIREDRILL_SEEDS=100` sets the number of drills, `FIREDRILL_FIRST_SEED` the first seed.
 
-use super::drill::{at_once, conclusive};
+use super::drill::{conclusive, map_parallel};
 
 /// Each model with its checks. `convergence` cannot compare the replicas of a queue.
 const MODELS: [(&str, &str); 7] = [
@@ -66,18 +66,18 @@ fn assert_seeds_pass(count: u64) {
     let first = from_environment("FIREDRILL_FIRST_SEED", 1);
     let seeds: Vec<u64> = (first..first + from_environment("FIREDRILL_SEEDS", count)).collect();
     assert!(!seeds.is_empty(), "no seeds, no proof");
-    let wrong = at_once(&seeds, |seed| {
-        let drilled = conclusive(&scenario(*seed), *seed, &[]);
-        if !drilled.passed() {
-            eprintln!("seed {seed}: {:?}", drilled.not_passed());
-            return Some(drilled.story());
+    let failures = map_parallel(&seeds, |seed| {
+        let result = conclusive(&scenario(*seed), *seed, &[]);
+        if !result.passed() {
+            eprintln!("seed {seed}: {:?}", result.not_passed());
+            return Some(result.describe());
         }
-        drilled.forget();
+        result.remove_folder();
         None
     });
-    let wrong: Vec<String> = wrong.into_iter().flatten().collect();
-    println!("{} of {} seeds passed", seeds.len() - wrong.len(), seeds.len());
-    assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), seeds.len(), wrong.join("\n"));
+    let failures: Vec<String> = failures.into_iter().flatten().collect();
+    println!("{} of {} seeds passed", seeds.len() - failures.len(), seeds.len());
+    assert!(failures.is_empty(), "{} of {}:\n{}", failures.len(), seeds.len(), failures.join("\n"));
 }
 
 #[test]

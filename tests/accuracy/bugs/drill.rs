@@ -8,16 +8,16 @@ use firedrill_testkit::parallel;
 use serde_json::Value;
 
 /// How many drills of one test run at once, at most. Each drill starts a runner and three to five nodes.
-const AT_ONCE: usize = 3;
+const CONCURRENCY: usize = 3;
 
 /// The result of a drill.
-pub struct Drilled {
+pub struct DrillResult {
     /// The scenario's name and seed, for messages.
     pub what: String,
     /// The exit code of the binary.
     pub code: Option<i32>,
     run: Value,
-    told: String,
+    output_text: String,
     folder: PathBuf,
 }
 
@@ -41,7 +41,7 @@ pub struct Case {
 }
 
 /// Runs `scenario` once, in its own folders. A failed drill keeps them for debugging.
-fn drill(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
+fn drill(scenario: &str, seed: u64, set: &[&str]) -> DrillResult {
     let home = tempfile::Builder::new().prefix("firedrill-bugs-").tempdir().unwrap().keep();
     let temporary = home.join("tmp");
     fs::create_dir(&temporary).unwrap();
@@ -54,12 +54,13 @@ fn drill(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
     let ended = command.env("TMPDIR", &temporary).stdin(Stdio::null()).output().unwrap();
     let report = fs::read_to_string(&json).unwrap_or_default();
     let report: Value = serde_json::from_str(&report).unwrap_or_default();
-    let told = [ended.stdout, ended.stderr].map(|s| String::from_utf8_lossy(&s).into_owned());
-    Drilled {
+    let output_text =
+        [ended.stdout, ended.stderr].map(|s| String::from_utf8_lossy(&s).into_owned());
+    DrillResult {
         what: format!("seed {seed}, {}", set.join(" ")),
         code: ended.status.code(),
         run: report["runs"][0].clone(),
-        told: told.concat(),
+        output_text: output_text.concat(),
         folder: home,
     }
 }
@@ -69,19 +70,19 @@ const ATTEMPTS: u32 = 10;
 
 /// Repeats a drill until it is conclusive. A drill is inconclusive if, for example, a busy machine completed too few
 /// operations; then it says nothing about the store. A failed check is never repeated.
-pub fn conclusive(scenario: &str, seed: u64, set: &[&str]) -> Drilled {
+pub fn conclusive(scenario: &str, seed: u64, set: &[&str]) -> DrillResult {
     for _ in 1..ATTEMPTS {
-        let drilled = drill(scenario, seed, set);
-        if drilled.code != Some(3) {
-            return drilled;
+        let result = drill(scenario, seed, set);
+        if result.code != Some(3) {
+            return result;
         }
-        eprintln!("{}: inconclusive: {:?}; again", drilled.what, drilled.not_passed());
-        drilled.forget();
+        eprintln!("{}: inconclusive: {:?}; again", result.what, result.not_passed());
+        result.remove_folder();
     }
     drill(scenario, seed, set)
 }
 
-impl Drilled {
+impl DrillResult {
     /// All cases of the report.
     pub fn cases(&self) -> Vec<Case> {
         let text = |case: &Value, field: &str| case[field].as_str().unwrap_or_default().to_string();
@@ -123,13 +124,13 @@ impl Drilled {
     }
 
     /// The complete output, for the message of a failed assertion. Keeps the folder.
-    pub fn story(&self) -> String {
+    pub fn describe(&self) -> String {
         let folder = self.folder.display();
-        format!("{}: exit {:?}, see {folder}\n{}", self.what, self.code, self.told)
+        format!("{}: exit {:?}, see {folder}\n{}", self.what, self.code, self.output_text)
     }
 
     /// Removes the folder of a drill that needs no debugging.
-    pub fn forget(self) {
+    pub fn remove_folder(self) {
         remove(&self.folder);
     }
 }
@@ -140,6 +141,6 @@ fn remove(folder: &Path) {
 }
 
 /// Runs `work` for each job, several at once. Returns the results in the order of the jobs.
-pub fn at_once<J: Sync, R: Send>(jobs: &[J], work: impl Fn(&J) -> R + Sync) -> Vec<R> {
-    parallel::at_once(AT_ONCE, jobs, work)
+pub fn map_parallel<J: Sync, R: Send>(jobs: &[J], work: impl Fn(&J) -> R + Sync) -> Vec<R> {
+    parallel::map_parallel(CONCURRENCY, jobs, work)
 }

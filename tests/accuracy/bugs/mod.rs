@@ -7,7 +7,7 @@ mod correct_store;
 mod drill;
 mod fail_fast;
 
-use drill::{Case, Drilled, at_once, conclusive};
+use drill::{Case, DrillResult, conclusive, map_parallel};
 
 /// A single drill may miss a bug by chance, so each bug gets up to this many drills.
 const DRILLS: u64 = 8;
@@ -23,9 +23,9 @@ struct Row {
     /// The checks that may fail. The first one must fail.
     caught_by: &'static [&'static str],
     /// Expected in the summary.
-    says: &'static [&'static str],
+    summary_parts: &'static [&'static str],
     /// Expected in the evidence.
-    shows: &'static [&'static str],
+    evidence_parts: &'static [&'static str],
 }
 
 const ISOLATED_FOLLOWER: &str = "{at: 1s, for: 3s, inject: {partition: {isolate: follower}}}";
@@ -41,8 +41,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_FOLLOWER,
         caught_by: &["linearizable"],
-        says: &["register k"],
-        shows: &["operations that no order explains, out of ", "read k", "via n"],
+        summary_parts: &["register k"],
+        evidence_parts: &["operations that no order explains, out of ", "read k", "via n"],
     },
     Row {
         bug: "stale-reads",
@@ -51,8 +51,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_FOLLOWER,
         caught_by: &["linearizable"],
-        says: &["log k", "since the one of process "],
-        shows: &["append message ", "read log k", "which found the log shorter"],
+        summary_parts: &["log k", "since the one of process "],
+        evidence_parts: &["append message ", "read log k", "which found the log shorter"],
     },
     Row {
         bug: "stale-reads",
@@ -61,8 +61,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_FOLLOWER,
         caught_by: &["linearizable"],
-        says: &["counter k", "since the one of process "],
-        shows: &["total of k"],
+        summary_parts: &["counter k", "since the one of process "],
+        evidence_parts: &["total of k"],
     },
     Row {
         bug: "stale-reads",
@@ -71,8 +71,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_FOLLOWER,
         caught_by: &["linearizable"],
-        says: &["set k", "since the one of process "],
-        shows: &[
+        summary_parts: &["set k", "since the one of process "],
+        evidence_parts: &[
             "elements of k",
             "the first had returned before the other was called, which lacks ",
         ],
@@ -85,8 +85,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_LEADER,
         caught_by: &["lost-writes", "set"],
-        says: &["acknowledged writes lost, allowed 0", " fault 1: isolate n"],
-        shows: &["insert ", ": ok", "(final read)  elements of k"],
+        summary_parts: &["acknowledged writes lost, allowed 0", " fault 1: isolate n"],
+        evidence_parts: &["insert ", ": ok", "(final read)  elements of k"],
     },
     // When all nodes are killed at once, no file contains the last acknowledged writes. The nodes are killed twice,
     // because they write their files once a second: a kill directly after that loses nothing (1 of 10 drills).
@@ -98,8 +98,8 @@ const ROWS: [Row; 10] = [
         faults: "{at: 1800ms, for: 500ms, inject: {kill: {nodes: all}}},
          {at: 4600ms, for: 500ms, inject: {kill: {nodes: all}}}",
         caught_by: &["lost-writes", "set"],
-        says: &["acknowledged writes lost, allowed 0", "fault ", ": kill n1, n2, n3"],
-        shows: &["insert ", ": ok", "(final read)  elements of k"],
+        summary_parts: &["acknowledged writes lost, allowed 0", "fault ", ": kill n1, n2, n3"],
+        evidence_parts: &["insert ", ": ok", "(final read)  elements of k"],
     },
     // The connection is reset after the message was appended, so the client sends it again.
     Row {
@@ -109,8 +109,8 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: "{every: 300ms..500ms, from: 1s, until: 5s, for: 200ms, choose: [{reset: {nodes: leader}}]}",
         caught_by: &["log"],
-        says: &["log k", "message ", "is duplicated, at offsets "],
-        shows: &["read log k"],
+        summary_parts: &["log k", "message ", "is duplicated, at offsets "],
+        evidence_parts: &["read log k"],
     },
     // Other clients see partial transactions, whatever the fault is.
     Row {
@@ -120,8 +120,8 @@ const ROWS: [Row; 10] = [
         rate: 120,
         faults: SLOW_NODE,
         caught_by: &["list-append"],
-        says: &[" k", ", "],
-        shows: &["transaction [", "append k"],
+        summary_parts: &[" k", ", "],
+        evidence_parts: &["transaction [", "append k"],
     },
     Row {
         bug: "dirty-transactions",
@@ -130,8 +130,13 @@ const ROWS: [Row; 10] = [
         rate: 120,
         faults: SLOW_NODE,
         caught_by: &["bank"],
-        says: &["total ", "expected 500: ", " missing, read at ", " wrong)"],
-        shows: &["the first wrong reading", "balances: [a0=", "in flight meanwhile", "transfer "],
+        summary_parts: &["total ", "expected 500: ", " missing, read at ", " wrong)"],
+        evidence_parts: &[
+            "the first wrong reading",
+            "balances: [a0=",
+            "in flight meanwhile",
+            "transfer ",
+        ],
     },
     // Two leaders answer clients, and neither knows what the other has acknowledged.
     Row {
@@ -141,15 +146,15 @@ const ROWS: [Row; 10] = [
         rate: 200,
         faults: ISOLATED_LEADER,
         caught_by: &["linearizable", "lost-writes"],
-        says: &["register k"],
-        shows: &["operations that no order explains, out of ", " k", "via n"],
+        summary_parts: &["register k"],
+        evidence_parts: &["operations that no order explains, out of ", " k", "via n"],
     },
 ];
 
 impl Row {
     fn scenario(&self) -> String {
         let Row { bug, model, keys, rate, faults, .. } = self;
-        let own = match (self.caught_by[0], *model) {
+        let checks = match (self.caught_by[0], *model) {
             ("linearizable", _) => "linearizable, lost-writes",
             (_, "bank") => "bank",
             _ => &format!("{model}, lost-writes"),
@@ -162,7 +167,7 @@ workload: {{client: store, model: {model}, workers: 12, rate: {rate}/s, keys: {k
 steady_state: {{window: 500ms, success: 10%, rate: 10%}}
 faults: [{faults}]
 recover: 2s
-checks: [{own}, convergence]
+checks: [{checks}, convergence]
 "
         )
     }
@@ -172,31 +177,31 @@ checks: [{own}, convergence]
     }
 
     /// The case that reports the bug, if any. Every other failure is a defect of firedrill.
-    fn caught(&self, drilled: &Drilled) -> Option<Case> {
-        let (name, story) = (self.name(), || drilled.story());
-        assert!(drilled.proven_faults() > 0, "{name}: {}", story());
-        let cases = drilled.cases();
+    fn caught(&self, result: &DrillResult) -> Option<Case> {
+        let (name, story) = (self.name(), || result.describe());
+        assert!(result.proven_faults() > 0, "{name}: {}", story());
+        let cases = result.cases();
         // Other cases may be inconclusive, because a busy machine completed too few operations.
         let failed: Vec<&Case> = cases.iter().filter(|c| c.status == "fail").collect();
         for case in &failed {
             assert!(self.caught_by.contains(&case.name.as_str()), "{name}: {case:?}: {}", story());
         }
         match failed.is_empty() {
-            true => assert!(drilled.passed(), "{name}: {}", story()),
-            false => assert_eq!(drilled.code, Some(1), "{name}: {}", story()),
+            true => assert!(result.passed(), "{name}: {}", story()),
+            false => assert_eq!(result.code, Some(1), "{name}: {}", story()),
         }
-        drilled.cases().into_iter().find(|c| c.name == self.caught_by[0] && c.status == "fail")
+        result.cases().into_iter().find(|c| c.name == self.caught_by[0] && c.status == "fail")
     }
 
     /// Repeats the drill until the bug is detected. Returns the number of drills and the case that reports the bug.
     fn drill_until_caught(&self) -> Option<(u64, Case)> {
         for seed in 1..=DRILLS {
-            let drilled = conclusive(&self.scenario(), seed, &[]);
-            let caught = self.caught(&drilled);
+            let result = conclusive(&self.scenario(), seed, &[]);
+            let caught = self.caught(&result);
             if let Some(case) = &caught {
-                self.assert_told(case, &drilled);
+                self.assert_reported(case, &result);
             }
-            drilled.forget();
+            result.remove_folder();
             if let Some(case) = caught {
                 return Some((seed, case));
             }
@@ -204,22 +209,32 @@ checks: [{own}, convergence]
         None
     }
 
-    fn assert_told(&self, case: &Case, drilled: &Drilled) {
+    fn assert_reported(&self, case: &Case, result: &DrillResult) {
         // Banks and transactions have several objects.
         let has_object =
             case.object.starts_with('k') || matches!(self.model, "bank" | "list-append");
         let is_known =
             case.code == "lost-write" || (case.name != "lost-writes" && case.code != "other");
         let has_data = has_object && is_known && case.operations > 0;
-        assert!(has_data, "{}: {case:?}: {}", self.name(), drilled.story());
-        for words in self.says {
-            let said = case.summary.contains(words);
-            assert!(said, "{}: no `{words}` in the summary: {}", self.name(), drilled.story());
+        assert!(has_data, "{}: {case:?}: {}", self.name(), result.describe());
+        for part in self.summary_parts {
+            let is_in_summary = case.summary.contains(part);
+            assert!(
+                is_in_summary,
+                "{}: no `{part}` in the summary: {}",
+                self.name(),
+                result.describe()
+            );
         }
         let evidence = case.evidence.join("\n");
-        for words in self.shows {
-            let shown = evidence.contains(words);
-            assert!(shown, "{}: no `{words}` in the evidence: {}", self.name(), drilled.story());
+        for part in self.evidence_parts {
+            let is_in_evidence = evidence.contains(part);
+            assert!(
+                is_in_evidence,
+                "{}: no `{part}` in the evidence: {}",
+                self.name(),
+                result.describe()
+            );
         }
     }
 }
@@ -233,7 +248,7 @@ fn every_bug_is_in_the_table() {
 
 #[test]
 fn each_bug_is_detected_by_the_right_check() {
-    let caught = at_once(&ROWS, Row::drill_until_caught);
+    let caught = map_parallel(&ROWS, Row::drill_until_caught);
     for (row, caught) in ROWS.iter().zip(caught) {
         let name = row.name();
         let Some((drills, case)) = caught else { panic!("{name}: not caught in {DRILLS} drills") };
@@ -246,10 +261,10 @@ mod long {
 
     #[test]
     fn the_same_drills_pass_without_the_bug() {
-        at_once(&ROWS, |row| {
-            let drilled = conclusive(&row.scenario(), 1, &["target.local.bugs=[]"]);
-            assert!(drilled.passed(), "{}: {}", row.name(), drilled.story());
-            drilled.forget();
+        map_parallel(&ROWS, |row| {
+            let result = conclusive(&row.scenario(), 1, &["target.local.bugs=[]"]);
+            assert!(result.passed(), "{}: {}", row.name(), result.describe());
+            result.remove_folder();
         });
     }
 }

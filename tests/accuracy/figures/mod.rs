@@ -24,7 +24,7 @@ use firedrill::workload::{Model, engine};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use scripted::{Manner, Script, ScriptedDriver, ScriptedTarget, System, inventory};
+use scripted::{FailureMode, Script, ScriptedDriver, ScriptedTarget, System, inventory};
 
 const LOAD: Duration = Duration::from_secs(9);
 const OUTAGE: Duration = Duration::from_millis(1234);
@@ -38,7 +38,7 @@ struct Load {
 }
 
 impl Load {
-    fn of(seed: u64) -> Load {
+    fn from_seed(seed: u64) -> Load {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let rate = rng.random_range(50.0..400.0);
         Load { seed, rate, timeout: Duration::from_millis(rng.random_range(300..1500)) }
@@ -184,18 +184,18 @@ fn judge(record: &Record, checks: &[&str]) -> Vec<Case> {
     checks
 }
 
-/// Runs a drill for each seed, and passes the results of the checks to `holds`.
+/// Runs a drill for each seed, and passes the results of the checks to `assert_cases`.
 fn drill_each(
     seeds: &[u64],
     script: impl Fn(&Load) -> Script,
     checks: &[&str],
-    holds: impl Fn(&Load, &[Case]),
+    assert_cases: impl Fn(&Load, &[Case]),
 ) {
     for &seed in seeds {
-        let load = Load::of(seed);
+        let load = Load::from_seed(seed);
         let (ended, record) = drill(&System::new(script(&load), 0), load);
         assert_eq!((ended.aborted, ended.left_behind), (None, vec![]), "{load:?}");
-        holds(&load, &judge(&record, checks));
+        assert_cases(&load, &judge(&record, checks));
     }
 }
 
@@ -208,10 +208,10 @@ fn figure(case: &Case, name: &str) -> f64 {
 /// operations, in the figure's unit. The resolution must not be much wider, because a very wide one would accept any
 /// value.
 fn assert_within(load: &Load, case: &Case, name: &str, resolution: &str, known: f64, unit: f64) {
-    let (seen, within) = (figure(case, name), figure(case, resolution));
-    assert!(within <= 10.0 * unit, "{load:?}: {resolution} {within} is none: {case:#?}");
-    let off = (seen - known).abs();
-    assert!(off <= within, "{load:?}: {name} is {seen}, known {known}: {case:#?}");
+    let (reported, tolerance) = (figure(case, name), figure(case, resolution));
+    assert!(tolerance <= 10.0 * unit, "{load:?}: {resolution} {tolerance} is none: {case:#?}");
+    let off = (reported - known).abs();
+    assert!(off <= tolerance, "{load:?}: {name} is {reported}, known {known}: {case:#?}");
 }
 
 const RECOVERY: &str = r#"{"recovery": {"within": "5s"}}"#;
@@ -235,13 +235,13 @@ fn assert_availability(load: &Load, case: &Case, out: Duration, pieces: u32) {
     let known = 100.0 * (1.0 - out.as_secs_f64() / LOAD.as_secs_f64());
     let off = (figure(case, "availability_percent") - known).abs();
     let one = 100.0 / (load.rate * LOAD.as_secs_f64());
-    let within = figure(case, "availability_resolution_percent");
+    let tolerance = figure(case, "availability_resolution_percent");
     let edges = one * f64::from(2 * pieces + 1);
-    assert!(off <= within && off <= edges, "{load:?}: known {known}, {edges}: {case:#?}");
+    assert!(off <= tolerance && off <= edges, "{load:?}: known {known}, {edges}: {case:#?}");
 }
 
 fn silent_outage_of_1234_ms_is_measured_correctly(seeds: &[u64]) {
-    let script = |_: &Load| Script::once(Manner::Silent, OUTAGE);
+    let script = |_: &Load| Script::once(FailureMode::Silent, OUTAGE);
     drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
         assert_availability(load, &cases[1], OUTAGE, 1);
@@ -249,7 +249,7 @@ fn silent_outage_of_1234_ms_is_measured_correctly(seeds: &[u64]) {
 }
 
 fn failing_fast_for_1234_ms_is_measured_correctly(seeds: &[u64]) {
-    let script = |_: &Load| Script::once(Manner::FailFast, OUTAGE);
+    let script = |_: &Load| Script::once(FailureMode::FailFast, OUTAGE);
     drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
         assert_availability(load, &cases[1], OUTAGE, 1);
@@ -261,7 +261,7 @@ fn failing_fast_for_1234_ms_is_measured_correctly(seeds: &[u64]) {
 fn fault_waits_for_a_slow_start_which_does_not_count(seeds: &[u64]) {
     let script = |load: &Load| Script {
         cold: Duration::from_millis(2000 + 40 * load.seed),
-        ..Script::once(Manner::FailFast, OUTAGE)
+        ..Script::once(FailureMode::FailFast, OUTAGE)
     };
     drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 1234.0, 1234.0, Duration::ZERO);
@@ -273,7 +273,7 @@ fn flapping_system_has_recovered_when_it_stays_up(seeds: &[u64]) {
     let ms = Duration::from_millis;
     let script = |_: &Load| Script {
         out: vec![(ms(0), ms(300)), (ms(500), ms(900)), (ms(1000), OUTAGE)],
-        manner: Manner::FailFast,
+        failure_mode: FailureMode::FailFast,
         service: ms(2),
         cold: Duration::ZERO,
     };
@@ -287,7 +287,7 @@ fn flapping_system_has_recovered_when_it_stays_up(seeds: &[u64]) {
 /// resolution by the duration of an answer.
 fn slow_system_is_not_reported_as_down(seeds: &[u64]) {
     let slow = Duration::from_millis(250); // shorter than every random timeout
-    let script = |_: &Load| Script::once(Manner::Slow(slow), OUTAGE);
+    let script = |_: &Load| Script::once(FailureMode::Slow(slow), OUTAGE);
     drill_each(seeds, script, &[RECOVERY, AVAILABILITY], |load, cases| {
         assert_recovery(load, &cases[0], 0.0, 0.0, slow);
         assert_eq!(figure(&cases[1], "availability_percent"), 100.0, "{load:?}");
@@ -296,8 +296,8 @@ fn slow_system_is_not_reported_as_down(seeds: &[u64]) {
 
 fn three_lost_writes_are_reported_as_three(seeds: &[u64]) {
     for &seed in seeds {
-        let load = Load::of(seed);
-        let script = Script::once(Manner::FailFast, Duration::from_millis(100));
+        let load = Load::from_seed(seed);
+        let script = Script::once(FailureMode::FailFast, Duration::from_millis(100));
         let (_, record) = drill(&System::new(script.clone(), 3), load);
         let lost = &judge(&record, &[r#"{"lost-writes": {"max": 2}}"#])[0];
         assert_eq!(figure(lost, "lost_writes"), 3.0, "{load:?}: {lost:#?}");

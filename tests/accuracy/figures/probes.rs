@@ -17,7 +17,7 @@ use firedrill::quantity::{Level, Ratio, Span};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::scripted::{Manner, Script, System};
+use super::scripted::{FailureMode, Script, System};
 use super::{Load, drill_with, kill, spec as check_of};
 
 const fn seconds(count: u64) -> Duration {
@@ -28,7 +28,7 @@ const fn seconds(count: u64) -> Duration {
 struct Scripted {
     figure: fn(f64) -> f64,
     timing: Timing,
-    began: OnceLock<Instant>,
+    started_at: OnceLock<Instant>,
 }
 
 impl fmt::Debug for Scripted {
@@ -39,7 +39,7 @@ impl fmt::Debug for Scripted {
 
 impl Probe for Scripted {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, firedrill::probe::Error>> {
-        let elapsed = self.began.get_or_init(Instant::now).elapsed().as_secs_f64();
+        let elapsed = self.started_at.get_or_init(Instant::now).elapsed().as_secs_f64();
         Box::pin(async move { Ok(SampleValue::number((self.figure)(elapsed)).into()) })
     }
 
@@ -49,7 +49,7 @@ impl Probe for Scripted {
 }
 
 fn probe(figure: fn(f64) -> f64, timing: Timing) -> Vec<Probing> {
-    let probe = Arc::new(Scripted { figure, timing, began: OnceLock::new() });
+    let probe = Arc::new(Scripted { figure, timing, started_at: OnceLock::new() });
     vec![Probing { name: "errors".into(), every: seconds(1), lag: None, probe }]
 }
 
@@ -63,7 +63,7 @@ fn limits() -> spec::Probe {
 
 /// Drills a system that is down for `outage` after each injection.
 fn drill(outage: Duration, change: impl FnOnce(&mut Options)) -> (End, Record) {
-    let system = System::new(Script::once(Manner::FailFast, outage), 0);
+    let system = System::new(Script::once(FailureMode::FailFast, outage), 0);
     drill_with(&system, Load { seed: 1, rate: 50.0, timeout: seconds(1) }, change)
 }
 
@@ -93,7 +93,7 @@ fn first_fault_waits_for_a_result_of_each_guard() {
 }
 
 #[test]
-fn guard_that_gets_blind_aborts_or_is_reported() {
+fn guard_without_data_aborts_or_is_reported() {
     let blind = |at| if at < 2.5 { 0.0 } else { f64::NAN };
     let (ended, record) = guarded(blind, false);
     assert!(
@@ -173,16 +173,16 @@ fn rate(spec: spec::Probe, figure: fn(f64) -> f64) -> (Code, Record) {
 
 #[test]
 fn lagging_probe_is_observed_until_it_shows_the_healed_system() {
-    let within =
+    let tolerance =
         || spec::Probe { within: Some(Span::secs(60)), from: Some(spec::Since::Heal), ..limits() };
     let recovered = || spec::Probe { when: Some(spec::When::Recovered), ..limits() };
     let broken = |at| if at < 18.0 { 0.0 } else { 1.0 };
     let healed = |at| if (18.0..66.0).contains(&at) { 0.03 } else { 0.0 };
-    assert_eq!(rate(within(), broken).0, Code::ProbeTooSlow);
+    assert_eq!(rate(tolerance(), broken).0, Code::ProbeTooSlow);
     assert_eq!(rate(recovered(), broken).0, Code::ProbeFailed);
     assert_eq!(rate(limits(), healed).0, Code::ProbeFailed);
     assert_eq!(rate(recovered(), healed).0, Code::Ok);
-    let (code, record) = rate(within(), healed);
+    let (code, record) = rate(tolerance(), healed);
     assert_eq!(code, Code::Ok);
     // The outage is 2 s of the planned 9 s, however long the observation continues.
     let availability = check_of(r#"{"availability": {"at_least": "90%"}}"#);

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The behaviour of the system during the outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Manner {
+pub enum FailureMode {
     /// It does not answer.
     Silent,
     /// It refuses immediately.
@@ -31,7 +31,7 @@ pub struct Script {
     /// Start and end of each part of the outage.
     pub out: Vec<(Duration, Duration)>,
     /// The behaviour during the outage.
-    pub manner: Manner,
+    pub failure_mode: FailureMode,
     /// The duration of an operation outside the outage.
     pub service: Duration,
     /// How long the system refuses all operations after the first one.
@@ -40,9 +40,9 @@ pub struct Script {
 
 impl Script {
     /// A single outage that starts with the injection.
-    pub fn once(manner: Manner, length: Duration) -> Script {
+    pub fn once(failure_mode: FailureMode, length: Duration) -> Script {
         let (service, cold) = (Duration::from_millis(2), Duration::ZERO);
-        Script { out: vec![(Duration::ZERO, length)], manner, service, cold }
+        Script { out: vec![(Duration::ZERO, length)], failure_mode, service, cold }
     }
 }
 
@@ -51,7 +51,7 @@ pub struct System {
     pub script: Script,
     /// How many acknowledged writes it loses when the fault is injected.
     pub forgets: usize,
-    first_asked: Mutex<Option<Instant>>,
+    first_request_at: Mutex<Option<Instant>>,
     injected: Mutex<Option<Instant>>,
     data: Mutex<BTreeMap<u32, Vec<i64>>>,
     notices: Mutex<Option<mpsc::UnboundedSender<Notice>>>,
@@ -62,7 +62,7 @@ impl System {
         Arc::new(System {
             script,
             forgets,
-            first_asked: Mutex::default(),
+            first_request_at: Mutex::default(),
             injected: Mutex::default(),
             data: Mutex::default(),
             notices: Mutex::default(),
@@ -70,7 +70,7 @@ impl System {
     }
 
     fn is_cold(&self) -> bool {
-        let mut first = self.first_asked.lock().unwrap();
+        let mut first = self.first_request_at.lock().unwrap();
         first.get_or_insert_with(Instant::now).elapsed() < self.script.cold
     }
 
@@ -174,10 +174,10 @@ impl Client for ScriptedClient {
                     return Outcome::Fail("not ready".into());
                 }
                 if self.system.is_out() {
-                    match self.system.script.manner {
-                        Manner::Silent => std::future::pending::<()>().await,
-                        Manner::FailFast => return Outcome::Fail("refused".into()),
-                        Manner::Slow(extra) => sleep(extra).await,
+                    match self.system.script.failure_mode {
+                        FailureMode::Silent => std::future::pending::<()>().await,
+                        FailureMode::FailFast => return Outcome::Fail("refused".into()),
+                        FailureMode::Slow(extra) => sleep(extra).await,
                     }
                 }
                 let reply = self.system.answer(call);

@@ -10,7 +10,7 @@ use firedrill::runner::consent::Programs;
 use firedrill::runner::{Command, Controller, Overrides, Rejection};
 use tokio::time::sleep;
 
-use super::scripted::{Manner, Script, System};
+use super::scripted::{FailureMode, Script, System};
 use super::{Load, drill_controlled, spec};
 
 const SCENARIO: &str = "name: scripted
@@ -39,7 +39,7 @@ fn drill(change: impl FnOnce(&mut Options), control: impl AsyncFnOnce(Controller
         &Overrides::default(),
         &Programs::allowed(false),
     );
-    let system = System::new(Script::once(Manner::FailFast, Duration::from_millis(1500)), 0);
+    let system = System::new(Script::once(FailureMode::FailFast, Duration::from_millis(1500)), 0);
     let change = |options: &mut Options| {
         options.admission = Some(Arc::new(prepared.unwrap()));
         change(options);

@@ -126,14 +126,16 @@ fn tokens_of_urls_are_neither_quoted_nor_copied() {
     home.write("firedrill.yaml", &config.to_string());
     let mut command = home.command("run s.yaml -vv --json report.json --junit junit.xml");
     command.env("SLACK", format!("{url}/services/T01/B02/Kumquat"));
-    let ran = home.start_command(command).end().expect(3, &["Cannot POST /<redacted>"]);
+    let output = home.start_command(command).end().expect(3, &["Cannot POST /<redacted>"]);
     assert_eq!(receiver.requests_to("/").iter().filter(|r| r.path.contains("Kumquat")).count(), 6);
-    let files = std::fs::read_dir(home.the_run()).unwrap().map(|entry| entry.unwrap().path());
+    let files = std::fs::read_dir(home.run_folder()).unwrap().map(|entry| entry.unwrap().path());
     let files = files.filter_map(|path| std::fs::read_to_string(path).ok());
-    for text in files.chain([ran.out, ran.err, home.read("report.json"), home.read("junit.xml")]) {
+    for text in
+        files.chain([output.out, output.err, home.read("report.json"), home.read("junit.xml")])
+    {
         assert!(!text.contains("Kumq"), "{text}");
     }
-    home.run(&format!("check {}", home.the_run().display())).expect(3, &["setup"]);
+    home.run(&format!("check {}", home.run_folder().display())).expect(3, &["setup"]);
 }
 
 #[test]
@@ -182,7 +184,7 @@ fn watchdog_reports_its_heal_after_sigkill() {
         assert!(text.contains(result) && text.contains("the runner died"), "{text}");
         assert_eq!(last["left_behind"].is_array(), home.path("flag").exists());
         assert_inconclusive(&home.read("m.prom"));
-        for entry in std::fs::read_dir(home.the_run()).unwrap() {
+        for entry in std::fs::read_dir(home.run_folder()).unwrap() {
             let text = std::fs::read_to_string(entry.unwrap().path()).unwrap_or_default();
             assert!(!text.contains("Kumquat"), "{text}");
         }

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use firedrill_testkit::mock::{MockServer, Request, Response};
 use firedrill_testkit::ports;
-use firedrill_testkit::{Home, PATIENCE, Ran, SHORT, with_faults, within};
+use firedrill_testkit::{Home, RunOutput, SHORT, WAIT_TIMEOUT, wait_up_to, with_faults};
 use serde_json::{Value, json};
 
 /// Has all characters that HTML, Slack, JSON or shells escape.
@@ -21,7 +21,7 @@ fn receiver() -> MockServer {
 }
 
 /// Runs a short drill with these receivers. Its fault is a command that has `TEXT` as an argument.
-fn drill(home: &Home, notify: &[Value]) -> Ran {
+fn drill(home: &Home, notify: &[Value]) -> RunOutput {
     let flag = home.path("flag");
     let inject = json!(["sh", "-c", "touch \"$0\"", flag, TEXT]);
     let fault = json!({
@@ -49,8 +49,8 @@ fn unescaped(html: &str) -> String {
 
 /// Asserts that an object has these fields and no others.
 fn assert_fields(object: &Value, names: &[&str]) {
-    let own: Vec<&String> = object.as_object().unwrap().keys().collect();
-    assert_eq!(own, names, "{object}");
+    let keys: Vec<&String> = object.as_object().unwrap().keys().collect();
+    assert_eq!(keys, names, "{object}");
 }
 
 #[test]
@@ -67,8 +67,8 @@ fn receivers_get_their_documented_requests() {
         json!({"elasticsearch": {"url": at("/es"), "index": "drills", "api_key": "a2V5"}}),
         json!({"pushgateway": {"url": at("/push"), "auth": login}}),
     ];
-    let ran = drill(&home, &notify).expect(0, &["PASS"]);
-    assert!(!ran.out.contains("not notified"), "{}", ran.out);
+    let output = drill(&home, &notify).expect(0, &["PASS"]);
+    assert!(!output.out.contains("not notified"), "{}", output.out);
 
     let hooks = receiver.requests_to("/hook?id=1");
     let events: Vec<Value> = hooks.iter().map(|hook| hook.json()["event"].clone()).collect();
@@ -145,8 +145,8 @@ fn refused_notification_is_sent_again() {
         |request: &Request| Response::status(if request.repetition < 2 { 500 } else { 200 });
     let (home, receiver) = (Home::new(), MockServer::start(fail_twice));
     let notify = [json!({"webhook": {"url": receiver.url(), "on": ["started"]}})];
-    let ran = drill(&home, &notify).expect(0, &["PASS"]);
-    assert!(!ran.out.contains("not notified"), "{}", ran.out);
+    let output = drill(&home, &notify).expect(0, &["PASS"]);
+    assert!(!output.out.contains("not notified"), "{}", output.out);
     let bodies: Vec<Value> = receiver.requests_to("/").iter().map(Request::json).collect();
     assert_eq!(bodies.len(), 3);
     assert!(bodies.iter().all(|body| body["event"] == "started" && *body == bodies[0]));
@@ -179,12 +179,12 @@ fn serve(home: &Home, program: &str, arguments: &[String]) -> Option<()> {
 }
 
 /// Asks a server of this machine with curl.
-fn ask(url: &str, options: &[&str]) -> Result<String, String> {
+fn curl_request(url: &str, options: &[&str]) -> Result<String, String> {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--show-error", "--fail-with-body", "--noproxy", "*"]);
     let output = curl.args(options).arg(url).output().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(said) } else { Err(said) }
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
 }
 
 #[test]
@@ -196,8 +196,8 @@ fn pushgateway_keeps_only_the_time_of_the_last_pass() {
         return;
     }
     let url = format!("http://127.0.0.1:{port}");
-    let metrics = || ask(&format!("{url}/metrics"), &[]);
-    within(PATIENCE, "the Pushgateway answers", || metrics().map(drop));
+    let metrics = || curl_request(&format!("{url}/metrics"), &[]);
+    wait_up_to(WAIT_TIMEOUT, "the Pushgateway answers", || metrics().map(drop));
     let value = |metrics: &str, name: &str| -> String {
         let of_drill = |line: &&str| line.starts_with(name) && line.contains("scenario=\"short\"");
         let line = metrics.lines().find(of_drill).unwrap_or_else(|| panic!("{name}: {metrics}"));
@@ -209,7 +209,7 @@ fn pushgateway_keeps_only_the_time_of_the_last_pass() {
     let never =
         "probes: [{name: never, command: {run: ['false']}}]\nchecks: [{probe: {name: never}}, ";
     home.write("s.yaml", &home.read("s.yaml").replace("checks: [", never));
-    home.at_work("run s.yaml").expect(1, &["FAIL"]);
+    home.run_with_retries("run s.yaml").expect(1, &["FAIL"]);
     let failed = metrics().unwrap();
     let last_pass = "firedrill_last_pass_timestamp_seconds{";
     assert_eq!(value(&failed, last_pass), value(&passed, last_pass));
@@ -241,9 +241,9 @@ mod long {
         let url = format!("http://127.0.0.1:{port}");
         // On a busy machine, the first write takes longer than firedrill waits before it sends an event again.
         let write = ["--header", "Content-Type: application/json", "--data", r#"{"a": "b"}"#];
-        within(5 * PATIENCE, "OpenSearch stores a document", || {
-            let answer = ask(&format!("{url}/warm-up/_doc"), &write);
-            answer.map(drop).map_err(|why| format!("{why}\n{}", home.read("server.log")))
+        wait_up_to(5 * WAIT_TIMEOUT, "OpenSearch stores a document", || {
+            let answer = curl_request(&format!("{url}/warm-up/_doc"), &write);
+            answer.map(drop).map_err(|reason| format!("{reason}\n{}", home.read("server.log")))
         });
         drill(&home, &[json!({"elasticsearch": {"url": url, "index": "drills"}})])
             .expect(0, &["PASS"]);
@@ -255,8 +255,8 @@ mod long {
             "sort": ["@timestamp"],
         });
         let is_json = ["--header", "Content-Type: application/json", "--data", &query.to_string()];
-        ask(&format!("{url}/drills/_refresh"), &[]).unwrap();
-        let found = ask(&format!("{url}/drills/_search"), &is_json).unwrap();
+        curl_request(&format!("{url}/drills/_refresh"), &[]).unwrap();
+        let found = curl_request(&format!("{url}/drills/_search"), &is_json).unwrap();
         let found: Value = serde_json::from_str(&found).unwrap();
         let mut hits = found["hits"]["hits"].as_array().unwrap().clone();
         // An event is sent again if the answer comes too late.

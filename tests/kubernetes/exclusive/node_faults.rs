@@ -3,11 +3,11 @@
 
 use firedrill_testkit::eventually;
 use firedrill_testkit::lab;
-use firedrill_testkit::lab::{Members, at, cluster, items, so};
+use firedrill_testkit::lab::{Members, cluster, ensure, items, text_at};
 use rustix::process::Signal;
 
 /// Selects the nodes by their StatefulSet, because faults on a controller need its name.
-fn prepared(members: &Members, faults: &str) {
+fn prepare(members: &Members, faults: &str) {
     members.scenario(faults);
     let text = members.home.read("s.yaml").replace("selector: app=etcd", "statefulset: etcd");
     members.home.write("s.yaml", &text);
@@ -23,9 +23,9 @@ fn settings(members: &Members) -> String {
         "/metadata/annotations/firedrill.held",
         "/metadata/labels/firedrill.run",
     ];
-    let (machines, set) = (members.cluster.get("nodes"), members.get("statefulsets/etcd"));
-    let all = items(&machines).iter().chain([&set]);
-    all.map(|object| places.map(|place| at(object, place)).join("|") + "\n").collect()
+    let (kube_nodes, set) = (members.cluster.get("nodes"), members.get("statefulsets/etcd"));
+    let all = items(&kube_nodes).iter().chain([&set]);
+    all.map(|object| places.map(|place| text_at(object, place)).join("|") + "\n").collect()
 }
 
 fn uid(members: &Members, pod: &str) -> String {
@@ -34,16 +34,16 @@ fn uid(members: &Members, pod: &str) -> String {
 
 /// Waits until the controller has replaced the pod and the new one is pending. It cannot be scheduled, because its
 /// own Kubernetes node is cordoned and the pod's data is there.
-fn assert_waits_anew(members: &Members, pod: &str, before: &str) {
+fn await_pending_replacement(members: &Members, pod: &str, before: &str) {
     eventually("it is made anew, and waits", || {
         let now = members.try_get(&format!("pods/{pod}"))?;
-        let (uid, phase) = (at(&now, "/metadata/uid"), at(&now, "/status/phase"));
-        so(uid != before && phase == "Pending", || format!("{uid} after {before}, {phase}"))
+        let (uid, phase) = (text_at(&now, "/metadata/uid"), text_at(&now, "/status/phase"));
+        ensure(uid != before && phase == "Pending", || format!("{uid} after {before}, {phase}"))
     });
 }
 
-fn is_closed(members: &Members, machine: &str) -> bool {
-    members.cluster.get(&format!("nodes/{machine}"))["spec"]["unschedulable"] == true
+fn is_cordoned(members: &Members, kube_node: &str) -> bool {
+    members.cluster.get(&format!("nodes/{kube_node}"))["spec"]["unschedulable"] == true
 }
 
 #[test]
@@ -51,64 +51,64 @@ fn cordon_drain_and_taint_are_reverted() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     let before = settings(&members);
-    prepared(
+    prepare(
         &members,
         "  - {at: 1s, for: 6s, inject: {cordon: {nodes: etcd-0}}}\n  - {at: 1s, for: 6s, inject: {taint: {nodes: \
          etcd-0, key: maintenance, value: drill}}}\n  - {at: 1s, for: 8s, inject: {drain: {nodes: etcd-1}}}\n",
     );
-    let before_it = uid(&members, "etcd-1");
-    let first = members.machine_of("etcd-0");
+    let old_uid = uid(&members, "etcd-1");
+    let first = members.node_of("etcd-0");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
     drill.wait_for("fault 2: injected");
-    assert!(is_closed(&members, &first) && settings(&members).contains("maintenance"));
+    assert!(is_cordoned(&members, &first) && settings(&members).contains("maintenance"));
     drill.wait_for("fault 3: injected");
-    assert_waits_anew(&members, "etcd-1", &before_it);
+    await_pending_replacement(&members, "etcd-1", &old_uid);
     let tainted = format!("Kubernetes node {first} is cordoned");
     drill.end().expect(0, &[&tainted, "maintenance=drill:NoSchedule", "as it was", "PASS  pods"]);
     assert_eq!(settings(&members), before);
 
     // A taint that evicts: a pod without a toleration is deleted and replaced.
-    prepared(
+    prepare(
         &members,
         "  - {at: 1s, for: 6s, inject: {taint: {nodes: etcd-2, key: broken, effect: NoExecute}}}\n",
     );
-    let before_it = uid(&members, "etcd-2");
-    let said = ["its pod is driven out", "broken:NoExecute", "fault 1 taint: healed"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
-    assert_ne!(uid(&members, "etcd-2"), before_it);
+    let old_uid = uid(&members, "etcd-2");
+    let expected = ["its pod is driven out", "broken:NoExecute", "fault 1 taint: healed"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    assert_ne!(uid(&members, "etcd-2"), old_uid);
     assert_eq!(settings(&members), before);
 
-    a_zone_is_lost_with_its_machines(&members, &before);
-    what_a_dead_runner_closed_is_given_back(&members, &before);
+    assert_zone_loss_is_reverted(&members, &before);
+    assert_uncordoned_after_sigkill(&members, &before);
 }
 
-fn a_zone_is_lost_with_its_machines(members: &Members, before: &str) {
-    let machine = members.machine_of("etcd-0");
-    let own = members.cluster.get(&format!("nodes/{machine}"));
-    let zone = own["metadata"]["labels"]["topology.kubernetes.io/zone"].as_str().unwrap();
-    prepared(
+fn assert_zone_loss_is_reverted(members: &Members, before: &str) {
+    let kube_node = members.node_of("etcd-0");
+    let node_object = members.cluster.get(&format!("nodes/{kube_node}"));
+    let zone = node_object["metadata"]["labels"]["topology.kubernetes.io/zone"].as_str().unwrap();
+    prepare(
         members,
         &format!(
             "  - {{at: 1s, for: 6s, inject: {{datacenter-loss: {{zone: {zone}, how: nodes}}}}}}\n"
         ),
     );
-    let before_it = uid(members, "etcd-0");
+    let old_uid = uid(members, "etcd-0");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
-    assert!(is_closed(members, &machine));
-    assert_waits_anew(members, "etcd-0", &before_it);
+    assert!(is_cordoned(members, &kube_node));
+    await_pending_replacement(members, "etcd-0", &old_uid);
     drill.end().expect(0, &["is cordoned", "PASS  pods"]);
     assert_eq!(settings(members), before);
 
-    // The fault also cordons Kubernetes nodes without nodes, even if the scenario uses its own names for the zones.
+    // The fault also cordons Kubernetes nodes without members, even if the scenario uses its own names for the zones.
     let label = "topology.kubernetes.io/zone";
     let spare = format!(
         "apiVersion: v1\nkind: Node\nmetadata: {{name: spare, labels: {{{label}: {zone}}}}}\n"
     );
     let file = members.home.write("spare.yaml", &spare);
     members.cluster.kubectl(&format!("apply -f {}", file.display()));
-    prepared(
+    prepare(
         members,
         "  - {at: 1s, for: 6s, inject: {datacenter-loss: {zone: paris, how: nodes}}}\n",
     );
@@ -117,16 +117,16 @@ fn a_zone_is_lost_with_its_machines(members: &Members, before: &str) {
     members.home.write("s.yaml", &text);
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
-    let closed = [machine.as_str(), "spare"].map(|machine| is_closed(members, machine));
-    let ran = drill.end();
-    let open = !is_closed(members, "spare");
+    let closed = [kube_node.as_str(), "spare"].map(|kube_node| is_cordoned(members, kube_node));
+    let output = drill.end();
+    let open = !is_cordoned(members, "spare");
     members.cluster.kubectl("delete node spare");
-    ran.expect(0, &["Kubernetes node spare is cordoned", "PASS  pods"]);
+    output.expect(0, &["Kubernetes node spare is cordoned", "PASS  pods"]);
     assert_eq!((closed, open), ([true, true], true));
     assert_eq!(settings(members), before);
 }
 
-fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
+fn assert_uncordoned_after_sigkill(members: &Members, before: &str) {
     // The watchdog restores the Kubernetes node. If it is dead as well, `heal` does, even without the run's folder.
     for (watchdog, heal, fault) in [
         (true, "", "drain"),
@@ -134,11 +134,11 @@ fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
         (false, "heal --cluster-of s.yaml --force", "cordon"),
     ] {
         let fault = format!("  - {{at: 1s, for: 10m, inject: {{{fault}: {{nodes: etcd-1}}}}}}\n");
-        prepared(members, &fault);
-        let machine = members.machine_of("etcd-1");
+        prepare(members, &fault);
+        let kube_node = members.node_of("etcd-1");
         let mut drill = members.home.start_command(members.command("run s.yaml"));
         drill.wait_for("fault 1: injected");
-        assert!(is_closed(members, &machine));
+        assert!(is_cordoned(members, &kube_node));
         if !watchdog {
             let pid = members.home.process("watchdog");
             rustix::process::kill_process(pid, Signal::KILL).unwrap();
@@ -146,25 +146,25 @@ fn what_a_dead_runner_closed_is_given_back(members: &Members, before: &str) {
         drill.signal(Signal::KILL);
         drill.end();
         if !watchdog {
-            assert!(is_closed(members, &machine), "nobody gave it back yet");
+            assert!(is_cordoned(members, &kube_node), "nobody gave it back yet");
             if heal.contains("cluster") {
                 std::fs::remove_dir_all(members.home.path("reports")).unwrap();
             }
             let out = members.command(heal).output().unwrap();
-            let said = String::from_utf8_lossy(&out.stdout).to_string();
+            let output = String::from_utf8_lossy(&out.stdout).to_string();
             assert!(
                 out.status.success()
-                    && said.contains(&format!("gave Kubernetes node {machine} back")),
+                    && output.contains(&format!("gave Kubernetes node {kube_node} back")),
                 "{out:?}"
             );
         }
         eventually("the Kubernetes node is given back", || {
             let now = settings(members);
-            so(now == before, || now.clone())
+            ensure(now == before, || now.clone())
         });
         eventually("its pod is back", || {
             let status = &members.try_get("pods/etcd-1")?["status"];
-            so(status["containerStatuses"][0]["ready"] == true, || status.to_string())
+            ensure(status["containerStatuses"][0]["ready"] == true, || status.to_string())
         });
     }
 }
@@ -183,29 +183,29 @@ fn refused_eviction_is_inconclusive_unless_expected() {
         eventually("the budget is known", || {
             let status = &members.get("poddisruptionbudgets/etcd")["status"];
             let known = status["currentHealthy"] == 3 && status["desiredHealthy"] == least;
-            so(known, || status.to_string())
+            ensure(known, || status.to_string())
         });
     };
-    let before_it = uid(&members, "etcd-1");
+    let old_uid = uid(&members, "etcd-1");
     budget(3);
     // firedrill retries the eviction until the ready timeout.
     let impatient = |faults: &str| {
-        prepared(&members, faults);
+        prepare(&members, faults);
         let text = members.home.read("s.yaml");
         let text = text.replace("statefulset: etcd", "statefulset: etcd, ready: {timeout: 6s}");
         members.home.write("s.yaml", &text);
     };
     impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1}}}\n");
     let run = || members.home.start_command(members.command("run s.yaml -v")).end();
-    let said =
+    let expected =
         ["was not evicted: the cluster refused 2 times", "disruption budget", "INCONCLUSIVE"];
-    run().expect(3, &said);
+    run().expect(3, &expected);
     impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1, expect_refusal: true}}}\n");
-    let said = ["its eviction is refused, as expected", "disruption budget", "PASS  pods"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
-    assert_eq!(uid(&members, "etcd-1"), before_it);
+    let expected = ["its eviction is refused, as expected", "disruption budget", "PASS  pods"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    assert_eq!(uid(&members, "etcd-1"), old_uid);
     // A retried eviction succeeds once the budget allows it.
-    prepared(&members, "  - {at: 1s, for: 10m, inject: {evict: {nodes: etcd-1}}}\n");
+    prepare(&members, "  - {at: 1s, for: 10m, inject: {evict: {nodes: etcd-1}}}\n");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("its eviction is refused");
     budget(2);
@@ -213,9 +213,11 @@ fn refused_eviction_is_inconclusive_unless_expected() {
     eventually("it is evicted", || {
         // The pod does not exist for a moment.
         let pods = members.get("pods");
-        so(items(&pods).iter().all(|pod| pod["metadata"]["uid"] != *before_it), || "not yet".into())
+        ensure(items(&pods).iter().all(|pod| pod["metadata"]["uid"] != *old_uid), || {
+            "not yet".into()
+        })
     });
-    drill.enough().expect(3, &["fault 1 evict: healed"]);
+    drill.interrupt().expect(3, &["fault 1 evict: healed"]);
 }
 
 #[test]
@@ -223,61 +225,63 @@ fn controller_is_scaled_restored_and_restarted() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
     let before = settings(&members);
-    prepared(&members, "  - {at: 1s, for: 8s, inject: {scale: {to: 2}}}\n");
+    prepare(&members, "  - {at: 1s, for: 8s, inject: {scale: {to: 2}}}\n");
     let mut drill = members.home.start_command(members.command("run s.yaml -v"));
     drill.wait_for("fault 1: injected");
     let pods = members.get("pods");
-    let there: Vec<String> = items(&pods).iter().map(|pod| at(pod, "/metadata/name")).collect();
-    assert_eq!(there, ["etcd-0", "etcd-1"]);
+    let names: Vec<String> =
+        items(&pods).iter().map(|pod| text_at(pod, "/metadata/name")).collect();
+    assert_eq!(names, ["etcd-0", "etcd-1"]);
     drill.end().expect(0, &["scale to 2, without etcd-2", "etcd keeps 2 pods", "PASS  pods"]);
     assert_eq!(settings(&members), before);
 
     // A fault that changes nothing does not count as injected.
-    prepared(&members, "  - {at: 1s, for: 1s, inject: {scale: {to: 3}}}\n");
-    let ran = members.home.start_command(members.command("run s.yaml")).end();
-    ran.expect(3, &["it already has 3 replicas, so the fault has no effect"]);
+    prepare(&members, "  - {at: 1s, for: 1s, inject: {scale: {to: 3}}}\n");
+    let output = members.home.start_command(members.command("run s.yaml")).end();
+    output.expect(3, &["it already has 3 replicas, so the fault has no effect"]);
 
     // The watchdog restores the replicas after the runner was killed.
-    prepared(&members, "  - {at: 1s, for: 60s, inject: {scale: {to: 2}}}\n");
+    prepare(&members, "  - {at: 1s, for: 60s, inject: {scale: {to: 2}}}\n");
     let mut drill = members.home.start_command(members.command("run s.yaml"));
     drill.wait_for("fault 1: injected");
     drill.signal(Signal::KILL);
     drill.end();
     eventually("it is scaled back", || {
         let now = settings(&members);
-        so(now == before, || now.clone())
+        ensure(now == before, || now.clone())
     });
 
     members.kubectl("rollout status statefulset etcd --timeout 180s");
     let uids = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| uid(&members, pod));
-    prepared(&members, "  - {at: 1s, for: 1s, inject: {rollout-restart: {}}}\n");
+    prepare(&members, "  - {at: 1s, for: 1s, inject: {rollout-restart: {}}}\n");
     // A rollout that would not restart any pod until someone deletes them is refused.
-    let by = |hand: &str| {
-        let patch =
-            format!(r#"{{"spec":{{"updateStrategy":{{"type":"{hand}","rollingUpdate":null}}}}}}"#);
+    let set_strategy = |strategy: &str| {
+        let patch = format!(
+            r#"{{"spec":{{"updateStrategy":{{"type":"{strategy}","rollingUpdate":null}}}}}}"#
+        );
         members.kubectl(&format!("patch statefulset etcd --type merge -p {patch}"));
     };
-    by("OnDelete");
-    let said = ["once they are deleted (OnDelete)"];
-    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &said);
-    by("RollingUpdate");
-    let said = ["its pods anew", "fault 1 rollout-restart: healed", "PASS  pods"];
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
+    set_strategy("OnDelete");
+    let expected = ["once they are deleted (OnDelete)"];
+    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
+    set_strategy("RollingUpdate");
+    let expected = ["its pods anew", "fault 1 rollout-restart: healed", "PASS  pods"];
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
     let after = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| uid(&members, pod));
     assert!(uids.iter().zip(&after).all(|(before, after)| before != after), "{uids:?} {after:?}");
 }
 
 #[test]
-fn user_commands_power_machines_off_and_on() {
+fn user_commands_power_nodes_off_and_on() {
     let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
         println!("skipped: Kubernetes nodes can be switched off in the lab only");
         return;
     };
     let members = cluster.members();
-    prepared(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
+    prepare(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
     // This fault needs a command.
-    let said = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
-    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &said);
+    let expected = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
+    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
     // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
     let script = lab::scripts().join("node");
     // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
@@ -293,22 +297,24 @@ fn user_commands_power_machines_off_and_on() {
     );
     // Another Kubernetes node is disconnected at the same time. The whole system is unavailable, and recovers after the
     // faults.
-    prepared(
+    prepare(
         &members,
         "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n  - {at: 1s, for: 2s, inject: {machine-cut: \
          {nodes: etcd-1}}}\nblast_radius: {nodes: 2, zones: 2}\n",
     );
     let text = members.home.read("s.yaml").replace("statefulset: etcd", &commands);
     members.home.write("s.yaml", &text);
-    let machines = ["etcd-2", "etcd-1"].map(|pod| members.machine_of(pod));
-    let lost = machines.each_ref().map(|machine| format!("Kubernetes node {machine} is not ready"));
+    let kube_nodes = ["etcd-2", "etcd-1"].map(|pod| members.node_of(pod));
+    let lost =
+        kube_nodes.each_ref().map(|kube_node| format!("Kubernetes node {kube_node} is not ready"));
     let healed = ["fault 1 machine-off: healed", "fault 2 machine-cut: healed", "PASS  pods"];
-    let said: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
-    members.home.conclusive(|| members.command("run s.yaml -v")).expect(0, &said);
-    for machine in machines {
-        let now = cluster.get(&format!("nodes/{machine}"));
+    let expected: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
+    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    for kube_node in kube_nodes {
+        let now = cluster.get(&format!("nodes/{kube_node}"));
         let conditions = now["status"]["conditions"].as_array().unwrap();
-        let ready = conditions.iter().any(|it| it["type"] == "Ready" && it["status"] == "True");
-        assert!(ready, "{machine}: {conditions:?}");
+        let ready =
+            conditions.iter().any(|item| item["type"] == "Ready" && item["status"] == "True");
+        assert!(ready, "{kube_node}: {conditions:?}");
     }
 }

@@ -4,9 +4,9 @@
 
 use firedrill::history::file;
 use firedrill_testkit::lab;
-use firedrill_testkit::lab::{Cluster, Members, at, cluster, items, so};
-use firedrill_testkit::parallel::at_once;
-use firedrill_testkit::{Going, Ran, eventually};
+use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, text_at};
+use firedrill_testkit::parallel::map_parallel;
+use firedrill_testkit::{RunOutput, RunningProcess, eventually};
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -51,7 +51,7 @@ fn replace_api_server(seconds: u32) {
 }
 
 /// Starts a drill that partitions etcd-1 until the test interrupts it.
-fn cut_off(members: &Members) -> Going {
+fn cut_off(members: &Members) -> RunningProcess {
     members.scenario(
         "  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1, clients: true}}}\n",
     );
@@ -62,8 +62,8 @@ fn cut_off(members: &Members) -> Going {
 }
 
 /// Checks that the clients continued during the fault, and that their operations are recorded.
-fn assert_nothing_lost(members: &Members, ran: &Ran) {
-    let path = members.home.the_run().join("history.jsonl.zst");
+fn assert_nothing_lost(members: &Members, output: &RunOutput) {
+    let path = members.home.run_folder().join("history.jsonl.zst");
     let record = file::read(&path).unwrap();
     let fault = &record.faults[0];
     let [begins, ends] = [&fault.injected, &fault.healed]
@@ -76,12 +76,12 @@ fn assert_nothing_lost(members: &Members, ran: &Ran) {
         }
     }
     let idle = ended.iter().filter(|ended| **ended == 0).count();
-    assert!(idle <= 3, "{idle} seconds without an operation: {ended:?}\n{}", ran.err);
+    assert!(idle <= 3, "{idle} seconds without an operation: {ended:?}\n{}", output.err);
 }
 
 /// Whether a Kubernetes node is cordoned or has a firedrill mark.
-fn is_held(cluster: &Cluster, machine: &str) -> bool {
-    let now = cluster.get(&format!("nodes/{machine}")).to_string();
+fn is_held(cluster: &Cluster, kube_node: &str) -> bool {
+    let now = cluster.get(&format!("nodes/{kube_node}")).to_string();
     now.contains("firedrill.held") || now.contains("\"unschedulable\"")
 }
 
@@ -93,10 +93,11 @@ fn is_cut(members: &Members) -> bool {
 fn await_cut(members: &Members) {
     eventually("its member is cut off again", || {
         let pod = members.try_get("pods/etcd-1")?;
-        let (machine, address) = (at(&pod, "/spec/nodeName"), at(&pod, "/status/podIP"));
-        let there = !machine.is_empty() && !address.is_empty();
-        let cut = there && members.network_at(&machine, &address).contains("drop");
-        so(cut, || format!("{machine} {address}"))
+        let (kube_node, address) =
+            (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
+        let is_scheduled = !kube_node.is_empty() && !address.is_empty();
+        let cut = is_scheduled && members.network_at(&kube_node, &address).contains("drop");
+        ensure(cut, || format!("{kube_node} {address}"))
     });
 }
 
@@ -110,10 +111,10 @@ fn allow_eviction(members: &Members) {
 }
 
 /// Waits until the cluster considers a Kubernetes node lost, and deletes etcd-1 from it.
-fn await_given_up(members: &Members) {
+fn await_eviction(members: &Members) {
     eventually("the cluster gives its pod up", || {
         let pod = members.try_get("pods/etcd-1")?;
-        so(pod["metadata"]["deletionTimestamp"].is_string(), || pod["status"].to_string())
+        ensure(pod["metadata"]["deletionTimestamp"].is_string(), || pod["status"].to_string())
     });
 }
 
@@ -122,18 +123,17 @@ fn await_given_up(members: &Members) {
 #[test]
 fn drills_survive_an_api_server_outage() {
     let Some(cluster) = lab_cluster() else { return };
-    let [cut, closed, left] =
-        &at_once(3, &[(); 3], |()| cluster.members_that_stay_on_lost_machines())
-            .try_into()
-            .expect("three sets of members");
+    let [cut, closed, left] = &map_parallel(3, &[(); 3], |()| cluster.members_without_eviction())
+        .try_into()
+        .expect("three sets of members");
     let pod = cut.get("pods/etcd-1");
-    let (machine, address) = (at(&pod, "/spec/nodeName"), at(&pod, "/status/podIP"));
+    let (kube_node, address) = (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
     let before = cut.networks();
     let partition = cut_off(cut);
-    let closed_machine = closed.machine_of("etcd-1");
-    let elsewhere = |pod: &&str| left.machine_of(pod) != closed_machine;
+    let closed_machine = closed.node_of("etcd-1");
+    let elsewhere = |pod: &&str| left.node_of(pod) != closed_machine;
     let other = ["etcd-0", "etcd-1"].into_iter().find(elsewhere).unwrap();
-    let left_machine = left.machine_of(other);
+    let left_machine = left.node_of(other);
     left.scenario(&format!("  - {{at: 1s, for: 10m, inject: {{cordon: {{nodes: {other}}}}}}}\n"));
     let mut abandoned = left.home.start_command(left.command("run s.yaml -v"));
     abandoned.wait_for("fault 1: injected");
@@ -151,28 +151,28 @@ fn drills_survive_an_api_server_outage() {
     abandoned.end();
     // The agents' lease (2 s) expires, and the kernel removes the partition.
     eventually("traffic is back", || {
-        let network = cut.network_at(&machine, &address);
-        so(!network.contains("drop"), || network.clone())
+        let network = cut.network_at(&kube_node, &address);
+        ensure(!network.contains("drop"), || network.clone())
     });
     eventually("the watchdog tried in vain", || {
-        let said = left.home.the_run().join("watchdog.log");
-        let said = std::fs::read_to_string(said).unwrap();
-        so(said.contains("not restored yet"), || said.clone())
+        let text = left.home.run_folder().join("watchdog.log");
+        let text = std::fs::read_to_string(text).unwrap();
+        ensure(text.contains("not restored yet"), || text.clone())
     });
     closing.wait_for("fault 1: healed, NOT PROVEN");
     drop(outage);
 
     assert!(is_held(cluster, &closed_machine), "nothing was tried again yet");
     await_cut(cut);
-    let ran = partition
-        .enough()
+    let output = partition
+        .interrupt()
         .expect(3, &["fault 1 partition", "until a new agent applied the faults"]);
-    assert_nothing_lost(cut, &ran);
+    assert_nothing_lost(cut, &output);
     cut.assert_no_agents();
     assert_eq!(cut.networks(), before);
     cut.home.assert_nothing_left();
     eventually("the dead runner's Kubernetes node is given back", || {
-        so(!is_held(cluster, &left_machine), || "it is held".into())
+        ensure(!is_held(cluster, &left_machine), || "it is held".into())
     });
     left.home.assert_nothing_left();
     // The next change retries the failed uncordon.
@@ -184,39 +184,40 @@ fn drills_survive_an_api_server_outage() {
 #[test]
 fn drill_survives_a_kubelet_outage() {
     let Some(cluster) = lab_cluster() else { return };
-    let members = cluster.members_that_stay_on_lost_machines();
-    let machine = members.machine_of("etcd-1");
+    let members = cluster.members_without_eviction();
+    let kube_node = members.node_of("etcd-1");
     let drill = cut_off(&members);
     allow_eviction(&members);
     let signal = |signal: &str, members: &Members| {
-        members.inside(&machine, &format!("pkill {signal} -f '[b]in/kubelet'"));
+        members.inside(&kube_node, &format!("pkill {signal} -f '[b]in/kubelet'"));
     };
     signal("-STOP", &members);
-    eventually("traffic is back", || so(!is_cut(&members), || "not yet".into()));
-    await_given_up(&members);
+    eventually("traffic is back", || ensure(!is_cut(&members), || "not yet".into()));
+    await_eviction(&members);
     signal("-CONT", &members);
     await_cut(&members);
     let died = "etcd-1 died unexpectedly";
-    let ran =
-        drill.enough().expect(3, &[died, "recovered before the heal: no contact with its agent"]);
-    assert_nothing_lost(&members, &ran);
+    let output = drill
+        .interrupt()
+        .expect(3, &[died, "recovered before the heal: no contact with its agent"]);
+    assert_nothing_lost(&members, &output);
     members.assert_no_agents();
     assert!(!members.networks().iter().any(|network| network.contains("drop")));
 }
 
 #[test]
-fn rebooted_machine_has_no_faults_left() {
+fn rebooted_node_has_no_faults_left() {
     let Some(cluster) = lab_cluster() else { return };
-    let members = cluster.members_that_stay_on_lost_machines();
-    let machine = members.machine_of("etcd-1");
+    let members = cluster.members_without_eviction();
+    let kube_node = members.node_of("etcd-1");
     let drill = cut_off(&members);
     allow_eviction(&members);
-    cluster.node("kill", machine.trim_start_matches('n'));
-    await_given_up(&members);
-    cluster.node("start", machine.trim_start_matches('n'));
+    cluster.node("kill", kube_node.trim_start_matches('n'));
+    await_eviction(&members);
+    cluster.node("start", kube_node.trim_start_matches('n'));
     await_cut(&members);
-    let ran = drill.enough().expect(3, &["etcd-1 died unexpectedly"]);
-    assert_nothing_lost(&members, &ran);
+    let output = drill.interrupt().expect(3, &["etcd-1 died unexpectedly"]);
+    assert_nothing_lost(&members, &output);
     members.assert_no_agents();
     assert!(!members.networks().iter().any(|network| network.contains("drop")));
     members.home.assert_nothing_left();
@@ -227,31 +228,35 @@ fn rebooted_machine_has_no_faults_left() {
 #[test]
 fn sidecar_uncordons_after_a_killed_scheduled_drill() {
     let Some(cluster) = lab_cluster() else { return };
-    let members = cluster.members_that_stay_on_lost_machines();
+    let members = cluster.members_without_eviction();
     members.scenario("  - {at: 1s, for: 10m, inject: {cordon: {nodes: etcd-1}}}\n");
-    members.allow_what_it_needs();
+    members.grant_permissions();
     let printed = members.as_admin("manifests cronjob s.yaml").output().unwrap();
     let file = members.home.write("job.yaml", &String::from_utf8(printed.stdout).unwrap());
     members.kubectl(&format!("apply -f {}", file.display()));
     members.kubectl("create job now --from cronjob/firedrill-pods");
-    let machine = members.machine_of("etcd-1");
+    let kube_node = members.node_of("etcd-1");
     let closed = || {
-        let machine = cluster.get(&format!("nodes/{machine}"));
-        at(&machine, "/spec/unschedulable") + &at(&machine, "/metadata/annotations/firedrill.held")
+        let kube_node = cluster.get(&format!("nodes/{kube_node}"));
+        text_at(&kube_node, "/spec/unschedulable")
+            + &text_at(&kube_node, "/metadata/annotations/firedrill.held")
     };
-    eventually("its Kubernetes node is closed", || so(closed().starts_with("true"), closed));
+    eventually("its Kubernetes node is closed", || ensure(closed().starts_with("true"), closed));
     let pods = members.get("pods?labelSelector=batch.kubernetes.io/job-name=now");
-    let (pod, stands) = (at(&pods, "/items/0/metadata/name"), at(&pods, "/items/0/spec/nodeName"));
+    let (pod, runner_node) =
+        (text_at(&pods, "/items/0/metadata/name"), text_at(&pods, "/items/0/spec/nodeName"));
     let kill = format!(
         "for p in /proc/[0-9]*; do if grep -qz '^HOSTNAME={pod}$' $p/environ && grep -qzx run $p/cmdline; \
          then kill -KILL ${{p#/proc/}}; fi; done"
     );
-    members.inside(&stands, &kill);
-    eventually("its Kubernetes node is open", || so(closed().is_empty(), closed));
+    members.inside(&runner_node, &kill);
+    eventually("its Kubernetes node is open", || ensure(closed().is_empty(), closed));
     let cleanup = format!("logs {pod} --container cleanup");
     eventually("who did it says so", || {
-        let said = members.kubectl(&cleanup);
-        so(said.contains(&format!("gave Kubernetes node {machine} back")), || said.clone())
+        let output = members.kubectl(&cleanup);
+        ensure(output.contains(&format!("gave Kubernetes node {kube_node} back")), || {
+            output.clone()
+        })
     });
 }
 
@@ -262,17 +267,17 @@ mod long {
     #[test]
     fn monitoring_resumes_after_an_api_server_outage() {
         let Some(cluster) = lab_cluster() else { return };
-        let members = cluster.members_that_stay_on_lost_machines();
+        let members = cluster.members_without_eviction();
         members.scenario("  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n");
-        members.allow_what_it_needs();
+        members.grant_permissions();
         let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
         drill.wait_for("fault 1: healed");
         replace_api_server(20);
         drill.end().expect(0, &["asked again until it is known", "PASS  pods"]);
-        assert!(members.home.the_run().join("history.jsonl.zst").exists());
+        assert!(members.home.run_folder().join("history.jsonl.zst").exists());
         eventually("nothing of it is left in the cluster", || {
             let left = members.get("jobs");
-            so(items(&left).is_empty(), || left.to_string())
+            ensure(items(&left).is_empty(), || left.to_string())
         });
     }
 }

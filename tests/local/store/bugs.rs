@@ -24,7 +24,7 @@ async fn stale_reads_isolated_follower_returns_an_old_value() {
         persist(&mut *client, Call::Write { key: 1, value: 1 }).await;
         let leader = cluster.leader().await;
         let follower = cluster.others(leader)[0];
-        let read = |seq| cluster.ask(follower, 7, seq, Call::Read { key: 1 });
+        let read = |seq| cluster.request(follower, 7, seq, Call::Read { key: 1 });
         let mut seq = 0;
         until("it has heard of the first write", || {
             seq += 1;
@@ -48,7 +48,7 @@ async fn early_ack_isolated_leader_loses_acknowledged_writes() {
         let mut acknowledged = insert(&cluster, 1, 5).await;
         let leader = cluster.leader().await;
         cluster.net.isolate(&[leader]);
-        let answer = cluster.ask(leader, 7, 1, Call::Insert { key: 1, element: 1 });
+        let answer = cluster.request(leader, 7, 1, Call::Insert { key: 1, element: 1 });
         assert_eq!(answer == OK, early, "{answer:?}");
         if early {
             acknowledged.push(1);
@@ -114,7 +114,7 @@ async fn lost_fsync_node_follows_a_majority_that_lost_applied_writes() {
     let mut read = |key| {
         assert_eq!(cluster.died(), []);
         seq += 1;
-        cluster.ask(0, 7, seq, Call::Read { key })
+        cluster.request(0, 7, seq, Call::Read { key })
     };
     let majority = [1, 2];
     until("all nodes have started", || majority.iter().all(|n| cluster.status(*n).is_some())).await;
@@ -130,7 +130,7 @@ async fn lost_fsync_node_follows_a_majority_that_lost_applied_writes() {
         std::fs::write(log(node), bytes).unwrap();
         cluster.spawn(node);
     }
-    cluster.surely(&majority, 8, 1, Call::Write { key: 3, value: 2 }).await;
+    cluster.request_until_ok(&majority, 8, 1, Call::Write { key: 3, value: 2 }).await;
     cluster.pause(0, false);
     until("n1 follows the new leader", || read(3) == value(2)).await;
     until("n1 has lost the write, too", || read(2) == Some(Response::Ok(Reply::Value(None)))).await;
@@ -142,8 +142,9 @@ async fn duplicate_append_adds_a_retried_message_twice() {
         let cluster = Cluster::start(3, bugs).await;
         let message = Message { sender: 7, sequence: 0 };
         for _ in 0..2 {
-            let (_, answer) =
-                cluster.surely(&cluster.all(), 7, 1, Call::Append { key: 1, message }).await;
+            let (_, answer) = cluster
+                .request_until_ok(&cluster.all(), 7, 1, Call::Append { key: 1, message })
+                .await;
             assert!(matches!(answer, Response::Ok(Reply::Offset(_))), "{answer:?}");
         }
         let log = persist(&mut *cluster.client(1), Call::ReadLog { key: 1, from: 0 }).await;
@@ -159,10 +160,10 @@ async fn duplicate_append_adds_a_retried_message_twice() {
 async fn retry_after_a_leader_crash_takes_effect_once() {
     let cluster = Cluster::start(3, &[]).await;
     let add = || Call::Add { key: 1, delta: 1 };
-    let (leader, answer) = cluster.surely(&cluster.all(), 7, 1, add()).await;
+    let (leader, answer) = cluster.request_until_ok(&cluster.all(), 7, 1, add()).await;
     assert_eq!(Some(answer), OK);
     cluster.kill(leader);
-    let (_, answer) = cluster.surely(&cluster.others(leader), 7, 1, add()).await;
+    let (_, answer) = cluster.request_until_ok(&cluster.others(leader), 7, 1, add()).await;
     assert_eq!(Some(answer), OK);
     let total = persist(&mut *cluster.client(1), Call::Total { key: 1 }).await;
     assert_eq!(total, Reply::Value(Some(1)));
@@ -208,18 +209,22 @@ async fn split_brain_writes_of_the_old_leader_are_lost() {
     cluster.net.isolate(&[old]);
     let others = cluster.others(old);
     let write = Call::Write { key: 1, value: 2 };
-    assert_eq!(Some(cluster.surely(&others, 8, 1, write).await.1), OK);
-    let read = |node, seq| cluster.ask(node, 9, seq, Call::Read { key: 1 });
+    assert_eq!(Some(cluster.request_until_ok(&others, 8, 1, write).await.1), OK);
+    let read = |node, seq| cluster.request(node, 9, seq, Call::Read { key: 1 });
     assert_eq!(read(old, 1), value(1), "the old leader reads its own state");
-    assert_eq!(cluster.ask(old, 10, 1, Call::Insert { key: 1, element: 5 }), OK);
-    let own = cluster.ask(old, 9, 2, Call::Elements { key: 1 });
-    assert_eq!(own, Some(Response::Ok(Reply::Values(vec![5]))), "and what it wrote alone");
-    let new = cluster.surely(&others, 9, 3, Call::Read { key: 1 }).await.1;
+    assert_eq!(cluster.request(old, 10, 1, Call::Insert { key: 1, element: 5 }), OK);
+    let old_leader_read = cluster.request(old, 9, 2, Call::Elements { key: 1 });
+    assert_eq!(
+        old_leader_read,
+        Some(Response::Ok(Reply::Values(vec![5]))),
+        "and what it wrote alone"
+    );
+    let new = cluster.request_until_ok(&others, 9, 3, Call::Read { key: 1 }).await.1;
     assert_eq!(Some(new), value(2));
     cluster.net.heal();
     let follows = || cluster.status(old).is_some_and(|status| status.role == "follower");
     until("the old leader gives way", follows).await;
     assert_eq!(cluster.elements(1).await, NOTHING, "the acknowledged write is gone");
-    let now = cluster.surely(&cluster.all(), 9, 4, Call::Read { key: 1 }).await.1;
+    let now = cluster.request_until_ok(&cluster.all(), 9, 4, Call::Read { key: 1 }).await.1;
     assert_eq!(Some(now), value(2));
 }

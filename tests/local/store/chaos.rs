@@ -15,17 +15,17 @@ use super::cluster::Cluster;
 
 /// What the clients observed, and the errors that they found.
 #[derive(Default)]
-struct Seen {
+struct Observations {
     over: AtomicBool,
     /// The register's writer counts upwards. A read that starts later must not return a smaller value than this.
     newest: AtomicI64,
     successes: AtomicI64,
     appends: AtomicI64,
-    wrong: Mutex<Vec<String>>,
+    violations: Mutex<Vec<String>>,
 }
 
-impl Seen {
-    fn goes_on(&self) -> bool {
+impl Observations {
+    fn is_running(&self) -> bool {
         !self.over.load(Ordering::SeqCst)
     }
 }
@@ -42,7 +42,7 @@ impl Worker {
         Worker { cluster: cluster.clone(), process, client: cluster.client(process) }
     }
 
-    async fn ask(&mut self, call: Call) -> Outcome {
+    async fn request(&mut self, call: Call) -> Outcome {
         let outcome = self.client.invoke(&call).await;
         if let Outcome::Unknown(_) = outcome {
             self.process += 100;
@@ -52,13 +52,13 @@ impl Worker {
     }
 }
 
-async fn write(mut worker: Worker, seen: Arc<Seen>) {
+async fn write(mut worker: Worker, observations: Arc<Observations>) {
     let mut value = 0;
-    while seen.goes_on() {
+    while observations.is_running() {
         value += 1;
-        if worker.ask(Call::Write { key: 1, value }).await.is_ok() {
-            seen.newest.fetch_max(value, Ordering::SeqCst);
-            seen.successes.fetch_add(1, Ordering::SeqCst);
+        if worker.request(Call::Write { key: 1, value }).await.is_ok() {
+            observations.newest.fetch_max(value, Ordering::SeqCst);
+            observations.successes.fetch_add(1, Ordering::SeqCst);
         } else {
             // The write may still take effect at any time, so a smaller value must not be written after a larger one.
             return;
@@ -66,27 +66,33 @@ async fn write(mut worker: Worker, seen: Arc<Seen>) {
     }
 }
 
-async fn read(mut worker: Worker, seen: Arc<Seen>) {
-    while seen.goes_on() {
-        let at_least = seen.newest.load(Ordering::SeqCst);
-        if let Outcome::Ok(Reply::Value(value)) = worker.ask(Call::Read { key: 1 }).await {
+async fn read(mut worker: Worker, observations: Arc<Observations>) {
+    while observations.is_running() {
+        let at_least = observations.newest.load(Ordering::SeqCst);
+        if let Outcome::Ok(Reply::Value(value)) = worker.request(Call::Read { key: 1 }).await {
             let value = value.unwrap_or(0);
             if value < at_least {
-                seen.wrong.lock().unwrap().push(format!("read {value} after {at_least}"));
+                observations
+                    .violations
+                    .lock()
+                    .unwrap()
+                    .push(format!("read {value} after {at_least}"));
             }
-            seen.newest.fetch_max(value, Ordering::SeqCst);
-            seen.successes.fetch_add(1, Ordering::SeqCst);
+            observations.newest.fetch_max(value, Ordering::SeqCst);
+            observations.successes.fetch_add(1, Ordering::SeqCst);
         }
     }
 }
 
-async fn append(mut worker: Worker, seen: Arc<Seen>) -> Vec<(u64, Message)> {
+async fn append(mut worker: Worker, observations: Arc<Observations>) -> Vec<(u64, Message)> {
     let (mut acknowledged, mut sequence) = (vec![], 0);
-    while seen.goes_on() {
+    while observations.is_running() {
         let message = Message { sender: worker.process, sequence };
-        if let Outcome::Ok(Reply::Offset(at)) = worker.ask(Call::Append { key: 2, message }).await {
+        if let Outcome::Ok(Reply::Offset(at)) =
+            worker.request(Call::Append { key: 2, message }).await
+        {
             acknowledged.push((at, message));
-            seen.appends.fetch_add(1, Ordering::SeqCst);
+            observations.appends.fetch_add(1, Ordering::SeqCst);
         }
         sequence += 1;
     }
@@ -94,9 +100,9 @@ async fn append(mut worker: Worker, seen: Arc<Seen>) -> Vec<(u64, Message)> {
 }
 
 /// Applies one random fault. The test itself kills the processes.
-async fn trouble(cluster: &Cluster, dead: &mut Vec<usize>, dice: &mut ChaCha8Rng) {
-    let node = dice.random_range(0..cluster.size());
-    match dice.random_range(0..11) {
+async fn inject_fault(cluster: &Cluster, dead: &mut Vec<usize>, rng: &mut ChaCha8Rng) {
+    let node = rng.random_range(0..cluster.size());
+    match rng.random_range(0..11) {
         0 | 1 if dead.len() * 2 + 2 < cluster.size() && !dead.contains(&node) => {
             cluster.kill(node);
             dead.push(node);
@@ -108,43 +114,46 @@ async fn trouble(cluster: &Cluster, dead: &mut Vec<usize>, dice: &mut ChaCha8Rng
         }
         3 => cluster.net.isolate(&[node]),
         4 => cluster.net.isolate(&[node, (node + 1) % cluster.size()]),
-        5 => cluster.net.deafen(node),
-        6 => cluster.net.gag(node),
-        7 => cluster.net.slow(node, Duration::from_millis(dice.random_range(5..300))),
+        5 => cluster.net.drop_incoming(node),
+        6 => cluster.net.drop_outgoing(node),
+        7 => cluster.net.slow(node, Duration::from_millis(rng.random_range(5..300))),
         8 | 9 => {
             cluster.pause(node, true);
-            tokio::time::sleep(Duration::from_millis(dice.random_range(100..2000))).await;
+            tokio::time::sleep(Duration::from_millis(rng.random_range(100..2000))).await;
             cluster.pause(node, false);
         }
         _ => cluster.net.heal(),
     }
-    tokio::time::sleep(Duration::from_millis(dice.random_range(50..1500))).await;
+    tokio::time::sleep(Duration::from_millis(rng.random_range(50..1500))).await;
 }
 
 /// Runs the load under random faults, and returns the errors that were found.
 async fn chaos(size: usize, bugs: &[&'static str], seconds: u64) -> Vec<String> {
     let seed = rand::rng().random();
     println!("seed {seed}");
-    let mut dice = ChaCha8Rng::seed_from_u64(seed);
+    let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let cluster = Arc::new(Cluster::start(size, bugs).await);
-    let seen = Arc::new(Seen::default());
-    let writer = tokio::spawn(write(Worker::new(&cluster, 0), seen.clone()));
-    let readers = [1, 2, 3].map(|p| tokio::spawn(read(Worker::new(&cluster, p), seen.clone())));
-    let appenders = [4, 5].map(|p| tokio::spawn(append(Worker::new(&cluster, p), seen.clone())));
+    let observations = Arc::new(Observations::default());
+    let writer = tokio::spawn(write(Worker::new(&cluster, 0), observations.clone()));
+    let readers =
+        [1, 2, 3].map(|p| tokio::spawn(read(Worker::new(&cluster, p), observations.clone())));
+    let appenders =
+        [4, 5].map(|p| tokio::spawn(append(Worker::new(&cluster, p), observations.clone())));
     let (end, mut dead) = (Instant::now() + Duration::from_secs(seconds), vec![]);
     // Runs for at least `seconds`, and on a busy machine until the clients have completed enough operations.
     let worked = || {
-        let done = [&seen.successes, &seen.appends].map(|n| n.load(Ordering::SeqCst));
+        let done =
+            [&observations.successes, &observations.appends].map(|n| n.load(Ordering::SeqCst));
         !bugs.is_empty() || (done[0] > 100 && done[1] > 50)
     };
-    let patience = end + Duration::from_secs(120);
+    let deadline = end + Duration::from_secs(120);
     while Instant::now() < end || !worked() {
-        assert!(Instant::now() < patience, "the clients get nothing done");
-        trouble(&cluster, &mut dead, &mut dice).await;
+        assert!(Instant::now() < deadline, "the clients get nothing done");
+        inject_fault(&cluster, &mut dead, &mut rng).await;
     }
     cluster.net.heal();
     dead.into_iter().for_each(|node| cluster.spawn(node));
-    seen.over.store(true, Ordering::SeqCst);
+    observations.over.store(true, Ordering::SeqCst);
     writer.await.unwrap();
     for reader in readers {
         reader.await.unwrap();
@@ -158,19 +167,19 @@ async fn chaos(size: usize, bugs: &[&'static str], seconds: u64) -> Vec<String> 
     assert_eq!(cluster.died(), [], "no node dies by itself, whatever its bug");
     let log = cluster.client(99_999).invoke(&Call::ReadLog { key: 2, from: 0 }).await;
     let Outcome::Ok(Reply::Messages(log)) = log else { panic!("no final read: {log:?}") };
-    let mut wrong = std::mem::take(&mut *seen.wrong.lock().unwrap());
+    let mut violations = std::mem::take(&mut *observations.violations.lock().unwrap());
     for (at, message) in acknowledged {
         if log.get(usize::try_from(at).unwrap()) != Some(&message) {
-            wrong.push(format!("{message:?} is not at {at}, where it was acknowledged"));
+            violations.push(format!("{message:?} is not at {at}, where it was acknowledged"));
         }
     }
     let mut once = log.to_vec();
     once.sort();
     once.dedup();
     if once.len() != log.len() {
-        wrong.push(format!("{} messages stand there twice", log.len() - once.len()));
+        violations.push(format!("{} messages stand there twice", log.len() - once.len()));
     }
-    wrong
+    violations
 }
 
 fn seconds() -> u64 {

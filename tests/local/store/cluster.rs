@@ -79,8 +79,8 @@ impl Cluster {
         command.args(["--listen-client", &self.client_address(node).to_string()]);
         command.args(["--listen-peer", &self.peer(node).to_string()]);
         for member in 0..self.size {
-            let own = member == node;
-            let address = if own { self.peer(node) } else { self.link(node, member) };
+            let is_self = member == node;
+            let address = if is_self { self.peer(node) } else { self.link(node, member) };
             command.args(["--member", &format!("n{}={address}", member + 1)]);
         }
         command.arg("--data").arg(self.folder.path().join(format!("n{}", node + 1)));
@@ -192,7 +192,7 @@ impl Cluster {
     }
 
     /// Sends a call to one node, without redirects or retries. `None` if it does not answer.
-    pub fn ask(&self, node: usize, client: u64, seq: u64, call: Call) -> Option<Response> {
+    pub fn request(&self, node: usize, client: u64, seq: u64, call: Call) -> Option<Response> {
         let client = u64::from(self.run()) << 32 | client;
         let request = Request::Operation { client, seq, call, local: false, timeout_ms: None };
         let line = self.raw(node, &serde_json::to_string(&request).unwrap())?;
@@ -201,7 +201,7 @@ impl Cluster {
 
     /// Sends a call with the same client and `seq` to the current leader among `nodes` until the answer is definite,
     /// because the leader may change at any time on a busy machine. Returns the answering node and the answer.
-    pub async fn surely(
+    pub async fn request_until_ok(
         &self,
         nodes: &[usize],
         client: u64,
@@ -211,7 +211,7 @@ impl Cluster {
         let deadline = Instant::now() + Duration::from_secs(40);
         loop {
             let leader = self.leader_among(nodes).await;
-            match self.ask(leader, client, seq, call.clone()) {
+            match self.request(leader, client, seq, call.clone()) {
                 Some(answer @ (Response::Ok(_) | Response::Fail(_))) => return (leader, answer),
                 other => assert!(Instant::now() < deadline, "no definite answer: {other:?}"),
             }

@@ -80,12 +80,12 @@ async fn isolated_leader_answers_neither_reads_nor_writes() {
     let cluster = Cluster::start(3, &[]).await;
     let leader = cluster.leader().await;
     cluster.net.isolate(&[leader]);
-    let write = cluster.ask(leader, 7, 1, Call::Write { key: 1, value: 1 });
+    let write = cluster.request(leader, 7, 1, Call::Write { key: 1, value: 1 });
     // On a busy machine, the node may have lost its leadership directly before.
     let refused =
         |answer: &_| matches!(answer, Some(Response::Unknown(_) | Response::NotLeader(_)));
     assert!(refused(&write), "{write:?}");
-    let read = cluster.ask(leader, 7, 2, Call::Read { key: 1 });
+    let read = cluster.request(leader, 7, 2, Call::Read { key: 1 });
     assert!(matches!(read, Some(Response::NotLeader(_))), "{read:?}");
 }
 
@@ -125,7 +125,7 @@ async fn leader_behind_a_slow_link_continues_to_serve() {
 async fn leader_that_receives_nothing_is_replaced() {
     let cluster = Cluster::start(3, &[]).await;
     let leader = cluster.leader().await;
-    cluster.net.deafen(leader);
+    cluster.net.drop_incoming(leader);
     // This write gives the leader an entry to send, which it repeats until the others confirm it.
     let mut client = TcpStream::connect(cluster.client_address(leader)).unwrap();
     client
@@ -141,7 +141,7 @@ async fn leader_that_receives_nothing_is_replaced() {
 async fn leader_that_sends_nothing_is_replaced() {
     let cluster = Cluster::start(3, &[]).await;
     let leader = cluster.leader().await;
-    cluster.net.gag(leader);
+    cluster.net.drop_outgoing(leader);
     cluster.leader_among(&cluster.others(leader)).await;
     assert_eq!(insert(&cluster, 1, 5).await.len(), 5);
     cluster.net.heal();

@@ -30,7 +30,7 @@ fn value(cluster: &Cluster, node: usize, metric: &str, labels: &str) -> Option<f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metrics_show_requests_and_the_members_that_the_leader_hears() {
+async fn metrics_show_requests_and_reachable_members() {
     let cluster = Cluster::start(3, &[]).await;
     let mut client = cluster.client(1);
     for value in 0..5 {
@@ -71,6 +71,6 @@ async fn promtool_accepts_the_metrics() {
     assert_eq!(status, "HTTP/1.1 200 OK");
     promtool.stdin.take().unwrap().write_all(metrics.as_bytes()).unwrap();
     let output = promtool.wait_with_output().unwrap();
-    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(output.status.success() && said.is_empty(), "{said}\n{metrics}");
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success() && text.is_empty(), "{text}\n{metrics}");
 }

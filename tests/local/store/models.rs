@@ -111,7 +111,7 @@ async fn follower_names_the_leader() {
     let named = || cluster.status(other).is_some_and(|s| s.leader.as_ref() == Some(&name));
     until("it has heard who leads", named).await;
     for call in [Call::Read { key: 1 }, Call::Write { key: 1, value: 1 }] {
-        let answer = cluster.ask(other, 7, 1, call.clone());
+        let answer = cluster.request(other, 7, 1, call.clone());
         let Some(Response::NotLeader(redirect)) = answer else {
             panic!("a follower answered {call:?} with {answer:?}");
         };

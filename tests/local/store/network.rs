@@ -50,12 +50,12 @@ impl Net {
     }
 
     /// Drops everything that the other nodes send to this node, but not what it sends.
-    pub fn deafen(&self, node: usize) {
+    pub fn drop_incoming(&self, node: usize) {
         self.cut.send_replace((0..16).filter(|o| *o != node).map(|o| (o, node)).collect());
     }
 
     /// Drops everything that this node sends to the others, but not what they send.
-    pub fn gag(&self, node: usize) {
+    pub fn drop_outgoing(&self, node: usize) {
         self.cut.send_replace((0..16).filter(|o| *o != node).map(|o| (node, o)).collect());
     }
 

@@ -52,18 +52,18 @@ async fn corrupt_log_is_reported_as_one_clear_error() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 4;
     std::fs::write(&path, bytes).unwrap();
-    let (code, said) = refused(&mut cluster.command(0));
+    let (code, output) = refused(&mut cluster.command(0));
     assert_eq!(code, Some(2));
-    assert_eq!(said.lines().count(), 1, "{said}");
-    assert!(said.contains(path.to_str().unwrap()) && said.contains("corrupt record at byte"));
+    assert_eq!(output.lines().count(), 1, "{output}");
+    assert!(output.contains(path.to_str().unwrap()) && output.contains("corrupt record at byte"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn used_port_used_folder_and_unknown_bug_are_reported() {
     let cluster = Cluster::start(1, &[]).await;
-    let (code, said) = refused(&mut cluster.command(0));
+    let (code, output) = refused(&mut cluster.command(0));
     assert_eq!(code, Some(2));
-    assert!(said.contains("cannot listen on") && said.contains("for clients"), "{said}");
+    assert!(output.contains("cannot listen on") && output.contains("for clients"), "{output}");
     let elsewhere = ["--listen-client", "127.0.0.1:0", "--listen-peer", "127.0.0.1:0"];
     let args = ["store", "--name", "n1", "--member", "n1=127.0.0.1:1"];
     let firedrill = || {
@@ -71,18 +71,18 @@ async fn used_port_used_folder_and_unknown_bug_are_reported() {
         command.args(args).args(elsewhere);
         command
     };
-    let (code, said) = refused(firedrill().arg("--data").arg(cluster.folder.path().join("n1")));
+    let (code, output) = refused(firedrill().arg("--data").arg(cluster.folder.path().join("n1")));
     assert_eq!(code, Some(2));
-    assert!(said.contains("in use by another process"), "{said}");
-    let (code, said) = refused(firedrill().args(["--data", "/dev/null/x"]));
+    assert!(output.contains("in use by another process"), "{output}");
+    let (code, output) = refused(firedrill().args(["--data", "/dev/null/x"]));
     assert_eq!(code, Some(2));
-    assert!(said.contains("/dev/null/x"), "{said}");
-    let (code, said) = refused(firedrill().args(["--data", "/dev/null/x", "--bug", "early-akc"]));
+    assert!(output.contains("/dev/null/x"), "{output}");
+    let (code, output) = refused(firedrill().args(["--data", "/dev/null/x", "--bug", "early-akc"]));
     assert_eq!(code, Some(2));
-    assert!(said.contains("early-akc") && said.contains("early-ack"), "{said}");
-    let (code, said) = refused(firedrill().args(["--data", "x", "--member", "n1=127.0.0.1:2"]));
+    assert!(output.contains("early-akc") && output.contains("early-ack"), "{output}");
+    let (code, output) = refused(firedrill().args(["--data", "x", "--member", "n1=127.0.0.1:2"]));
     assert_eq!(code, Some(2));
-    assert!(said.contains("a member is named twice"), "{said}");
+    assert!(output.contains("a member is named twice"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -94,14 +94,14 @@ async fn unsent_operation_fails_and_sent_one_is_unknown() {
     cluster.net.isolate(&[0, 1, 2]);
     let others = cluster.others(leader);
     others.iter().for_each(|other| cluster.kill(*other));
-    let Outcome::Unknown(why) = client.invoke(&Call::Write { key: 1, value: 2 }).await else {
+    let Outcome::Unknown(reason) = client.invoke(&Call::Write { key: 1, value: 2 }).await else {
         panic!("a leader without a majority cannot know");
     };
-    assert!(why.starts_with("time-out after 5s; sent to n"), "{why}");
+    assert!(reason.starts_with("time-out after 5s; sent to n"), "{reason}");
     cluster.kill(leader);
-    let Outcome::Fail(why) = cluster.client(2).invoke(&Call::Write { key: 1, value: 3 }).await
+    let Outcome::Fail(reason) = cluster.client(2).invoke(&Call::Write { key: 1, value: 3 }).await
     else {
         panic!("nobody was there to send it to");
     };
-    assert!(why.contains("never sent within 5s"), "{why}");
+    assert!(reason.contains("never sent within 5s"), "{reason}");
 }

@@ -38,7 +38,7 @@ async fn cluster() -> Option<Run> {
 
 /// The response of a member over HTTP. Empty if it does not answer.
 fn post(run: &Run, node: &str, path: &str, body: &str) -> String {
-    let ask = || -> std::io::Result<String> {
+    let request = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect(run.endpoint(node))?;
         stream.set_read_timeout(Some(Duration::from_secs(2)))?;
         let length = body.len();
@@ -51,7 +51,7 @@ fn post(run: &Run, node: &str, path: &str, body: &str) -> String {
         stream.read_to_string(&mut answer)?;
         Ok(answer)
     };
-    ask().unwrap_or_default()
+    request().unwrap_or_default()
 }
 
 fn field(answer: &str, name: &str) -> Option<String> {
@@ -75,7 +75,8 @@ async fn etcd_replaces_an_isolated_leader_and_accepts_it_again() {
     let Some(run) = cluster().await else { return };
     let names = ["n1", "n2", "n3"];
     assert!(eventually(LONG, || names.iter().all(|n| writes(&run, n))));
-    let leads = |node: &&str| leader(&run, node).is_some_and(|(leader, own)| leader == own);
+    let leads =
+        |node: &&str| leader(&run, node).is_some_and(|(leader, member_id)| leader == member_id);
     // On a busy machine, an election may be in progress.
     let mut old = None;
     assert!(eventually(LONG, || {

@@ -9,19 +9,19 @@ use firedrill::history::NodeEventKind;
 use firedrill::scenario::Template;
 use firedrill::target::{Notice, Target};
 
-use super::node_program::{SOON, Talk, eventually, links, up, up_with};
+use super::node_program::{Connection, SOON, eventually, links, up, up_with};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_node_returns_with_its_data_and_address() {
     let run = up(2).await;
-    run.talk("n1").say("keep treasure");
+    run.connect("n1").send("keep treasure");
     for life in [Life::Killed, Life::Stopped] {
         run.life("n1", life).await;
         assert_eq!(run.marked(), 1, "only n2 is left");
         let measured = run.proof("n1").await.join("\n");
         assert!(measured.contains("connection refused after"), "{measured}");
         run.heal("n1").await;
-        assert_eq!(run.talk("n1").say("kept"), "treasure");
+        assert_eq!(run.connect("n1").send("kept"), "treasure");
         assert_eq!(run.ping("n2", "n1"), "pong n1");
         run.proof("n1").await;
     }
@@ -30,16 +30,16 @@ async fn killed_node_returns_with_its_data_and_address() {
 #[tokio::test(flavor = "multi_thread")]
 async fn paused_node_is_silent_and_continues_after_the_heal() {
     let run = up(1).await;
-    let mut client = run.talk("n1");
-    client.say("keep me");
+    let mut client = run.connect("n1");
+    client.send("keep me");
     run.life("n1", Life::Paused).await;
     let measured = run.proof("n1").await.join("\n");
     assert!(measured.contains("are stopped (state T)"), "{measured}");
-    let asked = std::thread::spawn(move || client.say("kept"));
+    let pending = std::thread::spawn(move || client.send("kept"));
     std::thread::sleep(Duration::from_millis(100));
-    assert!(!asked.is_finished());
+    assert!(!pending.is_finished());
     run.heal("n1").await;
-    assert_eq!(asked.join().unwrap(), "me");
+    assert_eq!(pending.join().unwrap(), "me");
     run.proof("n1").await;
 }
 
@@ -66,7 +66,7 @@ async fn heal_waits_for_a_node_that_restarted_while_cut_off() {
     let measured = run.proof("n1").await.join("\n");
     assert!(measured.contains("not ready, because its links have faults"), "{measured}");
     run.heal("n1").await;
-    assert_eq!(run.talk("n1").say("kept"), "");
+    assert_eq!(run.connect("n1").send("kept"), "");
     assert!(run.proof("n1").await.join("\n").contains("connection accepted"));
 
     // The node's own side is healed before the other side, so the proof must wait.
@@ -80,7 +80,7 @@ async fn heal_waits_for_a_node_that_restarted_while_cut_off() {
 #[tokio::test(flavor = "multi_thread")]
 async fn grandchildren_in_other_sessions_die_with_their_node() {
     let run = up(1).await;
-    run.talk("n1").say("child");
+    run.connect("n1").send("child");
     assert!(eventually(SOON, || run.marked() == 2));
     run.life("n1", Life::Paused).await;
     assert!(run.proof("n1").await.join("\n").contains("in 2 processes are stopped"));
@@ -92,7 +92,7 @@ async fn grandchildren_in_other_sessions_die_with_their_node() {
 async fn node_that_exits_by_itself_is_reported_and_not_confirmed() {
     let run = up(1).await;
     let mut notices = run.local.notices();
-    let _ = run.talk("n1").try_say("exit 3");
+    let _ = run.connect("n1").try_send("exit 3");
     let died = tokio::time::timeout(SOON, async {
         loop {
             if let Some(Notice { kind: NodeEventKind::Died(how), .. }) = notices.recv().await {
@@ -116,26 +116,29 @@ async fn nodes_stopped_by_firedrill_are_reported_as_intended() {
     let mut notices = run.local.notices();
     run.life("n1", Life::Killed).await;
     run.heal("n1").await;
-    let mut told = Vec::new();
-    while told.len() < 5 {
+    let mut notices_seen = Vec::new();
+    while notices_seen.len() < 5 {
         let notice = tokio::time::timeout(SOON, notices.recv()).await.unwrap().unwrap();
-        told.push(notice.kind);
+        notices_seen.push(notice.kind);
     }
     use NodeEventKind::{Ended, Ready, Started};
-    assert!(told.contains(&Ended("signal 9".into())), "{told:?}");
-    assert_eq!(told.iter().filter(|k| **k == Started).count(), 2);
-    assert_eq!(told.iter().filter(|k| **k == Ready).count(), 2);
+    assert!(notices_seen.contains(&Ended("signal 9".into())), "{notices_seen:?}");
+    assert_eq!(notices_seen.iter().filter(|k| **k == Started).count(), 2);
+    assert_eq!(notices_seen.iter().filter(|k| **k == Ready).count(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stopped_run_leaves_no_process_or_listener() {
     let run = up(3).await;
-    run.talk("n1").say("child");
+    run.connect("n1").send("child");
     run.life("n2", Life::Paused).await;
     let endpoint = run.endpoint("n1");
     assert_eq!(run.local.stop().await, Vec::<String>::new());
     assert_eq!(run.marked(), 0);
-    assert_eq!(Talk::to(endpoint).err().unwrap().kind(), std::io::ErrorKind::ConnectionRefused);
+    assert_eq!(
+        Connection::to(endpoint).err().unwrap().kind(),
+        std::io::ErrorKind::ConnectionRefused
+    );
     let again = run.local.apply(&"n1".into(), &Condition::default()).await;
     assert!(again.unwrap_err().to_string().contains("not started"));
 }
@@ -143,7 +146,7 @@ async fn stopped_run_leaves_no_process_or_listener() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dropped_target_leaves_no_process() {
     let run = up(2).await;
-    run.talk("n1").say("child");
+    run.connect("n1").send("child");
     let id = run.options.run.clone();
     drop(run);
     assert_eq!(marked(&id), []);

@@ -52,25 +52,25 @@ async fn cut_between_two_nodes_spares_the_third_and_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_way_cut_delivers_its_bytes_in_order_after_the_heal() {
     let run = up(2).await;
-    let (mut n1, mut n2) = (run.talk("n1"), run.talk("n2"));
-    assert_eq!(n1.say(&format!("open {}", run.addresses["n2"])), "opened true");
-    assert_eq!(n2.say(&format!("open {}", run.addresses["n1"])), "opened true");
+    let (mut n1, mut n2) = (run.connect("n1"), run.connect("n2"));
+    assert_eq!(n1.send(&format!("open {}", run.addresses["n2"])), "opened true");
+    assert_eq!(n2.send(&format!("open {}", run.addresses["n1"])), "opened true");
     // Data must pass in both directions first, because the answer to a handshake would not cross the cut either.
-    n1.say("send a");
+    n1.send("send a");
     n2.await_answer("heard", "a");
-    n2.say("send be");
+    n2.send("send be");
     n1.await_answer("heard", "be");
     run.apply("n2", &links(&[("n1", Link::CUT)], &[])).await;
     let measured = run.proof("n2").await.join("\n");
     assert!(measured.contains("n1 -> n2: no data within"), "{measured}");
     assert!(measured.contains("n2 -> n1: data arrived after"), "{measured}");
     for text in ["b", "c", "d"] {
-        n1.say(&format!("send {text}"));
+        n1.send(&format!("send {text}"));
     }
-    n2.say("send fore");
+    n2.send("send fore");
     n1.await_answer("heard", "before");
     std::thread::sleep(Duration::from_millis(100));
-    assert_eq!(n2.say("heard"), "a", "nothing crosses the cut");
+    assert_eq!(n2.send("heard"), "a", "nothing crosses the cut");
     run.heal("n2").await;
     n2.await_answer("heard", "abcd");
 }
@@ -78,9 +78,9 @@ async fn one_way_cut_delivers_its_bytes_in_order_after_the_heal() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_can_be_cut_off_while_nodes_communicate() {
     let run = up(2).await;
-    let mut before = run.talk("n1");
+    let mut before = run.connect("n1");
     run.apply("n1", &links(&[("(clients)", Link::CUT)], &[])).await;
-    let stalled = std::thread::spawn(move || before.say("ping nowhere"));
+    let stalled = std::thread::spawn(move || before.send("ping nowhere"));
     assert_eq!(run.ping("n2", "n1"), "pong n1");
     assert!(!stalled.is_finished(), "the client waits");
     assert!(run.proof("n1").await.join("\n").contains("(clients) -> n1: no data within"));
@@ -93,19 +93,19 @@ async fn latency_applies_in_each_direction_until_the_heal() {
     let run = up(2).await;
     let late = Link { latency: Span::millis(80), jitter: Span::millis(20), ..Link::default() };
     run.apply("n1", &links(&[("(clients)", late)], &[("(clients)", late)])).await;
-    let mut client = run.talk("n1");
-    client.say("heard"); // completes the TCP handshake
-    let began = Instant::now();
-    client.say("heard");
-    assert!(began.elapsed() >= Duration::from_millis(120), "{:?}", began.elapsed());
+    let mut client = run.connect("n1");
+    client.send("heard"); // completes the TCP handshake
+    let started_at = Instant::now();
+    client.send("heard");
+    assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
     let measured = run.proof("n1").await.join("\n");
     assert!(measured.contains("expected 80.0 ms +- 20.0 ms"), "{measured}");
     run.heal("n1").await;
     // With the latency, a round trip takes at least 60 ms in each direction.
     assert!(node_program::eventually(SOON, || {
-        let began = Instant::now();
-        client.say("heard");
-        began.elapsed() < Duration::from_millis(120)
+        let started_at = Instant::now();
+        client.send("heard");
+        started_at.elapsed() < Duration::from_millis(120)
     }));
 }
 
@@ -117,23 +117,23 @@ async fn connections_of_a_link_share_its_bandwidth() {
     let measured = run.proof("n1").await.join("\n");
     assert!(measured.contains("limit 800kbit"), "{measured}");
     // 2 x 30 kB at 100 kB/s, minus a burst of 20 ms.
-    let began = Instant::now();
+    let started_at = Instant::now();
     let send = |endpoint| {
-        let mut talk = node_program::Talk::to(endpoint).unwrap();
-        std::thread::spawn(move || talk.say(&"x".repeat(30_000)))
+        let mut talk = node_program::Connection::to(endpoint).unwrap();
+        std::thread::spawn(move || talk.send(&"x".repeat(30_000)))
     };
     let both = [send(run.endpoint("n1")), send(run.endpoint("n1"))];
     both.into_iter().for_each(|t| assert_eq!(t.join().unwrap(), "what?"));
-    assert!(began.elapsed() >= Duration::from_millis(500), "{:?}", began.elapsed());
+    assert!(started_at.elapsed() >= Duration::from_millis(500), "{:?}", started_at.elapsed());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reset_closes_open_and_new_connections() {
     let run = up(2).await;
-    let mut n1 = run.talk("n1");
-    n1.say(&format!("open {}", run.addresses["n2"]));
+    let mut n1 = run.connect("n1");
+    n1.send(&format!("open {}", run.addresses["n2"]));
     run.apply("n2", &links(&[("n1", RESET)], &[])).await;
-    assert_eq!(n1.say("read"), "Err(ConnectionReset)");
+    assert_eq!(n1.send("read"), "Err(ConnectionReset)");
     assert_eq!(run.ping("n1", "n2"), "ConnectionReset");
     assert!(run.proof("n2").await.join("\n").contains("n1 -> n2: connection reset after"));
     run.heal("n2").await;
@@ -147,8 +147,8 @@ async fn connection_to_a_stopped_node_is_reset_and_does_not_hang() {
     assert!(["ConnectionReset", "BrokenPipe"].contains(&run.ping("n1", "n2").as_str()));
     let mut client = TcpStream::connect(run.endpoint("n2")).unwrap();
     client.set_read_timeout(Some(SOON)).unwrap();
-    let said = client.read_exact(&mut [0]).map_err(|e| e.kind());
-    assert_eq!(said, Err(std::io::ErrorKind::ConnectionReset));
+    let output = client.read_exact(&mut [0]).map_err(|e| e.kind());
+    assert_eq!(output, Err(std::io::ErrorKind::ConnectionReset));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -161,10 +161,10 @@ async fn data_of_a_closed_connection_is_not_delivered_after_a_cut() {
     drop(gave_up);
     std::thread::sleep(Duration::from_millis(100));
     run.heal("n1").await;
-    let mut client = run.talk("n1");
-    assert_eq!(client.say("keep fresh"), "Ok(())");
+    let mut client = run.connect("n1");
+    assert_eq!(client.send("keep fresh"), "Ok(())");
     std::thread::sleep(Duration::from_millis(100));
-    assert_eq!(client.say("kept"), "fresh");
+    assert_eq!(client.send("kept"), "fresh");
 }
 
 #[test]
@@ -176,9 +176,9 @@ fn packet_faults_are_refused_with_a_reason() {
         |reorder| Link { reorder, ..Link::default() },
     ];
     let rejected = Link { delivery: Delivery::Reject, ..Link::default() };
-    for link in shares.map(|of| of(Ratio::new(0.1))).into_iter().chain([rejected]) {
-        let why = local::cannot(&links(&[("n2", link)], &[]));
-        assert!(why.is_some_and(|why| why.contains("not packets")), "{link:?}");
+    for link in shares.map(|link_with| link_with(Ratio::new(0.1))).into_iter().chain([rejected]) {
+        let reason = local::cannot(&links(&[("n2", link)], &[]));
+        assert!(reason.is_some_and(|reason| reason.contains("not packets")), "{link:?}");
     }
     let reset = Link { delivery: Delivery::Reset, ..Link::default() };
     for link in [Link::CUT, reset, Link::default()] {

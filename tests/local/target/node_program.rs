@@ -30,13 +30,13 @@ pub const SOON: Duration = Duration::from_secs(30);
 fn node() {
     let Ok(name) = std::env::var("ACT_AS") else { return };
     let var = |name: &str| std::env::var(name).unwrap();
-    let heard = Arc::new(Mutex::new(String::new()));
+    let received = Arc::new(Mutex::new(String::new()));
     let peers = TcpListener::bind(var("LISTEN_PEER")).unwrap();
-    let ear = heard.clone();
+    let inbox = received.clone();
     std::thread::spawn(move || {
         for stream in peers.incoming().flatten() {
-            let (ear, name) = (ear.clone(), name.clone());
-            std::thread::spawn(move || listen(stream, &name, &ear));
+            let (inbox, name) = (inbox.clone(), name.clone());
+            std::thread::spawn(move || listen(stream, &name, &inbox));
         }
     });
     // Behaves like a system that accepts clients only after it has reached its peers.
@@ -46,28 +46,28 @@ fn node() {
         std::thread::sleep(Duration::from_millis(5));
     }
     for stream in TcpListener::bind(var("LISTEN_CLIENT")).unwrap().incoming().flatten() {
-        let heard = heard.clone();
-        std::thread::spawn(move || obey(stream, &heard));
+        let received = received.clone();
+        std::thread::spawn(move || execute(stream, &received));
     }
 }
 
-fn listen(stream: TcpStream, name: &str, ear: &Mutex<String>) {
+fn listen(stream: TcpStream, name: &str, inbox: &Mutex<String>) {
     let mut answer = stream.try_clone().unwrap();
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         match line.as_str() {
             "ping" => drop(answer.write_all(format!("pong {name}\n").as_bytes())),
-            text => ear.lock().unwrap().push_str(text),
+            text => inbox.lock().unwrap().push_str(text),
         }
     }
 }
 
-fn obey(stream: TcpStream, heard: &Mutex<String>) {
+fn execute(stream: TcpStream, received: &Mutex<String>) {
     let mut answer = stream.try_clone().unwrap();
     let mut kept: Option<TcpStream> = None;
     let file = PathBuf::from(std::env::var("DATA").unwrap()).join("kept");
     for line in BufReader::new(stream).lines().map_while(Result::ok) {
         let (verb, rest) = line.split_once(' ').unwrap_or((&line, ""));
-        let said = match verb {
+        let output = match verb {
             "ping" => ping(rest).unwrap_or_else(|e| format!("{:?}", e.kind())),
             "open" => {
                 kept = TcpStream::connect(rest).ok();
@@ -82,14 +82,14 @@ fn obey(stream: TcpStream, heard: &Mutex<String>) {
                 stream.set_read_timeout(Some(SOON)).unwrap();
                 format!("{:?}", stream.read_exact(&mut [0; 1]).map_err(|e| e.kind()))
             }
-            "heard" => heard.lock().unwrap().clone(),
+            "heard" => received.lock().unwrap().clone(),
             "child" => child().to_string(),
             "keep" => format!("{:?}", std::fs::write(&file, rest)),
             "kept" => std::fs::read_to_string(&file).unwrap_or_default(),
             "exit" => std::process::exit(rest.parse().unwrap()),
             _ => "what?".to_string(),
         };
-        answer.write_all(format!("{said}\n").as_bytes()).unwrap();
+        answer.write_all(format!("{output}\n").as_bytes()).unwrap();
     }
 }
 
@@ -189,12 +189,12 @@ impl Run {
         self.inventory.get(node).unwrap().endpoints["client"].parse().unwrap()
     }
     /// Connects to a node's client port.
-    pub fn talk(&self, node: &str) -> Talk {
-        Talk::to(self.endpoint(node)).unwrap()
+    pub fn connect(&self, node: &str) -> Connection {
+        Connection::to(self.endpoint(node)).unwrap()
     }
     /// The result of a new connection from `from` to `to`, as `from` reports it.
     pub fn ping(&self, from: &str, to: &str) -> String {
-        self.talk(from).say(&format!("ping {}", self.addresses[to]))
+        self.connect(from).send(&format!("ping {}", self.addresses[to]))
     }
     pub async fn apply(&self, node: &str, condition: &Condition) {
         self.local.apply(&node.into(), condition).await.unwrap();
@@ -217,17 +217,17 @@ impl Run {
 }
 
 /// A connection to a node, with one answer per line.
-pub struct Talk {
+pub struct Connection {
     stream: BufReader<TcpStream>,
 }
 
-impl Talk {
-    pub fn to(address: SocketAddr) -> std::io::Result<Talk> {
+impl Connection {
+    pub fn to(address: SocketAddr) -> std::io::Result<Connection> {
         let stream = TcpStream::connect(address)?;
         stream.set_read_timeout(Some(SOON))?;
-        Ok(Talk { stream: BufReader::new(stream) })
+        Ok(Connection { stream: BufReader::new(stream) })
     }
-    pub fn try_say(&mut self, line: &str) -> std::io::Result<String> {
+    pub fn try_send(&mut self, line: &str) -> std::io::Result<String> {
         self.stream.get_mut().write_all(format!("{line}\n").as_bytes())?;
         let mut answer = String::new();
         match self.stream.read_line(&mut answer)? {
@@ -235,18 +235,18 @@ impl Talk {
             _ => Ok(answer.trim().to_string()),
         }
     }
-    pub fn say(&mut self, line: &str) -> String {
-        self.try_say(line).unwrap()
+    pub fn send(&mut self, line: &str) -> String {
+        self.try_send(line).unwrap()
     }
     /// Repeats a request until this is the answer.
-    pub fn await_answer(&mut self, line: &str, wanted: &str) {
+    pub fn await_answer(&mut self, line: &str, expected: &str) {
         let end = Instant::now() + SOON;
         loop {
-            let answer = self.say(line);
-            if answer == wanted {
+            let answer = self.send(line);
+            if answer == expected {
                 return;
             }
-            assert!(Instant::now() < end, "`{line}` answers `{answer}`, not `{wanted}`");
+            assert!(Instant::now() < end, "`{line}` answers `{answer}`, not `{expected}`");
             std::thread::sleep(Duration::from_millis(5));
         }
     }

@@ -20,8 +20,8 @@ async fn fails(change: impl FnOnce(&mut Options)) -> String {
     error
 }
 
-fn command(words: &[&str]) -> Vec<Template> {
-    words.iter().map(|w| w.parse().unwrap()).collect()
+fn command(parts: &[&str]) -> Vec<Template> {
+    parts.iter().map(|w| w.parse().unwrap()).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -78,8 +78,8 @@ async fn stopping_the_run_ends_a_waiting_start() {
     });
     assert!(eventually(SOON, || marked(&run).len() == 2));
     assert_eq!(tokio::time::timeout(SOON, local.stop()).await.unwrap(), Vec::<String>::new());
-    let why = tokio::time::timeout(SOON, starting).await.unwrap().unwrap().unwrap_err();
-    assert!(why.contains("the run is ending"), "{why}");
+    let reason = tokio::time::timeout(SOON, starting).await.unwrap().unwrap().unwrap_err();
+    assert!(reason.contains("the run is ending"), "{reason}");
     assert_eq!(marked(&run), []);
 }
 

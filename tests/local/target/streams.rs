@@ -24,9 +24,9 @@ pub async fn front() -> (Arc<Switchboard>, Fronts, SocketAddr, TcpListener) {
     let dialers = Arc::new(Dialers::new(Arc::new(Roster::new("streams"))));
     let fronts = Fronts::new(board.clone(), dialers);
     let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let own = backend.local_addr().unwrap();
+    let backend_address = backend.local_addr().unwrap();
     let free = ports::address();
-    let front = Front { address: free, node, backend: own, for_clients: true };
+    let front = Front { address: free, node, backend: backend_address, for_clients: true };
     fronts.serve(fronts.listen(&front).unwrap());
     (board, fronts, free, backend)
 }
@@ -94,7 +94,7 @@ proptest! {
             let back = random(sizes.1, !seed);
             let dialer = TcpStream::connect(address).await.unwrap();
             let (node, _) = timeout(SOON, backend.accept()).await.unwrap().unwrap();
-            let weather = async {
+            let change_links = async {
                 for (there, back, ms) in &changes {
                     set(&board, *there, *back);
                     sleep(Duration::from_millis(*ms)).await;
@@ -103,7 +103,7 @@ proptest! {
             };
             let (_, at_dialer, at_node) = timeout(SOON, async {
                 tokio::join!(
-                    weather,
+                    change_links,
                     exchange(dialer, &there, &chunks),
                     exchange(node, &back, &chunks)
                 )
@@ -124,15 +124,15 @@ async fn end_of_stream_does_not_cross_a_cut() {
     set(&board, Link::CUT, Link::default());
     dialer.write_all(b"last words").await.unwrap();
     dialer.shutdown().await.unwrap();
-    let mut heard = Vec::new();
-    assert!(timeout(Duration::from_millis(150), node.read_to_end(&mut heard)).await.is_err());
-    assert_eq!(heard, b"");
+    let mut received = Vec::new();
+    assert!(timeout(Duration::from_millis(150), node.read_to_end(&mut received)).await.is_err());
+    assert_eq!(received, b"");
     node.write_all(b"the other way").await.unwrap();
     let mut other = [0; 13];
     timeout(SOON, dialer.read_exact(&mut other)).await.unwrap().unwrap();
     board.heal();
-    timeout(SOON, node.read_to_end(&mut heard)).await.unwrap().unwrap();
-    assert_eq!(heard, b"last words");
+    timeout(SOON, node.read_to_end(&mut received)).await.unwrap().unwrap();
+    assert_eq!(received, b"last words");
 }
 
 #[tokio::test]
@@ -146,8 +146,8 @@ async fn reset_does_not_cross_a_cut_and_arrives_after_the_heal() {
     let mut byte = [0];
     assert!(timeout(Duration::from_millis(150), dialer.read(&mut byte)).await.is_err());
     board.heal();
-    let told = timeout(SOON, dialer.read(&mut byte)).await.unwrap();
-    assert_eq!(told.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+    let read_result = timeout(SOON, dialer.read(&mut byte)).await.unwrap();
+    assert_eq!(read_result.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
 }
 
 #[tokio::test]
@@ -157,13 +157,13 @@ async fn long_cut_causes_back_pressure() {
     let (_node, _) = backend.accept().await.unwrap();
     set(&board, Link::CUT, Link::default());
     let chunk = vec![0; 64 << 10];
-    let (mut taken, began) = (0, Instant::now());
+    let (mut taken, started_at) = (0, Instant::now());
     // A busy machine may pause as well, which is not back-pressure. So the proxy must accept at least 1 MiB.
     loop {
         match timeout(Duration::from_millis(300), dialer.write(&chunk)).await {
             Ok(written) => taken += written.unwrap(),
             Err(_) if taken >= 1 << 20 => break,
-            Err(_) => assert!(began.elapsed() < SOON, "only {taken} bytes were taken"),
+            Err(_) => assert!(started_at.elapsed() < SOON, "only {taken} bytes were taken"),
         }
         assert!(taken < 64 << 20, "64 MiB were taken: nothing bounds it");
     }
@@ -174,14 +174,14 @@ async fn new_connection_over_a_slow_link_waits_and_keeps_its_data() {
     let (board, _fronts, address, backend) = front().await;
     let late = Link { latency: Span::millis(40), ..Link::default() };
     set(&board, late, late);
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut dialer = TcpStream::connect(address).await.unwrap();
     dialer.write_all(b"all at once").await.unwrap();
     dialer.shutdown().await.unwrap();
     let (mut node, _) = timeout(SOON, backend.accept()).await.unwrap().unwrap();
-    assert!(began.elapsed() >= Duration::from_millis(80), "{:?}", began.elapsed());
-    let mut heard = Vec::new();
-    timeout(SOON, node.read_to_end(&mut heard)).await.unwrap().unwrap();
-    assert_eq!(heard, b"all at once");
-    assert!(began.elapsed() >= Duration::from_millis(120), "{:?}", began.elapsed());
+    assert!(started_at.elapsed() >= Duration::from_millis(80), "{:?}", started_at.elapsed());
+    let mut received = Vec::new();
+    timeout(SOON, node.read_to_end(&mut received)).await.unwrap().unwrap();
+    assert_eq!(received, b"all at once");
+    assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
 }

@@ -22,7 +22,7 @@ thread_local! {
 }
 
 /// A command that uses the Docker engine of this thread's test.
-fn at_engine(program: impl AsRef<std::ffi::OsStr>) -> Command {
+fn engine_command(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     command.envs(ENGINE.with_borrow(Clone::clone));
     command
@@ -30,21 +30,21 @@ fn at_engine(program: impl AsRef<std::ffi::OsStr>) -> Command {
 
 /// Whether a Docker engine is available. It then has the [`IMAGE`].
 pub fn engine() -> bool {
-    static ANSWERS: OnceLock<bool> = OnceLock::new();
-    let answers = *ANSWERS.get_or_init(|| {
+    static IS_AVAILABLE: OnceLock<bool> = OnceLock::new();
+    let is_available = *IS_AVAILABLE.get_or_init(|| {
         let mut version = Command::new("docker");
         version.args(["version", "--format", "{{.Server.Version}}"]);
-        let answers = version.output().is_ok_and(|out| out.status.success());
-        if answers {
+        let is_available = version.output().is_ok_and(|out| out.status.success());
+        if is_available {
             make_image_once();
         }
-        answers
+        is_available
     });
-    if !answers {
+    if !is_available {
         assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have a Docker engine");
         println!("skipped: no Docker engine answers");
     }
-    answers
+    is_available
 }
 
 pub fn docker(arguments: &str) -> String {
@@ -54,15 +54,15 @@ pub fn docker(arguments: &str) -> String {
 }
 
 pub fn try_docker(arguments: &str) -> Output {
-    at_engine("docker").args(arguments.split_whitespace()).output().unwrap()
+    engine_command("docker").args(arguments.split_whitespace()).output().unwrap()
 }
 
 /// The output of a Docker command with this format, line by line.
 fn lines(format: &str, arguments: &str) -> Vec<String> {
-    let words = arguments.split_whitespace();
-    let out = at_engine("docker").args(words).args(["--format", format]).output().unwrap();
-    let said = String::from_utf8_lossy(&out.stderr);
-    assert!(out.status.success(), "docker {arguments}: {said}");
+    let parts = arguments.split_whitespace();
+    let out = engine_command("docker").args(parts).args(["--format", format]).output().unwrap();
+    let output = String::from_utf8_lossy(&out.stderr);
+    assert!(out.status.success(), "docker {arguments}: {output}");
     String::from_utf8(out.stdout).unwrap().lines().map(String::from).collect()
 }
 
@@ -82,7 +82,7 @@ fn make_image_once() {
 
 /// The agent uses the same image, so no drill has to load one.
 fn make_image() {
-    let mut image = at_engine(crate::binary());
+    let mut image = engine_command(crate::binary());
     let image =
         image.args(["image", "--docker", "--tag", &format!("{IMAGE}:latest")]).output().unwrap();
     assert!(image.status.success(), "{}", String::from_utf8_lossy(&image.stderr));
@@ -125,12 +125,12 @@ pub fn free_prefix() -> String {
 /// The address and the command of node `n`.
 fn store(network: &str, n: usize) -> (String, Vec<String>) {
     let address = |n: usize| format!("{network}.{}", 10 + n);
-    let (own, members) =
+    let (node_address, members) =
         (address(n), [1, 2, 3].map(|n| format!("n{n}={}:7001", address(n))).join(","));
     let command = format!(
-        "store --name n{n} --listen-client {own}:7000 --listen-peer {own}:7001 --member {members} --data /data"
+        "store --name n{n} --listen-client {node_address}:7000 --listen-peer {node_address}:7001 --member {members} --data /data"
     );
-    (own, command.split(' ').map(String::from).collect())
+    (node_address, command.split(' ').map(String::from).collect())
 }
 
 impl Nodes {
@@ -139,10 +139,10 @@ impl Nodes {
         let network = free_network();
         let mut text = "version: '2.4'\nservices:\n".to_string();
         for n in 1..=3 {
-            let (own, command) = store(&network, n);
+            let (node_address, command) = store(&network, n);
             text += &format!(
                 "  n{n}:\n    image: {IMAGE}\n    labels: {{dc: dc{n}}}\n    networks: {{members: \
-                 {{ipv4_address: {own}}}}}\n    command: ['{}']\n{more}",
+                 {{ipv4_address: {node_address}}}}}\n    command: ['{}']\n{more}",
                 command.join("', '")
             );
         }
@@ -154,7 +154,7 @@ impl Nodes {
     }
 
     /// Starts nodes that communicate with each other only over IPv6.
-    pub fn speaking_ipv6() -> Nodes {
+    pub fn with_ipv6() -> Nodes {
         let nodes = Nodes::planned("");
         let part = || rand::random_range(0x1000..=0xffff_u16);
         let (net, text) =
@@ -165,23 +165,24 @@ impl Nodes {
             text.replace("members:\n    ipam", "members:\n    enable_ipv6: true\n    ipam");
         text = text.replace(".0/24}", &format!(".0/24}}, {{subnet: '{net}::/64'}}"));
         for n in 1..=3 {
-            let (own, new) = (format!("{v4}.{}", 10 + n), format!("[{net}::1{n}]"));
-            text = text.replace(&format!("n{n}={own}:7001"), &format!("n{n}={new}:7001"));
-            text = text.replace(&format!("'{own}:700"), "'[::]:700");
-            let v6 = format!("ipv4_address: {own}, ipv6_address: '{net}::1{n}'}}");
-            text = text.replace(&format!("ipv4_address: {own}}}"), &v6);
+            let (node_address, new) = (format!("{v4}.{}", 10 + n), format!("[{net}::1{n}]"));
+            text = text.replace(&format!("n{n}={node_address}:7001"), &format!("n{n}={new}:7001"));
+            text = text.replace(&format!("'{node_address}:700"), "'[::]:700");
+            let v6 = format!("ipv4_address: {node_address}, ipv6_address: '{net}::1{n}'}}");
+            text = text.replace(&format!("ipv4_address: {node_address}}}"), &v6);
         }
         nodes.home.write("compose.yaml", &text);
-        nodes.brought_up()
+        nodes.compose_up()
     }
 
-    fn brought_up(mut self) -> Nodes {
+    fn compose_up(mut self) -> Nodes {
         let project = format!("tested-{:08x}", rand::random::<u32>());
         // Looks for the file, because `docker-compose version` takes half a second.
         let path = std::env::var_os("PATH").unwrap_or_default();
-        let old = std::env::split_paths(&path).any(|bin| bin.join("docker-compose").is_file());
-        let mut command = at_engine(if old { "docker-compose" } else { "docker" });
-        command.args((!old).then_some("compose"));
+        let is_standalone =
+            std::env::split_paths(&path).any(|bin| bin.join("docker-compose").is_file());
+        let mut command = engine_command(if is_standalone { "docker-compose" } else { "docker" });
+        command.args((!is_standalone).then_some("compose"));
         command.args(["--project-name", &project, "up", "--detach"]);
         let out = command.current_dir(self.home.path(".")).output().unwrap();
         self.project = Some(project);
@@ -194,22 +195,25 @@ impl Nodes {
     pub fn running(options: &str) -> Nodes {
         let (network, project) = (free_network(), format!("tested-{:08x}", rand::random::<u32>()));
         let nodes = Nodes { home: Home::new(), project: Some(project.clone()) };
-        let of_project = format!("--label com.docker.compose.project={project}");
-        docker(&format!("network create --subnet {network}.0/24 {of_project} {}", nodes.network()));
+        let project_label = format!("--label com.docker.compose.project={project}");
+        docker(&format!(
+            "network create --subnet {network}.0/24 {project_label} {}",
+            nodes.network()
+        ));
         let started = [1, 2, 3].map(|n| {
-            let (own, command) = store(&network, n);
+            let (node_address, command) = store(&network, n);
             let run = format!(
-                "run --detach --name {project}_n{n}_1 --network {} --ip {own} {of_project} --label \
+                "run --detach --name {project}_n{n}_1 --network {} --ip {node_address} {project_label} --label \
                  com.docker.compose.service=n{n} --label com.docker.compose.container-number=1 --label \
                  com.docker.compose.oneoff=False --label dc=dc{n} {options} {IMAGE}",
                 nodes.network()
             );
-            let mut docker = at_engine("docker");
+            let mut docker = engine_command("docker");
             docker.args(run.split_whitespace()).args(command);
             docker.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap()
         });
-        for one in started {
-            let out = one.wait_with_output().unwrap();
+        for child in started {
+            let out = child.wait_with_output().unwrap();
             assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
         }
         nodes
@@ -272,9 +276,9 @@ impl Nodes {
             &format!("ps --all --no-trunc --filter label=com.docker.compose.project={project}"),
         );
         services.map(|service| {
-            let of =
+            let extract =
                 |line: &String| Some(line.strip_prefix(service)?.strip_prefix('=')?.to_string());
-            match &all.iter().filter_map(of).collect::<Vec<_>>()[..] {
+            match &all.iter().filter_map(extract).collect::<Vec<_>>()[..] {
                 [id] => id.to_string(),
                 other => panic!("{service}: {other:?}"),
             }
@@ -288,57 +292,57 @@ impl Nodes {
     }
 
     /// Whether a node's connection to a closed port is refused, and not dropped on the way.
-    pub fn refuses(&self, from: &str, address: &str, port: u16) -> bool {
+    pub fn is_refused(&self, from: &str, address: &str, port: u16) -> bool {
         let [pid] = self.inspect([from], "{{.State.Pid}}");
         let out = connect(Some(&pid), address, port);
         String::from_utf8_lossy(&out.stderr).contains("refused")
     }
 
     /// Whether a node can connect to this address.
-    pub fn arrives(&self, from: &str, address: &str, port: u16) -> bool {
+    pub fn can_connect(&self, from: &str, address: &str, port: u16) -> bool {
         let [pid] = self.inspect([from], "{{.State.Pid}}");
         connects(Some(&pid), address, port)
     }
 
     /// The result of connecting to each node, from the host and from every other node.
-    pub fn reached(&self) -> String {
+    pub fn reachability(&self) -> String {
         let nodes = ["n1", "n2", "n3"];
-        let of = "{{.State.Pid}}/{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-        let places = self.inspect(nodes, of).map(|place| {
-            let (pid, address) = place.split_once('/').unwrap();
+        let extract = "{{.State.Pid}}/{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+        let endpoints = self.inspect(nodes, extract).map(|endpoint| {
+            let (pid, address) = endpoint.split_once('/').unwrap();
             (pid.to_string(), address.to_string())
         });
-        let mut seen = vec![];
-        for (to, (_, address)) in nodes.iter().zip(&places) {
-            seen.push(format!("clients {to} {}", connects(None, address, 7000)));
-            for (from, (pid, _)) in nodes.iter().zip(&places).filter(|(from, _)| *from != to) {
+        let mut states = vec![];
+        for (to, (_, address)) in nodes.iter().zip(&endpoints) {
+            states.push(format!("clients {to} {}", connects(None, address, 7000)));
+            for (from, (pid, _)) in nodes.iter().zip(&endpoints).filter(|(from, _)| *from != to) {
                 let arrives = connects(Some(pid), address, 7001);
-                seen.push(format!("{from} {to} {arrives}"));
+                states.push(format!("{from} {to} {arrives}"));
             }
         }
-        seen.join("\n")
+        states.join("\n")
     }
 
     /// Everything on a node that a fault could have changed: its state, its limits, and the rules and queues of its
     /// network.
-    pub fn look(&self, service: &str) -> String {
-        let [seen] = self.look_at([service]);
-        seen
+    pub fn snapshot(&self, service: &str) -> String {
+        let [states] = self.snapshots([service]);
+        states
     }
 
-    /// Like `look`, for several nodes.
-    pub fn look_at<const N: usize>(&self, services: [&str; N]) -> [String; N] {
-        let what =
+    /// Like `snapshot`, for several nodes.
+    pub fn snapshots<const N: usize>(&self, services: [&str; N]) -> [String; N] {
+        let format =
             "{{.State.Pid}}/{{.State.Status}}:{{.HostConfig.Memory}}:{{.HostConfig.CpuQuota}}";
-        self.inspect(services, what).map(|said| {
-            let (pid, state) = said.split_once('/').unwrap();
-            seen(pid, state)
+        self.inspect(services, format).map(|output| {
+            let (pid, state) = output.split_once('/').unwrap();
+            node_state(pid, state)
         })
     }
 
     /// By how many seconds the clock of a new process in the node is off, after firedrill has had time to skew it.
-    pub fn clock_off(&self, service: &str) -> u64 {
-        let mut witness = at_engine("docker");
+    pub fn clock_offset(&self, service: &str) -> u64 {
+        let mut witness = engine_command("docker");
         witness.args([
             "exec",
             "--interactive",
@@ -353,20 +357,20 @@ impl Nodes {
             let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
             now.unwrap().as_secs()
         };
-        let asked = now();
+        let requested_at = now();
         writeln!(input).unwrap();
         drop(input);
-        let said = String::from_utf8(witness.wait_with_output().unwrap().stdout).unwrap();
-        let wall = said.strip_prefix("wall=").and_then(|text| text.split('.').next());
+        let output = String::from_utf8(witness.wait_with_output().unwrap().stdout).unwrap();
+        let wall = output.strip_prefix("wall=").and_then(|text| text.split('.').next());
         let wall: u64 =
-            wall.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{said:?}"));
+            wall.and_then(|text| text.parse().ok()).unwrap_or_else(|| panic!("{output:?}"));
         // The process read its clock between the request and its answer.
-        asked.saturating_sub(wall).max(wall.saturating_sub(now()))
+        requested_at.saturating_sub(wall).max(wall.saturating_sub(now()))
     }
 
     /// The containers that a run created: its agents, and the nodes of its own Compose project.
-    pub fn helpers(&self) -> Vec<String> {
-        let run = self.home.the_run().file_name().unwrap().to_string_lossy().into_owned();
+    pub fn run_containers(&self) -> Vec<String> {
+        let run = self.home.run_folder().file_name().unwrap().to_string_lossy().into_owned();
         let mut found = vec![];
         for filter in [
             format!("label=firedrill.run={run}"),
@@ -378,8 +382,8 @@ impl Nodes {
         found
     }
 
-    pub fn assert_no_helpers(&self) {
-        eventually("no container of the run is left", || match &self.helpers()[..] {
+    pub fn assert_no_run_containers(&self) {
+        eventually("no container of the run is left", || match &self.run_containers()[..] {
             [] => Ok(()),
             left => Err(format!("{left:?}")),
         });
@@ -387,7 +391,7 @@ impl Nodes {
 }
 
 /// The network settings, limits and disk space of a container, read through its first process.
-fn seen(pid: &str, state: &str) -> String {
+fn node_state(pid: &str, state: &str) -> String {
     let inside = |command: &str| {
         let argv = format!("--target {pid} --net {command}");
         let out = Command::new("nsenter").args(argv.split_whitespace()).output().unwrap();
@@ -408,15 +412,15 @@ fn seen(pid: &str, state: &str) -> String {
     };
     let rules: Vec<String> = rules.split([' ', '\n']).map(word).collect();
     // The free space of the file system at /full, if the node has one.
-    let room = Command::new("stat")
+    let free_space = Command::new("stat")
         .args(["--file-system", "--format", "%a"])
         .arg(std::path::Path::new("/proc").join(pid).join("root").join("full"))
         .output()
         .unwrap();
-    let room = String::from_utf8(room.stdout).unwrap();
+    let free_space = String::from_utf8(free_space.stdout).unwrap();
     let limits = limits(pid);
     assert!(pid == "0" || !limits.is_empty(), "no control group of process {pid} can be read");
-    format!("{state}\n{limits}\n{room}{}\n{queues}\n{names:?}", rules.join(" "))
+    format!("{state}\n{limits}\n{free_space}{}\n{queues}\n{names:?}", rules.join(" "))
 }
 
 /// The cgroup limits of a process, with cgroup v1 or v2.
@@ -476,21 +480,21 @@ impl Drop for Nodes {
 
 /// A container on the nodes' network that is not a node, identified by its name.
 #[derive(Debug)]
-pub struct Stranger(pub String);
+pub struct Outsider(pub String);
 
-impl Stranger {
-    pub fn beside(nodes: &Nodes) -> Stranger {
+impl Outsider {
+    pub fn next_to(nodes: &Nodes) -> Outsider {
         let name = format!("outside-{:08x}", rand::random::<u32>());
         docker(&format!(
             "run --detach --interactive --name {name} --network {} --entrypoint /firedrill {IMAGE} agent-within \
              --lease 1h",
             nodes.network()
         ));
-        Stranger(name)
+        Outsider(name)
     }
 }
 
-impl Drop for Stranger {
+impl Drop for Outsider {
     fn drop(&mut self) {
         try_docker(&format!("rm --force {}", self.0));
     }

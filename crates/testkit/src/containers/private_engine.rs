@@ -8,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{ENGINE, make_image, try_docker};
-use crate::{Going, Home, eventually};
+use crate::{Home, RunningProcess, eventually};
 
 /// The engine's TLS port in its namespace.
 const PORT: u16 = 2376;
@@ -25,9 +25,12 @@ pub struct Engine {
 impl Engine {
     /// Returns `None` and prints the reason if this machine cannot run a second engine; in CI, it fails.
     pub fn start(options: &[&str]) -> Option<Engine> {
-        if let Err(why) = possible() {
-            assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must start an engine: {why}");
-            println!("skipped: {why}");
+        if let Err(reason) = check_requirements() {
+            assert!(
+                std::env::var("CI").as_deref() != Ok("true"),
+                "CI must start an engine: {reason}"
+            );
+            println!("skipped: {reason}");
             return None;
         }
         let folder = tempfile::tempdir().unwrap();
@@ -35,7 +38,7 @@ impl Engine {
         let options = options.iter().map(|o| o.to_string()).collect();
         let mut engine = Engine { folder, options, holder, engine: None };
         eventually("the namespace is there", || {
-            let namespace = |of: &str| fs::read_link(format!("/proc/{of}/ns/net"));
+            let namespace = |path_of: &str| fs::read_link(format!("/proc/{path_of}/ns/net"));
             match namespace("self").ok() != namespace(&engine.holder.id().to_string()).ok() {
                 true => Ok(()),
                 false => Err("still the test's".into()),
@@ -43,7 +46,7 @@ impl Engine {
         });
         let up = engine.inside("ip").args(["link", "set", "lo", "up"]).status().unwrap();
         assert!(up.success());
-        engine.speak_to_it();
+        engine.select();
         engine.up();
         make_image();
         Some(engine)
@@ -54,13 +57,13 @@ impl Engine {
     }
 
     /// Selects this engine for the Docker clients of the current thread.
-    pub fn speak_to_it(&self) {
+    pub fn select(&self) {
         let socket = format!("unix://{}", self.path("docker.sock").display());
-        self.speak(&[("DOCKER_HOST", &socket)]);
+        self.select_with(&[("DOCKER_HOST", &socket)]);
     }
 
     /// Sets the variables by which the Docker clients of the current thread find their engine.
-    pub fn speak(&self, variables: &[(&str, &str)]) {
+    pub fn select_with(&self, variables: &[(&str, &str)]) {
         let owned = variables.iter().map(|(k, v)| (k.to_string(), v.to_string())).collect();
         ENGINE.set(owned);
     }
@@ -75,13 +78,13 @@ impl Engine {
 
     /// The engine's options for TLS.
     pub fn tls_options(certificates: &Path) -> Vec<String> {
-        let of = |name: &str| certificates.join(name).display().to_string();
+        let path_of = |name: &str| certificates.join(name).display().to_string();
         vec![
             format!("--host=tcp://127.0.0.1:{PORT}"),
             "--tlsverify".into(),
-            format!("--tlscacert={}", of("ca.pem")),
-            format!("--tlscert={}", of("server.pem")),
-            format!("--tlskey={}", of("server-key.pem")),
+            format!("--tlscacert={}", path_of("ca.pem")),
+            format!("--tlscert={}", path_of("server.pem")),
+            format!("--tlskey={}", path_of("server-key.pem")),
         ]
     }
 
@@ -108,7 +111,7 @@ impl Engine {
         command
     }
 
-    pub fn drill(&self, home: &Home) -> Going {
+    pub fn drill(&self, home: &Home) -> RunningProcess {
         home.start_command(self.firedrill(home, "run s.yaml -v"))
     }
 
@@ -116,10 +119,10 @@ impl Engine {
         let mut command =
             self.inside(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/tune-go-runtime"));
         command.arg("dockerd");
-        let of = |name: &str| self.path(name).display().to_string();
-        command.arg(format!("--host=unix://{}", of("docker.sock")));
-        command.args(["--data-root", &of("data"), "--exec-root", &of("exec")]);
-        command.args(["--pidfile", &of("pid"), "--iptables=false", "--bridge=none"]);
+        let path_of = |name: &str| self.path(name).display().to_string();
+        command.arg(format!("--host=unix://{}", path_of("docker.sock")));
+        command.args(["--data-root", &path_of("data"), "--exec-root", &path_of("exec")]);
+        command.args(["--pidfile", &path_of("pid"), "--iptables=false", "--bridge=none"]);
         let log = File::options().append(true).create(true).open(self.path("log")).unwrap();
         command.args(&self.options).stdout(log.try_clone().unwrap()).stderr(log);
         self.engine = Some(command.spawn().unwrap());
@@ -144,7 +147,7 @@ impl Engine {
 }
 
 /// Returns the reason if no engine can be started here.
-fn possible() -> Result<(), String> {
+fn check_requirements() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("an engine of the test's own needs root".into());
     }
@@ -166,8 +169,8 @@ impl Drop for Engine {
         let _ = self.holder.kill();
         let _ = self.holder.wait();
         let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-        let within = |line: &&str| line.contains(&*self.folder.path().to_string_lossy());
-        for mount in mounts.lines().filter(within).filter_map(|l| l.split(' ').nth(1)) {
+        let is_inside = |line: &&str| line.contains(&*self.folder.path().to_string_lossy());
+        for mount in mounts.lines().filter(is_inside).filter_map(|l| l.split(' ').nth(1)) {
             let _ = Command::new("umount").arg("--lazy").arg(mount).status();
         }
     }

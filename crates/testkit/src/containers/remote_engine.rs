@@ -1,12 +1,12 @@
-//! A Docker engine on another host, whose container addresses the runner cannot reach: `tests/lab/remote-engine` starts it
-//! in a network of its own.
+//! A Docker engine on another host, whose container addresses the runner cannot reach: `tests/lab/remote-engine` starts
+//! it in a network of its own.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use super::{ENGINE, make_image};
-use crate::{Going, Home};
+use crate::{Home, RunningProcess};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/lab/remote-engine");
 
@@ -21,9 +21,12 @@ impl Remote {
     /// Returns `None` and prints the reason if this machine cannot run such an engine; in CI, it fails. Then the Docker
     /// clients of this thread use the engine, over its socket.
     pub fn start(options: &[&str]) -> Option<Remote> {
-        if let Err(why) = possible() {
-            assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must start an engine: {why}");
-            println!("skipped: {why}");
+        if let Err(reason) = check_requirements() {
+            assert!(
+                std::env::var("CI").as_deref() != Ok("true"),
+                "CI must start an engine: {reason}"
+            );
+            println!("skipped: {reason}");
             return None;
         }
         let parent = tempfile::tempdir().unwrap();
@@ -44,7 +47,7 @@ impl Remote {
     }
 
     /// Starts a drill on the host `from`, which is `runner` or `engine`. It finds the engine by these variables only.
-    pub fn drill(&self, from: &str, home: &Home, variables: &[(&str, &str)]) -> Going {
+    pub fn drill(&self, from: &str, home: &Home, variables: &[(&str, &str)]) -> RunningProcess {
         let plain = home.command("run s.yaml -v");
         let mut command = self.on_host(from, plain.get_program());
         command.args(plain.get_args()).current_dir(plain.get_current_dir().unwrap());
@@ -77,7 +80,7 @@ impl Remote {
 }
 
 /// Returns the reason if no engine can be started here.
-fn possible() -> Result<(), String> {
+fn check_requirements() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("an engine of the test's own needs root".into());
     }

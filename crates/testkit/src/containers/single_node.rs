@@ -7,24 +7,25 @@ use super::{IMAGE, docker, try_docker};
 use crate::Home;
 
 #[derive(Debug)]
-pub struct Lone {
+pub struct SingleNode {
     pub home: Home,
     /// The name of the node's container and of its network.
     pub name: String,
 }
 
-impl Lone {
-    pub fn start() -> Lone {
-        Lone::with("")
+impl SingleNode {
+    pub fn start() -> SingleNode {
+        SingleNode::with("")
     }
 
     /// With additional options for `docker run`, in which `NAME` stands for the container's name.
-    pub fn with(options: &str) -> Lone {
-        let lone = Lone { home: Home::new(), name: format!("lone-{:08x}", rand::random::<u32>()) };
-        let name = &lone.name;
+    pub fn with(options: &str) -> SingleNode {
+        let single_node =
+            SingleNode { home: Home::new(), name: format!("lone-{:08x}", rand::random::<u32>()) };
+        let name = &single_node.name;
         docker(&format!("network create --subnet {}.0/24 {name}", super::free_network()));
-        lone.run(name, options);
-        lone
+        single_node.run(name, options);
+        single_node
     }
 
     /// Starts another container with the same command on the node's network.
@@ -53,7 +54,7 @@ impl Lone {
 
     /// Injects the scenario's faults, then kills the runner and its watchdog, so that only `firedrill heal` can revert
     /// them.
-    pub fn abandoned(&self, faults: usize) {
+    pub fn abandon_drill(&self, faults: usize) {
         let mut drill = self.home.start("run s.yaml");
         for fault in 1..=faults {
             drill.wait_for(&format!("fault {fault}: injected"));
@@ -70,12 +71,12 @@ impl Lone {
 
     /// The node's current address.
     pub fn address(&self) -> String {
-        let of = "{{range.NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-        docker(&format!("inspect --format {of} {}", self.name))
+        let template = "{{range.NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+        docker(&format!("inspect --format {template} {}", self.name))
     }
 
     /// Starts a container with this address that does not accept clients.
-    pub fn stand_at(&self, address: &str) {
+    pub fn occupy_address(&self, address: &str) {
         let name = &self.name;
         docker(&format!(
             "run --detach --name {name}-stranger --network {name} --ip {address} {IMAGE} store --name n1 \
@@ -85,7 +86,7 @@ impl Lone {
     }
 }
 
-impl Drop for Lone {
+impl Drop for SingleNode {
     fn drop(&mut self) {
         let name = &self.name;
         try_docker(&format!("rm --force --volumes {name} {name}-stranger {name}-other"));

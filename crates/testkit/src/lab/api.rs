@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 /// How long the API server may be unavailable or silent.
-const PATIENCE: Duration = Duration::from_secs(10);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub struct Api {
@@ -41,17 +41,17 @@ impl Api {
 
     /// Sends a request, and repeats it while the API server is unavailable.
     pub fn send(&self, method: &str, path: &str, content: &Value) -> Result<Value, String> {
-        let began = Instant::now();
+        let started_at = Instant::now();
         loop {
-            match self.ask(method, path, content) {
-                Ok((200..300, said)) => {
-                    return serde_json::from_str(&said).map_err(|e| e.to_string());
+            match self.request(method, path, content) {
+                Ok((200..300, response_text)) => {
+                    return serde_json::from_str(&response_text).map_err(|e| e.to_string());
                 }
-                Ok((status, said)) if status < 500 => {
-                    return Err(format!("{method} {path}: {status} {said}"));
+                Ok((status, response_text)) if status < 500 => {
+                    return Err(format!("{method} {path}: {status} {response_text}"));
                 }
-                instead if began.elapsed() > PATIENCE => {
-                    return Err(format!("{method} {path}: {instead:?}"));
+                result if started_at.elapsed() > WAIT_TIMEOUT => {
+                    return Err(format!("{method} {path}: {result:?}"));
                 }
                 // The proxy is still starting, or the API server is unavailable.
                 _ => std::thread::sleep(Duration::from_millis(50)),
@@ -71,9 +71,9 @@ impl Api {
     }
 
     /// Returns the status and the body.
-    fn ask(&self, method: &str, path: &str, content: &Value) -> std::io::Result<(u16, String)> {
+    fn request(&self, method: &str, path: &str, content: &Value) -> std::io::Result<(u16, String)> {
         let mut stream = UnixStream::connect(self.folder.join("socket"))?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(WAIT_TIMEOUT))?;
         let (kind, body) = match (method, content) {
             (_, Value::Null) => ("application/json", String::new()),
             ("PATCH", _) => ("application/apply-patch+yaml", content.to_string()),
@@ -85,9 +85,10 @@ impl Api {
             "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: {kind}\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         )?;
-        let mut said = String::new();
-        stream.read_to_string(&mut said)?;
-        let (head, body) = said.split_once("\r\n\r\n").ok_or(std::io::ErrorKind::UnexpectedEof)?;
+        let mut response_text = String::new();
+        stream.read_to_string(&mut response_text)?;
+        let (head, body) =
+            response_text.split_once("\r\n\r\n").ok_or(std::io::ErrorKind::UnexpectedEof)?;
         let status = head.split(' ').nth(1).and_then(|status| status.parse().ok());
         Ok((status.ok_or(std::io::ErrorKind::InvalidData)?, body.to_string()))
     }
@@ -95,7 +96,8 @@ impl Api {
 
 /// The API path of an object in a manifest.
 fn path_of(namespace: &str, object: &Value) -> String {
-    let [version, kind, name] = ["/apiVersion", "/kind", "/metadata/name"].map(|it| at(object, it));
+    let [version, kind, name] =
+        ["/apiVersion", "/kind", "/metadata/name"].map(|item| text_at(object, item));
     let group = if version.contains('/') { "apis" } else { "api" };
     let kinds = match kind.to_lowercase() {
         kind if kind.ends_with('y') => format!("{}ies", kind.trim_end_matches('y')),
@@ -107,10 +109,10 @@ fn path_of(namespace: &str, object: &Value) -> String {
     }
 }
 
-/// The API path of objects. `what` starts with the plural of their kind, as in `pods/etcd-1` or
+/// The API path of objects. `resource` starts with the plural of their kind, as in `pods/etcd-1` or
 /// `pods?labelSelector=app=etcd`.
-pub fn path(namespace: Option<&str>, what: &str) -> String {
-    let group = match what.split(['/', '?']).next().unwrap() {
+pub fn path(namespace: Option<&str>, resource: &str) -> String {
+    let group = match resource.split(['/', '?']).next().unwrap() {
         "deployments" | "statefulsets" => "apis/apps/v1",
         "jobs" => "apis/batch/v1",
         "endpointslices" => "apis/discovery.k8s.io/v1",
@@ -119,14 +121,14 @@ pub fn path(namespace: Option<&str>, what: &str) -> String {
         _ => "api/v1",
     };
     match namespace {
-        Some(namespace) => format!("/{group}/namespaces/{namespace}/{what}"),
-        None => format!("/{group}/{what}"),
+        Some(namespace) => format!("/{group}/namespaces/{namespace}/{resource}"),
+        None => format!("/{group}/{resource}"),
     }
 }
 
 /// The value at a JSON Pointer (RFC 6901) as text. Empty if there is none.
-pub fn at(object: &Value, place: &str) -> String {
-    match object.pointer(place) {
+pub fn text_at(object: &Value, pointer: &str) -> String {
+    match object.pointer(pointer) {
         None | Some(Value::Null) => String::new(),
         Some(Value::String(text)) => text.clone(),
         Some(other) => other.to_string(),

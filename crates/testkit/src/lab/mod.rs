@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::{Home, PATIENCE, within};
+use crate::{Home, WAIT_TIMEOUT, wait_up_to};
 use api::Api;
-pub use api::at;
+pub use api::text_at;
 use start::script;
 pub use start::{cluster, folder};
 
@@ -24,7 +24,7 @@ const ETCD: &str = include_str!("../../../../scenarios/kubernetes/manifests/etcd
 
 /// Replaces images and programs of the shipped manifests with those of the lab, which has no registry. The lab's etcd
 /// does not sync to disk, because all nodes and the compiler share one disk and no test simulates a power failure.
-const OF_THE_LAB: [(&str, &str); 4] = [
+const LAB_REPLACEMENTS: [(&str, &str); 4] = [
     ("registry.k8s.io/etcd:3.6.5-0", "lab.local/etcd:3.6"),
     ("[/usr/local/bin/etcd]", "[/etcd, --unsafe-no-fsync]"),
     ("docker.io/library/busybox:1.37", "lab.local/busybox:1"),
@@ -46,9 +46,9 @@ pub fn items(list: &Value) -> &[Value] {
     list["items"].as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-/// `Ok` if `is` is true, otherwise an error with the actual state.
-pub fn so(is: bool, instead: impl FnOnce() -> String) -> Result<(), String> {
-    if is { Ok(()) } else { Err(instead()) }
+/// `Ok` if `condition` is true, otherwise an error with the actual state.
+pub fn ensure(condition: bool, actual: impl FnOnce() -> String) -> Result<(), String> {
+    if condition { Ok(()) } else { Err(actual()) }
 }
 
 pub fn scripts() -> PathBuf {
@@ -57,8 +57,8 @@ pub fn scripts() -> PathBuf {
 
 impl Cluster {
     pub fn try_kubectl(&self, arguments: &str) -> Output {
-        let own = self.lab.as_ref().map(|lab| lab.join("bin/kubectl"));
-        let mut command = Command::new(own.unwrap_or_else(|| "kubectl".into()));
+        let lab_value = self.lab.as_ref().map(|lab| lab.join("bin/kubectl"));
+        let mut command = Command::new(lab_value.unwrap_or_else(|| "kubectl".into()));
         // kubectl ends before it needs to free memory.
         command.env("KUBECONFIG", &self.kubeconfig).env("GOGC", "off");
         command.args(arguments.split_whitespace());
@@ -67,25 +67,25 @@ impl Cluster {
 
     pub fn kubectl(&self, arguments: &str) -> String {
         let out = self.try_kubectl(arguments);
-        let said = String::from_utf8_lossy(&out.stderr);
-        assert!(out.status.success(), "kubectl {arguments}: {said}");
+        let output = String::from_utf8_lossy(&out.stderr);
+        assert!(out.status.success(), "kubectl {arguments}: {output}");
         String::from_utf8(out.stdout).unwrap().trim().to_string()
     }
 
     /// Gets a resource outside namespaces: `nodes/n1`, `nodes?labelSelector=firedrill.run`.
-    pub fn get(&self, what: &str) -> Value {
-        self.api.get(&api::path(None, what)).unwrap_or_else(|why| panic!("{why}"))
+    pub fn get(&self, resource: &str) -> Value {
+        self.api.get(&api::path(None, resource)).unwrap_or_else(|reason| panic!("{reason}"))
     }
 
     /// Restores nodes that a failed test left cordoned or tainted, because it killed the process that would have
     /// restored them.
     fn restore_nodes(&self) {
-        for machine in items(&self.get("nodes?labelSelector=firedrill.run")) {
-            let machine = at(machine, "/metadata/name");
-            self.kubectl(&format!("uncordon {machine}"));
-            self.try_kubectl(&format!("taint node {machine} maintenance- broken- drill-"));
-            self.kubectl(&format!("annotate node {machine} firedrill.held-"));
-            self.kubectl(&format!("label node {machine} firedrill.run-"));
+        for kube_node in items(&self.get("nodes?labelSelector=firedrill.run")) {
+            let kube_node = text_at(kube_node, "/metadata/name");
+            self.kubectl(&format!("uncordon {kube_node}"));
+            self.try_kubectl(&format!("taint node {kube_node} maintenance- broken- drill-"));
+            self.kubectl(&format!("annotate node {kube_node} firedrill.held-"));
+            self.kubectl(&format!("label node {kube_node} firedrill.run-"));
         }
     }
 
@@ -106,12 +106,12 @@ impl Cluster {
     }
 
     /// Imports an image archive into a running node of the lab.
-    pub fn load(&self, machine: &str, tar: &Path) {
-        script("node", &["load", machine, &tar.display().to_string()]).unwrap();
+    pub fn load(&self, kube_node: &str, tar: &Path) {
+        script("node", &["load", kube_node, &tar.display().to_string()]).unwrap();
     }
 
-    pub fn node(&self, command: &str, machine: &str) {
-        script("node", &[command, machine]).unwrap();
+    pub fn node(&self, command: &str, kube_node: &str) {
+        script("node", &[command, kube_node]).unwrap();
     }
 
     /// Three etcd members in their own namespace. Their data outlives the pods.
@@ -131,7 +131,7 @@ impl Cluster {
 
     /// Like `members`, but their pods are not evicted from a node that is marked as lost. After an outage of the API
     /// server, healthy nodes can get that mark for a while.
-    pub fn members_that_stay_on_lost_machines(&'static self) -> Members {
+    pub fn members_without_eviction(&'static self) -> Members {
         let spec = "      terminationGracePeriodSeconds: 5\n";
         assert!(ETCD.contains(spec));
         let lost = ["not-ready", "unreachable"].map(|how| {
@@ -160,9 +160,9 @@ impl Cluster {
         self.system(&manifest.replace(&five, &one), "statefulsets/etcd")
     }
 
-    /// Applies a manifest in a new namespace, and waits until three pods of `of` (such as `statefulsets/etcd`) are
-    /// ready.
-    pub fn system(&'static self, manifest: &str, of: &str) -> Members {
+    /// Applies a manifest in a new namespace, and waits until three pods of `workload` (such as `statefulsets/etcd`)
+    /// are ready.
+    pub fn system(&'static self, manifest: &str, workload: &str) -> Members {
         let namespace = format!("tested-{:08x}", rand::random::<u32>());
         let new = json!({"metadata": {"name": namespace}});
         self.api.send("POST", "/api/v1/namespaces", &new).unwrap();
@@ -170,15 +170,17 @@ impl Cluster {
             cluster: self,
             namespace,
             home: Home::new(),
-            may_all: false,
+            has_optional_permissions: false,
             allowed: Mutex::default(),
         };
-        let manifest = OF_THE_LAB
+        let manifest = LAB_REPLACEMENTS
             .iter()
             .filter(|_| self.is_lab())
-            .fold(manifest.to_string(), |text, (public, own)| text.replace(public, own));
+            .fold(manifest.to_string(), |text, (public, lab_value)| {
+                text.replace(public, lab_value)
+            });
         members.apply(&manifest);
-        members.await_ready(of);
+        members.await_ready(workload);
         members
     }
 }
@@ -190,15 +192,15 @@ pub struct Members {
     pub namespace: String,
     pub home: Home,
     /// Whether the drill also gets the optional permissions.
-    pub may_all: bool,
+    pub has_optional_permissions: bool,
     /// The scenario for which the drill's service account has permissions.
     allowed: Mutex<String>,
 }
 
 /// Waits until the API server has applied new roles. Returns early if the plan is refused for another reason.
-fn settled(plan: impl Fn() -> Command, kubeconfig: &Path) {
-    let began = Instant::now();
-    while began.elapsed() < Duration::from_secs(3) {
+fn await_roles(plan: impl Fn() -> Command, kubeconfig: &Path) {
+    let started_at = Instant::now();
+    while started_at.elapsed() < Duration::from_secs(3) {
         let out = plan().env("KUBECONFIG", kubeconfig).output().unwrap();
         if !String::from_utf8_lossy(&out.stderr).contains("kind: Role") {
             return;
@@ -209,10 +211,10 @@ fn settled(plan: impl Fn() -> Command, kubeconfig: &Path) {
 impl Members {
     /// Waits until three pods of a workload are ready. The time limit is long, because the startup is not part of the
     /// test.
-    pub fn await_ready(&self, of: &str) {
-        within(4 * PATIENCE, "all pods are ready", || {
-            let now = self.get(of);
-            so(now["status"]["readyReplicas"] == now["spec"]["replicas"], || {
+    pub fn await_ready(&self, workload: &str) {
+        wait_up_to(4 * WAIT_TIMEOUT, "all pods are ready", || {
+            let now = self.get(workload);
+            ensure(now["status"]["readyReplicas"] == now["spec"]["replicas"], || {
                 now["status"].to_string()
             })
         });
@@ -224,32 +226,35 @@ impl Members {
 
     /// Creates or changes the objects of a manifest. Faster than `kubectl apply`.
     pub fn apply(&self, manifest: &str) {
-        self.cluster.api.apply(&self.namespace, manifest).unwrap_or_else(|why| panic!("{why}"));
+        self.cluster
+            .api
+            .apply(&self.namespace, manifest)
+            .unwrap_or_else(|reason| panic!("{reason}"));
     }
 
     /// Gets a resource in the namespace: `pods/etcd-1`, `pods?labelSelector=app=etcd`.
-    pub fn get(&self, what: &str) -> Value {
-        self.try_get(what).unwrap_or_else(|why| panic!("{why}"))
+    pub fn get(&self, resource: &str) -> Value {
+        self.try_get(resource).unwrap_or_else(|reason| panic!("{reason}"))
     }
 
-    pub fn try_get(&self, what: &str) -> Result<Value, String> {
-        self.cluster.api.get(&api::path(Some(&self.namespace), what))
+    pub fn try_get(&self, resource: &str) -> Result<Value, String> {
+        self.cluster.api.get(&api::path(Some(&self.namespace), resource))
     }
 
     /// The node on which a pod runs.
-    pub fn machine_of(&self, pod: &str) -> String {
-        at(&self.get(&format!("pods/{pod}")), "/spec/nodeName")
+    pub fn node_of(&self, pod: &str) -> String {
+        text_at(&self.get(&format!("pods/{pod}")), "/spec/nodeName")
     }
 
     /// A firedrill command. `run` uses a service account that has only the roles that `manifests rbac` prints for the
     /// scenario.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = self.as_admin(arguments);
-        let words: Vec<&str> = arguments.split_whitespace().collect();
+        let arguments_list: Vec<&str> = arguments.split_whitespace().collect();
         // With `--in-cluster`, a user creates the job, and the job has its own service account.
-        if words.first() == Some(&"run")
-            && !words.contains(&"--in-cluster")
-            && let Some(kubeconfig) = self.account(words[1])
+        if arguments_list.first() == Some(&"run")
+            && !arguments_list.contains(&"--in-cluster")
+            && let Some(kubeconfig) = self.account(arguments_list[1])
         {
             command.env("KUBECONFIG", kubeconfig);
         }
@@ -277,13 +282,13 @@ impl Members {
             return None;
         }
         let mut roles = String::from_utf8(printed.stdout).unwrap();
-        if self.may_all {
+        if self.has_optional_permissions {
             roles = roles.replace("\n# - {", "\n- {");
         }
         self.apply(&roles);
         let name = roles.split("{name: ").nth(1).unwrap().split(',').next().unwrap();
         self.write_kubeconfig(name);
-        settled(|| self.as_admin(&format!("plan {scenario}")), &kubeconfig);
+        await_roles(|| self.as_admin(&format!("plan {scenario}")), &kubeconfig);
         *allowed = text;
         Some(kubeconfig)
     }
@@ -295,7 +300,7 @@ impl Members {
         let request = json!({"spec": {"expirationSeconds": 3600}});
         let token = self.cluster.api.send("POST", &path, &request).unwrap();
         let user = config["contexts"][0]["context"]["user"].clone();
-        let token = at(&token, "/status/token");
+        let token = text_at(&token, "/status/token");
         config["users"] = json!([{"name": user, "user": {"token": token}}]);
         self.home.write("drill.kubeconfig", &config.to_string())
     }
@@ -316,7 +321,7 @@ impl Members {
     }
 
     /// Applies the output of `manifests rbac` for the scenario.
-    pub fn allow_what_it_needs(&self) {
+    pub fn grant_permissions(&self) {
         let out = self.command("manifests rbac s.yaml").output().unwrap();
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
         let file = self.home.write("rbac.yaml", &String::from_utf8(out.stdout).unwrap());
@@ -327,8 +332,8 @@ impl Members {
     pub fn pod(&self, name: &str) -> (String, u32) {
         let pod = self.get(&format!("pods/{name}"));
         // A pod that is not scheduled has no container status.
-        let restarts = at(&pod, "/status/containerStatuses/0/restartCount");
-        (at(&pod, "/metadata/uid"), restarts.parse().unwrap_or_default())
+        let restarts = text_at(&pod, "/status/containerStatuses/0/restartCount");
+        (text_at(&pod, "/metadata/uid"), restarts.parse().unwrap_or_default())
     }
 
     /// The firewall rules, devices and queues in each pod's network namespace, read on the nodes.
@@ -338,25 +343,25 @@ impl Members {
 
     pub fn network(&self, pod: &str) -> String {
         let pod = self.get(&format!("pods/{pod}"));
-        self.network_at(&at(&pod, "/spec/nodeName"), &at(&pod, "/status/podIP"))
+        self.network_at(&text_at(&pod, "/spec/nodeName"), &text_at(&pod, "/status/podIP"))
     }
 
     /// Like `network`, for the pod with this address.
-    pub fn network_at(&self, machine: &str, address: &str) -> String {
-        let look = format!(
+    pub fn network_at(&self, kube_node: &str, address: &str) -> String {
+        let script = format!(
             "for ns in /run/netns/*; do if nsenter --net=$ns ip -o addr show eth0 2>/dev/null | grep -qF ' {address}/'; \
              then nsenter --net=$ns sh -c 'nft list ruleset; ip -o link; tc qdisc'; fi; done"
         );
-        self.inside(machine, &look)
+        self.inside(kube_node, &script)
     }
 
     /// Runs a shell command on a node of the lab. Like `tests/lab/kubernetes/node inside`, but faster, because it
     /// skips the checks.
-    pub fn inside(&self, machine: &str, command: &str) -> String {
+    pub fn inside(&self, kube_node: &str, command: &str) -> String {
         let mut enter = Command::new("nsenter");
         enter.args([
             "--target",
-            &nodes::first_process(machine),
+            &nodes::first_process(kube_node),
             "--mount",
             "--pid",
             "--uts",
@@ -364,31 +369,33 @@ impl Members {
             "--net",
         ]);
         let out = enter.args(["sh", "-c", command]).output().unwrap();
-        let said = String::from_utf8_lossy(&out.stderr);
-        assert!(out.status.success(), "{machine}: {command}: {said}");
+        let output = String::from_utf8_lossy(&out.stderr);
+        assert!(out.status.success(), "{kube_node}: {command}: {output}");
         String::from_utf8(out.stdout).unwrap()
     }
 
     /// Waits until no agent is running or about to start: a killed process may have requested one just before.
     pub fn assert_no_agents(&self) {
-        within(4 * PATIENCE, "every agent has ended", || {
+        wait_up_to(4 * WAIT_TIMEOUT, "every agent has ended", || {
             let pods = self.get("pods");
-            let agents: Vec<String> = items(&pods).iter().flat_map(agents_to_end).collect();
-            so(agents.is_empty(), || agents.join("; "))
+            let agents: Vec<String> = items(&pods).iter().flat_map(unfinished_agents).collect();
+            ensure(agents.is_empty(), || agents.join("; "))
         });
     }
 }
 
 /// The names of the agent containers of a pod that are running or may still start.
-fn agents_to_end(pod: &Value) -> Vec<String> {
+fn unfinished_agents(pod: &Value) -> Vec<String> {
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let states = list(&pod["status"]["ephemeralContainerStatuses"]);
-    let names = list(&pod["spec"]["ephemeralContainers"]).into_iter().map(|it| at(&it, "/name"));
+    let names =
+        list(&pod["spec"]["ephemeralContainers"]).into_iter().map(|item| text_at(&item, "/name"));
     let is_over = |name: &String| {
-        let state = states.iter().find(|it| it["name"] == name.as_str()).map(|it| &it["state"]);
+        let state =
+            states.iter().find(|item| item["name"] == name.as_str()).map(|item| &item["state"]);
         state.is_some_and(|state| {
             // An agent whose image cannot be pulled will not start.
-            state["terminated"].is_object() || at(state, "/waiting/reason").contains("Image")
+            state["terminated"].is_object() || text_at(state, "/waiting/reason").contains("Image")
         })
     };
     names.filter(|name| !is_over(name)).collect()
@@ -400,7 +407,7 @@ pub fn running_agents(pod: &Value) -> Vec<String> {
     let all = all.map(Vec::as_slice).unwrap_or_default();
     let running = all.iter().filter(|container| container["state"]["running"].is_object());
     running
-        .map(|it| at(it, "/containerID").trim_start_matches("containerd://").to_string())
+        .map(|item| text_at(item, "/containerID").trim_start_matches("containerd://").to_string())
         .collect()
 }
 
@@ -415,9 +422,9 @@ impl Drop for Members {
         // Cluster roles are not deleted with the namespace. Their names end with its name.
         for kind in ["clusterroles", "clusterrolebindings"] {
             let all = self.cluster.api.get(&api::path(None, kind)).unwrap_or_default();
-            let names = items(&all).iter().map(|role| at(role, "/metadata/name"));
-            for own in names.filter(|name| name.ends_with(&self.namespace)) {
-                let _ = delete(&api::path(None, &format!("{kind}/{own}")));
+            let names = items(&all).iter().map(|role| text_at(role, "/metadata/name"));
+            for lab_value in names.filter(|name| name.ends_with(&self.namespace)) {
+                let _ = delete(&api::path(None, &format!("{kind}/{lab_value}")));
             }
         }
     }

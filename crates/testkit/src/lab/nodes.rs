@@ -7,15 +7,15 @@ use super::{Cluster, folder, script};
 use crate::lock::Lock;
 
 /// The process ID of the init process of a node of the lab. The process is in the node's namespaces.
-pub fn first_process(machine: &str) -> String {
-    let file = folder().join(format!("run/{machine}.init"));
-    let process = fs::read_to_string(&file).unwrap_or_else(|e| panic!("{machine}: {e}"));
+pub fn first_process(kube_node: &str) -> String {
+    let file = folder().join(format!("run/{kube_node}.init"));
+    let process = fs::read_to_string(&file).unwrap_or_else(|e| panic!("{kube_node}: {e}"));
     process.trim().to_string()
 }
 
 impl Cluster {
     /// Loads an image that contains only busybox into every node of the lab. Returns the image's name.
-    pub fn bring_busybox(&self) -> &'static str {
+    pub fn load_busybox(&self) -> &'static str {
         let found = ["/usr/bin/busybox", "/bin/busybox"].map(Path::new);
         let found = found.into_iter().find(|path| path.exists());
         let found = found.expect("busybox (Debian: busybox-static)");

@@ -1,8 +1,8 @@
 //! Finds the cluster of a test. A lab is built and started first, and gets the binary under test.
 //!
-//! Most tests share the first lab. A test in a module named `exclusive` may cordon or break Kubernetes nodes, so nextest
-//! puts it into the group `exclusive-cluster`, in which each slot has its own lab. File locks keep the tests apart even
-//! without groups: in a cluster of the user, under `cargo test`, and between two runs of nextest.
+//! Most tests share the first lab. A test in a module named `exclusive` may cordon or break Kubernetes nodes, so
+//! nextest puts it into the group `exclusive-cluster`, in which each slot has its own lab. File locks keep the tests
+//! apart even without groups: in a cluster of the user, under `cargo test`, and between two runs of nextest.
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
