@@ -4,6 +4,7 @@
 //!
 //! `cargo bench --bench docker` prints the results, in milliseconds unless stated otherwise. Needs an engine with the
 //! image `debian:bookworm` (`scenarios/images/build` creates it).
+#![allow(clippy::print_stdout, clippy::print_stderr)]
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -1,6 +1,7 @@
 //! Measures how closely a drill follows its plan, and the time it takes before and after the load. Runs real drills of
 //! five local nodes with the firedrill binary, and reads the results from their histories. `cargo bench --bench drill`
 //! prints lateness in microseconds, setup and teardown in milliseconds.
+#![allow(clippy::print_stdout)]
 
 use std::error::Error;
 use std::path::Path;

@@ -2,6 +2,7 @@
 //! time and memory of the agents, the time to plan a drill with 2,000 pods, and the load of an idle drill on the API
 //! server. `cargo bench --bench kubernetes` prints the results, in milliseconds unless stated otherwise. Needs the lab
 //! (root, Go), or the cluster in `FIREDRILL_TEST_KUBECONFIG`.
+#![allow(clippy::print_stdout)]
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -1,5 +1,6 @@
 //! Measures the cost of the load on the runner: the engine's peak rate with a client in the same process, and the time
 //! to record one operation. `cargo bench --bench workload` prints both.
+#![allow(clippy::unreachable, clippy::print_stdout)]
 
 use std::hint::black_box;
 use std::sync::Arc;

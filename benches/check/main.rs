@@ -4,6 +4,7 @@
 //! own process.
 //!
 //! `FIREDRILL_ROW=compare cargo bench --bench check` runs only rows whose names contain `compare`.
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
 
 mod lines;
 mod others;

@@ -1,4 +1,11 @@
 //! Tests that verdicts and figures are true: for known bugs, known outages, and next to independent witnesses.
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    clippy::unreachable,
+    clippy::print_stdout,
+    clippy::print_stderr
+)]
 
 mod attribution;
 mod bugs;

@@ -3,6 +3,13 @@
 //! Needs root and iproute2. Without them, each test is skipped and prints the reason; as root in CI, it fails instead.
 //! Traffic shaping uses the mechanisms that this machine's kernel offers. `guest` repeats these tests on a kernel with
 //! netem, and runs the tests that need cgroup v2.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::unreachable,
+    clippy::print_stdout
+)]
 
 mod cgroups;
 mod clock_skew;

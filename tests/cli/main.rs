@@ -1,4 +1,5 @@
 //! Tests the command line end to end: its commands, their input files, and their reports and notifications.
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout)]
 
 mod commands;
 mod configuration;

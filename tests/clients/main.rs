@@ -1,4 +1,5 @@
 //! Tests each client against real servers on loopback.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 mod etcd;
 mod exec;

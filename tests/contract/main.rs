@@ -1,4 +1,5 @@
 //! Tests that every target fulfils the same contract with a drill.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod conditions;
 mod docker;

@@ -1,4 +1,11 @@
 //! Tests drills of containers on a real Docker engine.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::unreachable,
+    clippy::print_stdout
+)]
 
 mod compose;
 mod consent;

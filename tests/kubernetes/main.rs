@@ -1,4 +1,5 @@
 //! Tests drills of pods in a real Kubernetes cluster.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 mod clients;
 mod events;

@@ -1,4 +1,5 @@
 //! Tests drills of local processes, the local target, and the embedded store.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 mod etcd;
 mod interruptions;

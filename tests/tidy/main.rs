@@ -2,6 +2,7 @@
 //! and rule. Further tests cover the rules themselves.
 //!
 //! The checks read lines, not syntax. Cargo enforces the layers, and clippy the rules that need a parser.
+#![allow(clippy::unwrap_used)]
 
 mod import_cycles;
 mod sentences;

@@ -1,4 +1,5 @@
 //! A history without successful operations, or without reads, must not pass any check.
+#![allow(clippy::unwrap_used)]
 
 use firedrill_check::check::objects::{self, Kind};
 use firedrill_check::check::sessions::{Guarantee, Sessions};

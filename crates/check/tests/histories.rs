@@ -3,6 +3,7 @@
 //!
 //! The header of a history can have two labels with JSON. `check`: the check with its parameters. `finding`: the data
 //! of the finding, which each history in `fail` needs.
+#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
 //! Tests the history on disk: everything written is read back, even if the writer was killed.
+#![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::fs;

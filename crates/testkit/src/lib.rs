@@ -2,6 +2,13 @@
 //!
 //! This crate depends on no other crate of the workspace, so the unit tests of each can use it, and a change to one of
 //! them does not rebuild it.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::print_stdout,
+    clippy::print_stderr
+)]
 #![allow(missing_docs, clippy::new_without_default)]
 
 pub mod certificates;

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn drills_on_real_traffic_show_probes_instead_of_operations() {
-        let EventKind::Started(mut start) = started() else { unreachable!() };
+        let EventKind::Started(mut start) = started() else { panic!() };
         start.header.workload = firedrill_check::history::WorkloadFacts::none();
         let failed = SampleValue::Fails("status 503".into());
         let latest = vec![("login".into(), failed), ("replicas".into(), SampleValue::Number(3.0))];

@@ -286,7 +286,7 @@ pub(super) mod tests {
 
     /// A drill in progress: one active fault, a new leader, and a node that crashed by itself.
     pub fn in_the_middle() -> Vec<Event> {
-        let EventKind::Started(b) = started() else { unreachable!() };
+        let EventKind::Started(b) = started() else { panic!() };
         vec![
             at(0, EventKind::Started(b.clone())),
             at(900, EventKind::NodesReady(b.header.inventory)),

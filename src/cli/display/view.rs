@@ -277,7 +277,7 @@ mod tests {
 
     #[test]
     fn view_shows_probes_if_there_is_no_workload() {
-        let EventKind::Started(mut start) = started() else { unreachable!() };
+        let EventKind::Started(mut start) = started() else { panic!() };
         start.header.workload = firedrill_check::history::WorkloadFacts::none();
         let mut state = State::default();
         state.update(&at(0, EventKind::Started(start)));

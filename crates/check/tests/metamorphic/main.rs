@@ -4,6 +4,7 @@
 //! These tests need no oracle, because each checker is compared with itself. Valid histories come from a sequential
 //! model, others from swapping calls in valid ones. `FIREDRILL_CASES=N` runs N histories for each object instead of
 //! [`CASES`].
+#![allow(clippy::unwrap_used, clippy::panic)]
 
 mod history;
 mod objects;

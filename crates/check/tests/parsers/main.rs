@@ -4,6 +4,7 @@
 //! Each family of cases runs in a child process of this test with limited memory. The parent ends a child that hangs,
 //! and reports the case that caused a panic, a stack overflow or a failed allocation. `FIREDRILL_CASES=N` sets the
 //! number of mutated cases.
+#![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout)]
 
 mod contradictions;
 mod mutate;

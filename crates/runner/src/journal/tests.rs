@@ -139,7 +139,7 @@ impl Provider for Unavailable {
         TargetKind::Kubernetes
     }
     fn inspect(&self, _: &Request) -> Result<Inspection, Refused> {
-        unreachable!()
+        panic!()
     }
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
         let revert = |_| match self.0.fetch_add(1, Ordering::Relaxed) {

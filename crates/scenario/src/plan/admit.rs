@@ -66,7 +66,7 @@ checks: [linearizable]
 
     fn admitted(fault: &str, at: u64, length: u64) -> Result<Vec<(u32, Option<u32>)>, String> {
         let scenario = Scenario::parse("s.yaml", SCENARIO, &[]).unwrap();
-        let Target::Local(local) = &scenario.target.value else { unreachable!() };
+        let Target::Local(local) = &scenario.target.value else { panic!() };
         let inventory = local.inventory();
         let unsupported = |_: &_, condition: &Condition| {
             (condition.life == Life::Paused).then(|| "no pauses".to_string())
