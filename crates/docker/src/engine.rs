@@ -135,10 +135,10 @@ pub(super) fn machine(engine: Option<&str>) -> (String, bool) {
 
 /// Returns the variables with which Compose uses the same engine. Older versions of Compose do not know contexts.
 pub(super) fn environment(engine: Option<&str>) -> Vec<(&'static str, String)> {
-    let Ok(Address { host, certificates, is_default, source }) = find(engine) else {
+    let Ok(Address { host, certificates, is_default, is_context, .. }) = find(engine) else {
         return vec![];
     };
-    if is_default && !source.contains("context") {
+    if is_default && !is_context {
         return vec![];
     }
     let folder = certificates.map(|folder| folder.display().to_string());

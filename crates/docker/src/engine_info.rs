@@ -11,7 +11,7 @@ const INFO_TIMEOUT: Duration = Duration::from_secs(5);
 /// that Docker's client uses.
 pub async fn describe(host: Option<&str>) -> String {
     let address = match engine::find(host) {
-        Ok(found) if found.source.contains("context") => {
+        Ok(found) if found.is_context => {
             format!("{} ({})", found.host, found.source)
         }
         Ok(found) => found.host,

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::running::RunningTarget;
 use crate::error::describe;
-use firedrill_target::node_log::{self, LINES, NodeLog, PATIENCE};
+use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// The maximum number of log chunks that are written at once.
 const CHUNKS_MAX: usize = 1000;
@@ -17,7 +17,7 @@ const CHUNKS_MAX: usize = 1000;
 /// Saves the nodes' logs since the drill began.
 pub(super) async fn save(target: &RunningTarget) {
     let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + READ_TIMEOUT;
     let saved = target.members.values().map(|member| async {
         let log = NodeLog::create(&folder, member.id.as_str());
         let saved = match log {
@@ -62,7 +62,7 @@ async fn read(
                 log.write(&bytes)?;
             }
             Ok(None) => return log.end(None),
-            Err(_) => return log.end(Some(&format!("reading timed out after {PATIENCE:?}"))),
+            Err(_) => return log.end(Some(&format!("reading timed out after {READ_TIMEOUT:?}"))),
         }
     }
 }

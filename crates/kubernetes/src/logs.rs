@@ -10,12 +10,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::error::describe_error;
 use super::running_target::RunningTarget;
-use firedrill_target::node_log::{self, LINES, NodeLog, PATIENCE};
+use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
 
 /// Saves the logs since the start of the drill.
 pub(super) async fn save(target: &RunningTarget) {
     let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + READ_TIMEOUT;
     let since = i64::try_from(target.started_at.elapsed().as_secs()).unwrap_or(i64::MAX - 1) + 1;
     let saved = target.members.values().map(|member| async {
         let current = member.current.borrow().clone();
@@ -39,7 +39,7 @@ pub(super) async fn save(target: &RunningTarget) {
                 Ok(Err(e)) => {
                     return tracing::info!("no log of {}: {}", member.id, describe_error(&e));
                 }
-                Err(_) => return tracing::info!("no log of {} within {PATIENCE:?}", member.id),
+                Err(_) => return tracing::info!("no log of {} within {READ_TIMEOUT:?}", member.id),
             };
         if let Err(e) = saved {
             tracing::warn!("{}, log of {}: {e}", folder.display(), member.id);
@@ -57,7 +57,7 @@ async fn read(stream: impl AsyncBufRead, mut log: NodeLog, deadline: Instant) ->
         let part = match timeout_at(deadline, part).await {
             Ok(Ok(part)) => part,
             Ok(Err(e)) => return log.end(Some(&e.to_string())),
-            Err(_) => return log.end(Some(&format!("reading took longer than {PATIENCE:?}"))),
+            Err(_) => return log.end(Some(&format!("reading took longer than {READ_TIMEOUT:?}"))),
         };
         if part.is_empty() {
             return log.end(None);

@@ -382,14 +382,20 @@ pub(super) async fn wait_for_readiness(
 ) -> Result<Duration, ChangeError> {
     let started_at = Instant::now();
     loop {
-        let status = api.get(name).await.map(|node| ready_status(&node)).map_err(ApiError::from);
-        if status.as_ref().is_ok_and(|status| status == "True") == ready {
+        let status = api.get(name).await.map(|node| ready_status(&node));
+        // A cloud provider deletes a Kubernetes node that is off. Any other error says nothing about it.
+        let is_ready = match &status {
+            Ok(status) => Some(status == "True"),
+            Err(kube::Error::Api(response)) if response.code == 404 => Some(false),
+            Err(_) => None,
+        };
+        if is_ready == Some(ready) {
             return Ok(started_at.elapsed());
         }
         if started_at.elapsed() >= time_limit {
             return Err(ChangeError::Readiness {
                 machine: name.into(),
-                status,
+                status: status.map_err(ApiError::from),
                 timeout: time_limit,
             });
         }
@@ -400,7 +406,7 @@ pub(super) async fn wait_for_readiness(
 pub(super) fn ready_status(node: &Node) -> String {
     let conditions = node.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let ready = conditions.into_iter().find(|condition| condition.type_ == "Ready");
-    ready.map_or_else(|| "not told".into(), |condition| condition.status.clone())
+    ready.map_or_else(|| "not reported".into(), |condition| condition.status.clone())
 }
 
 #[cfg(test)]

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
+use crate::error::{ContextDefect, ContextError};
+
 /// The socket of an engine that runs as root.
 const SOCKET: &str = "/var/run/docker.sock";
 /// Docker's name for the settings without a context.
@@ -23,10 +25,12 @@ pub struct Address {
     pub source: String,
     /// Whether Docker's client finds this address without help.
     pub is_default: bool,
+    /// Whether it comes from a Docker context.
+    pub is_context: bool,
 }
 
 /// Returns the engine's address. `engine` is the address in the scenario, which has priority over the environment.
-pub fn find(engine: Option<&str>) -> Result<Address, String> {
+pub fn find(engine: Option<&str>) -> Result<Address, ContextError> {
     let variable = |name: &str| std::env::var(name).ok();
     Settings { variable: &variable, exists: &|path| path.exists() }.find(engine)
 }
@@ -66,7 +70,7 @@ struct Endpoint {
 }
 
 impl Settings<'_> {
-    fn find(&self, engine: Option<&str>) -> Result<Address, String> {
+    fn find(&self, engine: Option<&str>) -> Result<Address, ContextError> {
         if let Some(host) = engine {
             return Ok(self.with_tls(&with_scheme(host), "`engine` in the scenario", false));
         }
@@ -104,31 +108,42 @@ impl Settings<'_> {
         let folder = || self.set("DOCKER_CERT_PATH").map(PathBuf::from).or_else(|| self.folder());
         let folder = (over_tcp && by_tls).then(folder).flatten();
         let certificates = folder.and_then(|folder| std::path::absolute(folder).ok());
-        Address { host: host.into(), certificates, source: source.into(), is_default }
+        Address {
+            host: host.into(),
+            certificates,
+            source: source.into(),
+            is_default,
+            is_context: false,
+        }
     }
 
-    fn of_context(&self, name: &str, source: &str) -> Result<Address, String> {
+    fn of_context(&self, name: &str, source: &str) -> Result<Address, ContextError> {
         let contexts = self.folder().unwrap_or_default().join("contexts");
         let id: String = Sha256::digest(name).iter().map(|byte| format!("{byte:02x}")).collect();
         let file = contexts.join("meta").join(&id).join("meta.json");
-        let wrong = |why: &dyn std::fmt::Display| {
-            format!(
-                "Docker context `{name}`, which is set in {source}, cannot be read: {}: {why}; \
-                 `docker context ls` lists the contexts",
-                file.display()
-            )
+        let invalid = |defect| ContextError {
+            name: name.into(),
+            setting: source.into(),
+            file: file.clone(),
+            defect,
         };
-        let text = std::fs::read_to_string(&file).map_err(|e| wrong(&e))?;
-        let context: Context = serde_json::from_str(&text).map_err(|e| wrong(&e))?;
+        let text = std::fs::read_to_string(&file).map_err(|e| invalid(e.into()))?;
+        let context: Context = serde_json::from_str(&text).map_err(|e| invalid(e.into()))?;
         let endpoint = context.endpoints.docker.filter(|endpoint| !endpoint.host.is_empty());
-        let endpoint = endpoint.ok_or_else(|| wrong(&"it has no address of a Docker engine"))?;
+        let endpoint = endpoint.ok_or_else(|| invalid(ContextDefect::NoAddress))?;
         let folder = contexts.join("tls").join(&id).join("docker");
         let certificates = folder.join("ca.pem").exists().then_some(folder);
         if endpoint.unverified && !endpoint.host.starts_with("unix:") {
-            return Err(wrong(&"it skips TLS verification, which firedrill does not support"));
+            return Err(invalid(ContextDefect::Unverified));
         }
         let source = format!("Docker context `{name}`, set in {source}");
-        Ok(Address { host: endpoint.host, certificates, source, is_default: true })
+        Ok(Address {
+            host: endpoint.host,
+            certificates,
+            source,
+            is_default: true,
+            is_context: true,
+        })
     }
 
     /// Returns the first local socket that exists, or else the standard one.
@@ -147,7 +162,13 @@ impl Settings<'_> {
         let is_default = other.is_none();
         let socket = other.unwrap_or_else(|| SOCKET.into());
         let host = format!("unix://{}", socket.display());
-        Address { host, certificates: None, source: "the local socket".into(), is_default }
+        Address {
+            host,
+            certificates: None,
+            source: "the local socket".into(),
+            is_default,
+            is_context: false,
+        }
     }
 }
 
@@ -184,7 +205,7 @@ mod tests {
         let exists = |path: &Path| sockets.iter().any(|socket| path == Path::new(socket));
         match (Settings { variable: &variable, exists: &exists }).find(None) {
             Ok(found) => format!("{} {}", found.host, found.source).replace(&home, "~"),
-            Err(why) => why.replace(&home, "~"),
+            Err(why) => why.to_string().replace(&home, "~"),
         }
     }
 

@@ -116,3 +116,40 @@ impl From<TargetError> for Refused {
         Refused::because(error.to_string())
     }
 }
+
+/// Async work could not run for a caller outside async code.
+#[derive(Debug, thiserror::Error)]
+pub enum BlockOnError {
+    /// Its runtime did not start.
+    #[error(transparent)]
+    Runtime(#[from] firedrill_core::runtime::StartError),
+    /// Its thread panicked.
+    #[error("the thread of an API call panicked")]
+    Panicked,
+}
+
+/// The Docker context that the user has selected cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "Docker context `{name}`, which is set in {setting}, cannot be read: {}: {defect}; `docker \
+     context ls` lists the contexts",
+    file.display()
+)]
+pub struct ContextError {
+    pub(crate) name: String,
+    pub(crate) setting: String,
+    pub(crate) file: std::path::PathBuf,
+    pub(crate) defect: ContextDefect,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ContextDefect {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("it has no address of a Docker engine")]
+    NoAddress,
+    #[error("it skips TLS verification, which firedrill does not support")]
+    Unverified,
+}

@@ -30,7 +30,7 @@ use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
 use firedrill_core::event::Event;
 
-pub use error::{Refused, TargetError};
+pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use restore::{PlatformChange, Restore};
 
 /// The result of measuring whether a node's condition is in effect.

@@ -15,7 +15,7 @@ const LIMIT: u64 = 50_000_000;
 /// The maximum number of lines to request from the end of a log.
 pub const LINES: u32 = 100_000;
 /// The timeout for saving the logs of all nodes.
-pub const PATIENCE: Duration = Duration::from_secs(10);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates the folder of the nodes' logs in a run's folder.
 pub fn folder(run: &Path) -> Option<PathBuf> {
@@ -82,20 +82,20 @@ impl NodeLog {
         if self.length > self.limit {
             self.shorten()?;
         }
-        let mut said = vec![];
+        let mut remarks = vec![];
         if self.cut > 0 {
-            said.push(format!("the first {} bytes are left out", self.cut));
+            remarks.push(format!("the first {} bytes are left out", self.cut));
         }
         if self.lines >= LINES {
-            said.push(format!("only the last {LINES} lines were read"));
+            remarks.push(format!("only the last {LINES} lines were read"));
         }
-        said.extend(broken.map(|why| format!("the end is missing: {why}")));
-        if said.is_empty() {
+        remarks.extend(broken.map(|why| format!("the end is missing: {why}")));
+        if remarks.is_empty() {
             return Ok(());
         }
         let part = self.path.with_extension("log.part");
         let mut whole = files::create(&part)?;
-        writeln!(whole, "[firedrill: {}]", said.join("; "))?;
+        writeln!(whole, "[firedrill: {}]", remarks.join("; "))?;
         self.file.seek(SeekFrom::Start(0))?;
         io::copy(&mut self.file, &mut whole)?;
         std::fs::rename(part, &self.path)

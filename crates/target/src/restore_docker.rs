@@ -115,7 +115,9 @@ pub struct Pin {
 impl Pin {
     /// Returns the Docker client's command for this engine.
     fn client(&self) -> String {
-        match docker_client::find(None).is_ok_and(|own| own.is_default && own.host == self.host) {
+        match docker_client::find(None)
+            .is_ok_and(|found| found.is_default && found.host == self.host)
+        {
             true => "docker".into(),
             false => {
                 let tls = self.certificates.as_ref().map(|folder| {

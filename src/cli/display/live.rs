@@ -154,9 +154,9 @@ impl<B: Backend> Screen<B> {
             if !*on_screen {
                 return Some(events);
             }
-            let shown = self.trace(&traces).and_then(|()| self.draw(&state));
+            let drawn = self.trace(&traces).and_then(|()| self.draw(&state));
             drop(on_screen);
-            match (shown, open) {
+            match (drawn, open) {
                 (_, false) => return None,
                 (Err(_), true) => return Some(events),
                 (Ok(()), true) => {

@@ -39,7 +39,7 @@ impl From<bollard::errors::Error> for EngineError {
 pub(crate) fn describe(error: &bollard::errors::Error) -> String {
     match error {
         bollard::errors::Error::DockerResponseServerError { message, .. } => message.trim().into(),
-        other => api::words(other),
+        other => api::describe(other),
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn describe_error(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
         other if is_timeout(other) => ApiError::Timeout(REQUEST_TIMEOUT).to_string(),
-        other => api::words(other),
+        other => api::describe(other),
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) fn describe_watch_error(error: &watcher::Error) -> String {
         watcher::Error::InitialListFailed(e)
         | watcher::Error::WatchStartFailed(e)
         | watcher::Error::WatchFailed(e) => describe_error(e),
-        other => api::words(other),
+        other => api::describe(other),
     }
 }
 

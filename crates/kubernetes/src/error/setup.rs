@@ -197,7 +197,7 @@ pub enum ConnectError {
     #[error("{}: {cause}", .path.display())]
     File { path: PathBuf, cause: KubeconfigError },
     /// `KUBECONFIG` or the scenario's context is unusable.
-    #[error("{}", api::words(.0))]
+    #[error("{}", api::describe(.0))]
     Selection(KubeconfigError),
     /// The default file is unusable, and firedrill does not run in a pod.
     #[error("{0}")]

@@ -97,3 +97,21 @@ async fn machine_that_returns_before_its_heal_is_reported() {
     let lapses = faults.lapses.take();
     assert!(lapses.len() == 1 && lapses[0].ends_with("n1 is ready again"), "{lapses:?}");
 }
+
+#[tokio::test]
+async fn error_of_the_api_server_does_not_show_that_a_kubernetes_node_is_lost() {
+    for (code, is_lost) in [(503, false), (403, false), (404, true)] {
+        let respond = move |_| async move {
+            let body = kube::client::Body::from(
+                json!({"status": "Failure", "code": code}).to_string().into_bytes(),
+            );
+            hyper::Response::builder().status(code).body(body)
+        };
+        let api = Api::all(kube::Client::new(tower::service_fn(respond), "db"));
+        assert_eq!(
+            wait_for_readiness(&api, "n1", false, Duration::ZERO).await.is_ok(),
+            is_lost,
+            "{code}"
+        );
+    }
+}

@@ -22,7 +22,7 @@ const PARTS: std::ops::RangeInclusive<u64> = 2..=10;
 const OPERATIONS: u64 = 5;
 
 /// Whether every part of the window with any operations was below the limit.
-fn on_end(guard: &Guard, monitor: &Monitor, now: Time, operations: u64) -> bool {
+fn is_persistent(guard: &Guard, monitor: &Monitor, now: Time, operations: u64) -> bool {
     let parts = (operations / OPERATIONS).clamp(*PARTS.start(), *PARTS.end()) as u32;
     let part = guard.window / parts;
     (0..parts).all(|n| {
@@ -39,7 +39,7 @@ pub fn tripped(guards: &[Guard], monitor: &Monitor, load_began: Time, now: Time)
         }
         let counts = monitor.over_last(now, guard.window);
         let seen = counts.success().unwrap_or_default(); // without operations, availability is 0
-        let trips = seen < guard.availability && on_end(guard, monitor, now, counts.all());
+        let trips = seen < guard.availability && is_persistent(guard, monitor, now, counts.all());
         trips.then(|| {
             format!(
                 "guard: availability {} over the last {}, limit {}",
@@ -82,8 +82,8 @@ mod tests {
         (10..40).for_each(|i| returns(&monitor, at(0.1 * f64::from(i)), false));
         assert_eq!(tripped(&[guard()], &monitor, Time::ZERO, at(1.9)), None, "too early to say");
         assert_eq!(tripped(&[guard()], &monitor, Time::ZERO, at(2.0)), None, "half succeeded");
-        let words = tripped(&[guard()], &monitor, Time::ZERO, at(4.0)).unwrap();
-        assert_eq!(words, "guard: availability 0% over the last 2s, limit 20%");
+        let message = tripped(&[guard()], &monitor, Time::ZERO, at(4.0)).unwrap();
+        assert_eq!(message, "guard: availability 0% over the last 2s, limit 20%");
     }
 
     #[tokio::test(start_paused = true)]

@@ -141,9 +141,9 @@ mod tests {
 
     /// Records all events, and reports the value 9 as a violation.
     #[derive(Debug, Clone, Default)]
-    struct Scribe(Arc<Mutex<Vec<String>>>);
+    struct Recorder(Arc<Mutex<Vec<String>>>);
 
-    impl LiveChecker for Scribe {
+    impl LiveChecker for Recorder {
         fn invoked(&mut self, id: u64, process: Process, at: Time, _: &Call) {
             self.0.lock().unwrap().push(format!("{}: {process} invokes {id}", at.0));
         }
@@ -156,8 +156,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn operations_are_sorted_and_first_violation_is_reported() {
-        let scribe = Scribe::default();
-        let (sender, alarm) = start(Box::new(scribe.clone()), Clock::start());
+        let recorder = Recorder::default();
+        let (sender, alarm) = start(Box::new(recorder.clone()), Clock::start());
         let read = || Call::Read { key: 0 };
         let found = |value| Outcome::Ok(Reply::Value(Some(value)));
         sender.returned(0, Time(20), found(1));
@@ -167,20 +167,20 @@ mod tests {
         sender.returned(2, Time(40), found(9));
         let violation = tokio::time::timeout(Duration::from_secs(1), alarm.raised()).await.unwrap();
         assert_eq!(violation, "fail fast, at 0.000 s: operation 1 found 9");
-        let told = scribe.0.lock().unwrap().join(", ");
-        assert_eq!(told, "10: 5 invokes 0, 20: 6 invokes 1, 20: 0 returns, 30: 1 returns");
+        let events = recorder.0.lock().unwrap().join(", ");
+        assert_eq!(events, "10: 5 invokes 0, 20: 6 invokes 1, 20: 0 returns, 30: 1 returns");
     }
 
     #[tokio::test(start_paused = true)]
     async fn recent_events_are_buffered() {
-        let scribe = Scribe::default();
+        let recorder = Recorder::default();
         let clock = Clock::start();
-        let (sender, _alarm) = start(Box::new(scribe.clone()), clock);
+        let (sender, _alarm) = start(Box::new(recorder.clone()), clock);
         tokio::time::sleep(REORDER_WINDOW).await;
         sender.invoked(0, 5, clock.now(), Call::Read { key: 0 });
         tokio::time::sleep(REORDER_WINDOW / 2).await;
-        assert!(scribe.0.lock().unwrap().is_empty());
+        assert!(recorder.0.lock().unwrap().is_empty());
         tokio::time::sleep(REORDER_WINDOW).await;
-        assert_eq!(scribe.0.lock().unwrap().len(), 1);
+        assert_eq!(recorder.0.lock().unwrap().len(), 1);
     }
 }

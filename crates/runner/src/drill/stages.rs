@@ -155,20 +155,21 @@ impl Drill {
         let workers = OptionFuture::from(self.options.workload.as_ref().map(start));
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;
-        let mut began = clock.now();
-        self.bus.emit_at(began, EventKind::Stage(Stage::Load));
-        self.emit(EventKind::LoadStarted(LoadSpan { began, ended: None }));
+        let mut counts_from = clock.now();
+        self.bus.emit_at(counts_from, EventKind::Stage(Stage::Load));
+        self.emit(EventKind::LoadStarted(LoadSpan { began: counts_from, ended: None }));
         self.start_probes(&end_of_load);
         let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
-            let options = engine::Options { from: began, until: NEVER, ..options };
+            let options = engine::Options { from: counts_from, until: NEVER, ..options };
             let sink = self.monitor.clone() as Arc<dyn Sink>;
             runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
         });
-        let scheduled =
-            self.schedule(&reconciler, driver.as_ref(), inventory, &mut began, commands).await;
+        let scheduled = self
+            .schedule(&reconciler, driver.as_ref(), inventory, &mut counts_from, commands)
+            .await;
         end_of_load.cancel();
-        self.record_guards(began);
-        self.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(clock.now()) }));
+        self.record_guards(counts_from);
+        self.emit(EventKind::LoadEnded(LoadSpan { began: counts_from, ended: Some(clock.now()) }));
         let ended = tokio::select! {
             biased;
             () = self.stop.hard.cancelled() => Err(Abort::Interrupted),

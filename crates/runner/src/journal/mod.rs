@@ -158,8 +158,8 @@ impl Journal {
         let started = start_time(pid).unwrap_or(0);
         let started_in = std::env::current_dir().ok();
         let (run, host) = (run.to_string(), host());
-        let began = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
-        state.put(&began).map_err(fail)?;
+        let first = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
+        state.put(&first).map_err(fail)?;
         Ok(Journal { path, state: Mutex::new(state) })
     }
 

@@ -122,11 +122,11 @@ fn abandoned_command_stays_in_the_journal() {
     let folder = tempfile::tempdir().unwrap();
     let journal = Journal::create(folder.path(), "r").unwrap();
     journal.before(Undo::Command(["sleep", "60"].map(String::from).into())).unwrap();
-    let began = Instant::now();
-    let give_up = || began.elapsed() > Duration::from_millis(100);
+    let start = Instant::now();
+    let give_up = || start.elapsed() > Duration::from_millis(100);
     let replayed = journal.finish(&providers(), None, &give_up);
     assert!(replayed.left[0].starts_with("sleep 60 ("), "{replayed:?}");
-    assert!(began.elapsed() < Duration::from_secs(30));
+    assert!(start.elapsed() < Duration::from_secs(30));
     assert_eq!(find(folder.path()).unwrap().open.len(), 1);
 }
 
@@ -194,11 +194,11 @@ fn runner_state_depends_on_its_origin() {
     assert_eq!(find(folder.path()).unwrap().runner(), Runner::Alive);
     let changed = |changes: &[(&str, serde_json::Value)]| {
         let before = text(folder.path());
-        let found = rewrite(folder.path(), |began| {
+        let found = rewrite(folder.path(), |start| {
             for (pointer, value) in changes {
                 match pointer.strip_prefix("origin.") {
-                    Some(name) => began["origin"][name] = value.clone(),
-                    None => began[*pointer] = value.clone(),
+                    Some(name) => start["origin"][name] = value.clone(),
+                    None => start[*pointer] = value.clone(),
                 }
             }
         });
@@ -228,7 +228,7 @@ fn commands_do_not_run_without_their_folder() {
     let made = folder.path().join("made");
     journal.before(touch(&made)).unwrap();
     for gone in [serde_json::Value::from("/no/such/folder"), serde_json::Value::Null] {
-        rewrite(folder.path(), |began| began["started_in"] = gone.clone());
+        rewrite(folder.path(), |start| start["started_in"] = gone.clone());
         let left = replay(&providers(), folder.path(), REPLAY_LIMIT).unwrap().left;
         assert!(left.len() == 1 && left[0].starts_with("touch ") && !made.exists(), "{left:?}");
         assert!(gone.is_null() || left[0].contains("/no/such/folder"), "{left:?}");

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::hints;
-use super::requirements::wanted;
+use super::requirements::from_args;
 use crate::cli::args::check::{CheckArgs, HistoryFormat, HistoryModel};
 use crate::cli::terminal;
 use firedrill_check::check::isolation::{self, IsolationRequirement};
@@ -33,9 +33,9 @@ pub fn check(
         HistoryFormat::Auto => source.is_drill(),
         _ => false,
     };
-    let (check, finding, seconds) = match (wanted(path, model, args)?, kind(model)) {
+    let (check, finding, seconds) = match (from_args(path, model, args)?, kind(model)) {
         _ if is_drill => drill(path, model, args)?,
-        (Some(wanted), _) => transactions(path, source, &wanted, args)?,
+        (Some(required), _) => transactions(path, source, &required, args)?,
         (None, Some(kind)) => object(path, source, kind, args)?,
         (None, None) if model == HistoryModel::Log => logs(path, source, args)?,
         (None, None) => operations(path, source, model, args)?,
@@ -87,15 +87,15 @@ fn drill(
     };
     let record = file::read(path).map_err(|e| InvalidScenario::new(path, &e.to_string()))?;
     spec.judges(&record.header.workload).map_err(|why| InvalidScenario::new(path, &why))?;
-    let began = Instant::now();
+    let started_at = Instant::now();
     let finding = spec.build_within(args.budget()).check(&record);
-    Ok((spec.name(), finding, began.elapsed().as_secs_f64()))
+    Ok((spec.name(), finding, started_at.elapsed().as_secs_f64()))
 }
 
 fn transactions(
     path: &Path,
     source: Source,
-    wanted: &[IsolationRequirement],
+    required: &[IsolationRequirement],
     args: &CheckArgs,
 ) -> Result<CheckResult, InvalidScenario> {
     let format = match args.format {
@@ -116,14 +116,14 @@ fn transactions(
     if let Some(initial) = args.initial {
         read.set_initial_value(initial);
     }
-    let began = Instant::now();
-    let findings = wanted.iter().map(|wanted| isolation::finding(&read, wanted));
+    let started_at = Instant::now();
+    let findings = required.iter().map(|required| isolation::finding(&read, required));
     let none = || Finding::new(Code::NoLimit, hints::NO_MODEL);
     let mut finding = findings.max_by_key(|finding| finding.verdict).unwrap_or_else(none);
     if args.initial.is_none() && finding.code == Code::Phantom {
         finding.evidence.push(hints::OLDER_VALUE.into());
     }
-    Ok(("isolation", finding, began.elapsed().as_secs_f64()))
+    Ok(("isolation", finding, started_at.elapsed().as_secs_f64()))
 }
 
 /// Warns about a field in the file that has no effect, because it may be misspelt.
@@ -174,9 +174,11 @@ fn object(
     let mut read = read.map_err(|e| unreadable(path, &e))?;
     for one in &mut read {
         if one.history.kind() != kind {
-            let (found, wanted) = (one.history.name(), kind.name());
-            let why =
-                format!("{}: this is a history of a {found}, expected a {wanted}", path.display());
+            let (found, required) = (one.history.name(), kind.name());
+            let why = format!(
+                "{}: this is a history of a {found}, expected a {required}",
+                path.display()
+            );
             return Err(InvalidScenario::new(path, &why));
         }
         if args.initial.is_some_and(|initial| !one.history.begin_with(initial)) {
@@ -204,11 +206,11 @@ fn object(
 
 /// Checks objects. The finding has the lines of its operations.
 fn linearizable(read: &[Recorded], args: &CheckArgs) -> CheckResult {
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut finding = objects::finding(read, args.budget());
-    let seconds = began.elapsed().as_secs_f64();
-    if let Some(own) = read.iter().find(|one| one.key == finding.object) {
-        let source = |at: &u64| own.sources.get(usize::try_from(*at).ok()?);
+    let seconds = started_at.elapsed().as_secs_f64();
+    if let Some(object) = read.iter().find(|one| one.key == finding.object) {
+        let source = |at: &u64| object.sources.get(usize::try_from(*at).ok()?);
         let lines = finding.operations.iter().filter_map(source).map(|source| source.line as u64);
         finding.operations = lines.collect();
     }
@@ -218,10 +220,10 @@ fn linearizable(read: &[Recorded], args: &CheckArgs) -> CheckResult {
 /// Checks the operations as if a drill had recorded them.
 fn judge(read: Foreign, check: &dyn Check, of: &str) -> CheckResult {
     let record = Record::of_operations(of, read.operations);
-    let began = Instant::now();
+    let started_at = Instant::now();
     let names = Names { keys: read.keys, values: read.values, are_locks: false };
     let mut finding = check.check_named(&record, &names);
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started_at.elapsed().as_secs_f64();
     finding.evidence.extend(names.legend(&record, &finding));
     (check.name(), finding, seconds)
 }
@@ -240,9 +242,9 @@ fn logs(path: &Path, source: Source, args: &CheckArgs) -> Result<CheckResult, In
         let logs = read.objects().map_err(|why| unsupported(path, &why))?;
         return Ok(linearizable(&logs, args));
     }
-    let began = Instant::now();
+    let started_at = Instant::now();
     let finding = messages::finding(&read);
-    Ok(("log", finding, began.elapsed().as_secs_f64()))
+    Ok(("log", finding, started_at.elapsed().as_secs_f64()))
 }
 
 fn operations(
@@ -301,12 +303,12 @@ fn operations(
     let record = Record::of_operations(of, read.operations);
     let are_locks = model == HistoryModel::Lock;
     let names = Names { keys: read.keys, values: read.values, are_locks };
-    let began = Instant::now();
+    let started_at = Instant::now();
     let mut finding = match silent {
         true => Finding::new(Code::NoSuccess, hints::NO_SUCCESS),
         false => check.check_named(&record, &names),
     };
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started_at.elapsed().as_secs_f64();
     if of == "register" && !are_locks && args.consistency_model.is_empty() {
         let numbers = i64::MIN.saturating_add_unsigned(names.values.len() as u64);
         let initial = initial_value(&record, &finding, initial, args.budget())

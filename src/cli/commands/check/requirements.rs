@@ -12,7 +12,7 @@ use firedrill_check::check::sessions::Guarantee;
 use firedrill_runner::InvalidScenario;
 
 /// The requirements to check transactions against, one after another. `None`: the model has no transactions.
-pub fn wanted(
+pub fn from_args(
     path: &Path,
     model: HistoryModel,
     args: &CheckArgs,

@@ -120,8 +120,8 @@ async fn recovery_requires_a_poll_after_the_heal() {
 async fn unsupported_query_is_not_repeated() {
     let (written, waited, polls) = watch_members(vec![(0, None)], 60_000, 120_000).await;
     assert_eq!((waited, polls), (100, 1));
-    let words = "unknown: the client does not support member states";
-    let both = ["n1", "n2"].map(|node| format!("0..100 {node} {words}"));
+    let state = "unknown: the client does not support member states";
+    let both = ["n1", "n2"].map(|node| format!("0..100 {node} {state}"));
     assert_eq!(written, [both.clone(), both].concat());
 }
 

@@ -50,7 +50,7 @@ impl Target for Partial {
     }
 }
 
-fn reconciler() -> (Arc<Partial>, Reconciler) {
+fn new_reconciler() -> (Arc<Partial>, Reconciler) {
     let (target, clock) = (Arc::new(Partial::default()), Clock::start());
     (target.clone(), Reconciler::new(target, &inventory(), clock, None, "r".into(), None))
 }
@@ -64,19 +64,19 @@ fn effect(change: impl FnOnce(&mut Condition)) -> Effect {
 
 #[tokio::test]
 async fn partly_injected_fault_is_healed() {
-    let (target, own) = reconciler();
-    let injected = own.inject(0, effect(|c| c.life = Life::Paused)).await;
+    let (target, reconciler) = new_reconciler();
+    let injected = reconciler.inject(0, effect(|c| c.life = Life::Paused)).await;
     assert_eq!(injected.unproven.unwrap(), "the second half failed");
-    assert_eq!(own.heal(0).await.unproven, None);
+    assert_eq!(reconciler.heal(0).await.unproven, None);
     assert_eq!(*target.applied.lock(), [Life::Paused, Life::Running]);
 }
 
 #[tokio::test]
 async fn heal_of_another_fault_does_not_apply_a_refused_one() {
-    let (target, own) = reconciler();
-    own.inject(0, effect(|c| c.machine.closed = Closed::Machine)).await;
-    assert!(own.inject(1, effect(|c| c.life = Life::Paused)).await.unproven.is_some());
-    assert_eq!(own.heal(0).await.unproven, None);
+    let (target, reconciler) = new_reconciler();
+    reconciler.inject(0, effect(|c| c.machine.closed = Closed::Machine)).await;
+    assert!(reconciler.inject(1, effect(|c| c.life = Life::Paused)).await.unproven.is_some());
+    assert_eq!(reconciler.heal(0).await.unproven, None);
     assert_eq!(*target.applied.lock(), [Life::Running, Life::Paused, Life::Running]);
 }
 
@@ -84,18 +84,18 @@ async fn heal_of_another_fault_does_not_apply_a_refused_one() {
 async fn custom_fault_that_ends_before_its_heal_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("fault");
-    let argv = |words: &str| -> Vec<String> {
-        words.split(' ').map(String::from).chain([file.display().to_string()]).collect()
+    let argv = |line: &str| -> Vec<String> {
+        line.split(' ').map(String::from).chain([file.display().to_string()]).collect()
     };
     let command =
         UserCommand { inject: argv("touch"), prove: argv("test -e"), heal: argv("rm -f") };
     let effect = effect(|c| c.commands = [command].into());
-    let (_, own) = reconciler();
-    own.inject(0, effect.clone()).await;
-    assert_eq!(own.heal(0).await.unproven, None);
-    assert_eq!(own.inject(1, effect).await.unproven, None);
+    let (_, reconciler) = new_reconciler();
+    reconciler.inject(0, effect.clone()).await;
+    assert_eq!(reconciler.heal(0).await.unproven, None);
+    assert_eq!(reconciler.inject(1, effect).await.unproven, None);
     std::fs::remove_file(&file).unwrap();
-    let healed = own.heal(1).await;
+    let healed = reconciler.heal(1).await;
     assert!(
         healed.evidence.iter().any(|line| line.measured.contains("the fault ended early")),
         "{healed:?}"
@@ -105,8 +105,8 @@ async fn custom_fault_that_ends_before_its_heal_is_reported() {
 
 #[tokio::test]
 async fn scale_names_the_nodes_that_the_controller_removed() {
-    let (_, own) = reconciler();
-    let scaled = own.observed(effect(|c| c.controller.replicas = Some(1)));
+    let (_, reconciler) = new_reconciler();
+    let scaled = reconciler.observed(effect(|c| c.controller.replicas = Some(1)));
     assert_eq!((scaled.what.as_str(), scaled.victims), ("fault, without b", vec!["b".into()]));
-    assert_eq!(own.observed(effect(|c| c.life = Life::Paused)).what, "fault");
+    assert_eq!(reconciler.observed(effect(|c| c.life = Life::Paused)).what, "fault");
 }
