@@ -44,12 +44,12 @@ pub fn check(
 }
 
 fn unreadable(path: &Path, why: &ForeignError) -> InvalidScenario {
-    InvalidScenario::new(path, &why.to_string())
+    InvalidScenario::new(path, why)
 }
 
 /// Rejects a history with an operation that the check does not support.
 fn unsupported(path: &Path, why: &str) -> InvalidScenario {
-    InvalidScenario::new(path, &format!("{}: {why}", path.display()))
+    InvalidScenario::new(path, format!("{}: {why}", path.display()))
 }
 
 /// The report of a history, named after its file.
@@ -81,11 +81,11 @@ fn drill(
             let models = "register, counter, set, queue, log, bank, list-append";
             return Err(InvalidScenario::new(
                 path,
-                &format!("--model: a firedrill record supports only {models}"),
+                format!("--model: a firedrill record supports only {models}"),
             ));
         }
     };
-    let record = file::read(path).map_err(|e| InvalidScenario::new(path, &e.to_string()))?;
+    let record = file::read(path).map_err(|e| InvalidScenario::new(path, e))?;
     spec.judges(&record.header.workload).map_err(|why| InvalidScenario::new(path, &why))?;
     let started_at = Instant::now();
     let finding = spec.build_within(args.budget()).check(&record);
