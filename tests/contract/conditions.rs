@@ -133,8 +133,8 @@ impl TestTarget {
             if proofs.iter().any(|proof| proof.unproven.is_some() || !proof.lapses.is_empty()) {
                 return;
             }
-            let delayed = started_at.elapsed() > WAIT_TIMEOUT;
-            assert!(!delayed, "{}, {what}: still believed: {proofs:?}", self.name);
+            let is_late = started_at.elapsed() > WAIT_TIMEOUT;
+            assert!(!is_late, "{}, {what}: still believed: {proofs:?}", self.name);
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

@@ -103,7 +103,7 @@ fn violations(source: &Source) -> Vec<Violation> {
     for part in source.path.split('/') {
         let name = part.strip_suffix(".rs").unwrap_or(part);
         if VAGUE_NAMES.contains(&name) {
-            found.push(source.violation(1, format!("`{name}` says nothing of what is inside")));
+            found.push(source.violation(1, format!("`{name}` says nothing about the contents")));
         }
     }
     let in_tests: Vec<bool> = source.code().iter().map(|line| line.in_test).collect();

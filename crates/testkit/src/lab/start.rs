@@ -51,7 +51,7 @@ pub fn folder() -> PathBuf {
 }
 
 fn find() -> Result<(&'static Cluster, Vec<Lock>), String> {
-    // Without nextest, no group tells which tests may share a cluster.
+    // Without nextest, there are no groups, so no test shares a cluster.
     let is_exclusive = exclusive_slot().is_some() || env::var_os("NEXTEST").is_none();
     let reserve = if is_exclusive { Lock::exclusive } else { Lock::shared };
     let target = crate::repository().join("target");
