@@ -222,9 +222,8 @@ recover: 4s
 }
 
 /// The clients' own timeout must not affect how fast they switch from a silent server to the other one.
-#[test]
-fn recovery_does_not_depend_on_client_settings() {
-    for settings in ["timeout: 10s", "timeout: 1s", "timeout: 10s, workers: 10"] {
+fn assert_fast_recovery(client_settings: &[&str]) {
+    for settings in client_settings {
         let home = Home::new();
         let web = file("web.py").display().to_string();
         let scenario = format!(
@@ -250,6 +249,11 @@ recover: 3s
         let took = figure(&home, "recovery", "recovery_ms");
         assert!(took < 5_000.0, "{settings}: {took}\n{}", output.unwrap().out);
     }
+}
+
+#[test]
+fn recovery_does_not_wait_for_the_client_timeout() {
+    assert_fast_recovery(&["timeout: 10s"]);
 }
 
 /// The service stays down after the heal. `recovers`: the test repairs it when the plan is complete.
@@ -290,6 +294,11 @@ fn load_continues_until_service_recovers_or_the_limit_has_passed() {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn recovery_does_not_depend_on_client_settings() {
+        assert_fast_recovery(&["timeout: 1s", "timeout: 10s, workers: 10"]);
+    }
 
     /// RabbitMQ delivers a message again if it gets no acknowledgement.
     #[test]

@@ -287,7 +287,14 @@ fn random_scenario_depends_only_on_the_seed() {
 fn every_fault_is_documented_and_injected() {
     let read = |path: &Path| fs::read_to_string(path).unwrap();
     let reference = read(Path::new("docs/scenario.md"));
-    let folders = ["tests", "scenarios"].map(|folder| fs::read_dir(folder).unwrap());
+    let folders = [
+        "tests/local",
+        "tests/docker",
+        "tests/kubernetes",
+        "tests/kubernetes/exclusive",
+        "scenarios",
+    ];
+    let folders = folders.map(|folder| fs::read_dir(folder).unwrap());
     let files = folders.into_iter().flatten().map(|entry| entry.unwrap().path());
     let files = files.filter(|path| path.extension().is_some_and(|e| e == "rs" || e == "yaml"));
     let all: String = files.map(|path| read(&path)).collect();
