@@ -6,3 +6,4 @@ mod docker;
 mod kubernetes;
 mod local;
 mod targets;
+mod unplanned;

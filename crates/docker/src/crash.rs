@@ -5,7 +5,7 @@ use bollard::Docker as Api;
 use bollard::models::HostConfig;
 
 use super::agent_container::AgentSpec;
-use super::helper::Helper;
+use super::helper_container::Helper;
 use crate::error::Error;
 
 /// Kills the process with this PID on the engine's host. The helper container shares the host's PID namespace, and

@@ -15,7 +15,7 @@
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `ready`, `logs` |
-//! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper` |
+//! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
 //! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
 //! | the agent's image | [`image`], `agent_image`, [`registry`] |
@@ -33,7 +33,7 @@ mod engine;
 mod engine_info;
 pub mod error;
 mod events;
-mod helper;
+mod helper_container;
 mod host;
 pub mod image;
 mod isolate;

@@ -23,7 +23,7 @@ use bollard::query_parameters::{
 use super::agent_container::AgentSpec;
 use super::engine::{self, force_remove_options, is_already_done, is_not_found};
 use super::external_changes::Left;
-use super::helper::Helper;
+use super::helper_container::Helper;
 use super::resource_agents::Access;
 use super::{agent_image, external_changes};
 use crate::error::{Error, ExternalChange};

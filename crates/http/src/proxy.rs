@@ -37,12 +37,14 @@ pub fn choose(
     parse(&proxy).map(Some).ok_or(Error::InvalidProxyVariable { variable })
 }
 
-/// The proxies of the environment for probes and receivers, which also read `ALL_PROXY`. Chooses for each server,
-/// because a redirect may lead to another one.
+/// The proxies of the environment for probes, receivers and registries, which also read `ALL_PROXY`. Chooses for each
+/// server, because a redirect may lead to another one.
 pub(crate) fn from_environment() -> reqwest::Proxy {
-    let variable = |name: &str| match name {
+    // The client cannot use a SOCKS proxy, and kubectl ignores this variable, too.
+    let fallback = || environment("ALL_PROXY").filter(|proxy| !proxy.starts_with("socks"));
+    let variable = move |name: &str| match name {
         "NO_PROXY" => environment(name),
-        _ => environment(name).or_else(|| environment("ALL_PROXY")),
+        _ => environment(name).or_else(fallback),
     };
     reqwest::Proxy::custom(move |url| {
         let proxy = choose(None, &url.as_str().parse().ok()?, variable).unwrap_or_else(|error| {

@@ -27,7 +27,7 @@ impl RunningTarget {
     /// Records the current state of a pod that is not a node's.
     pub(super) fn record_added_pod(self: &Arc<RunningTarget>, pod: &Pod, current: PodState) {
         if has_ended(pod) {
-            return self.remove_added_pod(&current.uid); // it has ended, so no agent could start in it
+            return self.remove_added_pod(&current.uid); // no agent could start in it
         }
         if !self.needs_network_agents()
             || current.machine.is_empty()

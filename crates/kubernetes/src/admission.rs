@@ -65,27 +65,10 @@ pub(super) async fn check_admission(
     None
 }
 
-/// The faults that need no agent, and therefore work in every namespace. `kill` works better with one.
-pub(super) const AGENTLESS_FAULTS: [&str; 14] = [
-    "kill",
-    "stop",
-    "restart",
-    "rolling-restart",
-    "evict",
-    "cordon",
-    "drain",
-    "taint",
-    "scale",
-    "rollout-restart",
-    "machine-off",
-    "machine-cut",
-    "datacenter-loss",
-    "command",
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::AGENTLESS_FAULTS;
     use crate::needs_agent;
     use firedrill_check::inventory::{Inventory, Node};
     use firedrill_scenario::Scenario;

@@ -11,6 +11,9 @@ use kube::core::{ClusterResourceScope, NamespaceResourceScope};
 use kube::{Resource, api};
 use serde::{Deserialize, Serialize};
 
+/// The annotation that records the changes.
+pub(crate) const MARK_ANNOTATION: &str = "firedrill.held";
+
 /// Implements the trait that kube needs to request an object.
 macro_rules! resource {
     ($object:ident, $group:literal, $plural:literal, $scope:ty) => {

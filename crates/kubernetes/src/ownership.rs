@@ -14,12 +14,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::error::MarkError;
+use super::objects::MARK_ANNOTATION;
 use super::objects::{Node, Taint as ApiTaint};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{Taint, TaintEffect};
 
-/// The annotation that records the changes.
-pub(super) const MARK_ANNOTATION: &str = "firedrill.held";
 /// The API's maximum length of a label value.
 const LABEL_MAX: usize = 63;
 

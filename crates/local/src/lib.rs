@@ -73,8 +73,8 @@ pub fn cannot(condition: &Condition) -> Option<String> {
     let docker = |why: &str| Some(format!("{why}, such as docker"));
     if condition.needs_orchestrator() {
         return Some(
-            "its nodes are local processes, without Kubernetes nodes or controllers; target kubernetes \
-             has both"
+            "its nodes are local processes, without Kubernetes nodes or controllers; target \
+             kubernetes has both"
                 .into(),
         );
     }

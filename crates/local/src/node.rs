@@ -74,8 +74,8 @@ impl State {
 }
 
 impl LocalNode {
-    /// Changes the node's life, for example from running to paused. Idempotent. `is_connected`: all its links are healthy,
-    /// so it can become ready.
+    /// Changes the node's life, for example from running to paused. Idempotent. `is_connected`: all its links are
+    /// healthy, so it can become ready.
     pub async fn set_life(&self, life: Life, is_connected: bool) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
         // If a node could not become ready while it was cut off, wait for it after its links have healed.

@@ -117,8 +117,8 @@ fn is_made_here(run: &Path) -> bool {
         })
 }
 
-/// Returns a function that gives the reason not to run a check: it would run a program that no run of this user on
-/// this machine has run. `run`: the folder of the record. `recorded`: the checks of the run's own scenario, if readable.
+/// Returns a function that gives the reason not to run a check: it would run a program that no run of this user on this
+/// machine has run. `run`: the folder of the record. `recorded`: the checks of the run's own scenario, if readable.
 pub(crate) fn refusal(
     run: &Path,
     recorded: impl FnOnce() -> Option<Vec<(check::Spec, Option<u32>)>>,

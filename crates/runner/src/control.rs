@@ -29,7 +29,8 @@ pub struct Injection {
     pub fault: Spec,
     /// Its duration, from the confirmed injection to the heal.
     pub length: Duration,
-    /// Receives the fault's ID in the events when it is admitted, or the reason why it is not.
+    /// Receives the fault's ID in the events when it is admitted, or the reason why it is not. Dropping the receiver
+    /// before that withdraws the request.
     pub reply: oneshot::Sender<Result<u32, Rejection>>,
 }
 

@@ -113,7 +113,11 @@ pub(crate) enum Abort {
     Workload(tokio::task::JoinError),
     #[error("no steady state before the first fault: {0}; nothing was injected")]
     NotSteady(String),
-    #[error("fault {} was not injected after waiting for {}: {objection}", id + 1, seconds(*waited))]
+    #[error(
+        "fault {} was not injected after waiting for {}: {objection}",
+        id + 1,
+        seconds(*waited)
+    )]
     WaitedTooLong { id: u32, waited: Duration, objection: String },
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.
     #[error("{0}")]

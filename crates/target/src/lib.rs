@@ -2,8 +2,8 @@
 //! conditions, but neither faults nor another target.
 //!
 //! [`Target`] is a running drill's view of a platform. [`provider`] is the view before that: it inspects the platform
-//! for a scenario, and creates the target. The journal's entries of all targets are in every build (`restore*`), so that
-//! each build can say how to revert them by hand.
+//! for a scenario, and creates the target. The journal's entries of all targets are in every build (`restore*`), so
+//! that each build can say how to revert them by hand.
 
 #[cfg(feature = "agents")]
 pub mod api;

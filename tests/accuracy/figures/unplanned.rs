@@ -15,7 +15,7 @@ use super::{Load, drill_controlled, spec};
 
 const SCENARIO: &str = "name: scripted
 target: {local: {zones: {a: 1, b: 1, c: 1}}}
-workload: {model: set, rate: 50/s}
+workload: {client: store, model: set, rate: 50/s}
 blast_radius: {nodes: 1}
 recover: 4s
 ";

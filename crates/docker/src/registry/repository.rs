@@ -8,7 +8,7 @@ use hyper::Uri;
 use hyper::body::Bytes;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, WWW_AUTHENTICATE};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Method, Proxy, Request, RequestBuilder, StatusCode, Url};
+use reqwest::{Client, Method, Request, RequestBuilder, StatusCode, Url};
 
 use super::RegistryError;
 use super::challenge::{self, Challenge};
@@ -49,26 +49,20 @@ impl Response {
     }
 }
 
-/// Creates the client for the registry at `origin`. Its token server and its storage get the same proxy.
+/// Creates the client for the registry at `origin`.
 fn client(origin: &str) -> Result<Client, RegistryError> {
     let invalid = |source| RegistryError::InvalidUrl { url: origin.into(), source };
     let uri: Uri = origin.parse().map_err(invalid)?;
-    let proxy = match proxy::choose(None, &uri, proxy::environment)? {
-        Some(proxy) if proxy.scheme_str() != Some("http") => {
-            return Err(RegistryError::UnsupportedProxy);
-        }
-        Some(proxy) => Some(Proxy::all(proxy.to_string()).map_err(firedrill_http::Error::Build)?),
-        None => None,
-    };
+    // Report an unusable proxy here, because the client would connect without it.
+    let proxy = proxy::choose(None, &uri, proxy::environment)?;
+    if proxy.is_some_and(|proxy| proxy.scheme_str() != Some("http")) {
+        return Err(RegistryError::UnsupportedProxy);
+    }
     // `send` limits each request, and an upload may stall for all of that time.
     let access = Access { timeout: Duration::MAX, ..Access::default() };
     Ok(access.client_with(&Secret::literal(origin), |builder| {
         // A redirect could lead credentials to another host, or to plain HTTP.
-        let builder = builder.redirect(Policy::none()).tcp_user_timeout(None).no_proxy();
-        match proxy {
-            Some(proxy) => builder.proxy(proxy),
-            None => builder,
-        }
+        builder.redirect(Policy::none()).tcp_user_timeout(None)
     })?)
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ApiError, Cause, SetupError, join};
-use crate::ownership::MARK_ANNOTATION;
+use crate::objects::MARK_ANNOTATION;
 
 /// The object of a change, by name.
 #[derive(Debug, Clone)]

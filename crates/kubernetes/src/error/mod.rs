@@ -23,6 +23,8 @@ pub use job::JobError;
 pub(crate) use job::{ExecError, JobStartError, ManifestError, ShapingError};
 pub(crate) use node::{AgentError, NodeError, RolloutBlocker};
 pub(crate) use scenario::{UnresolvedHost, UnsupportedFault};
+#[cfg(test)]
+pub(crate) use setup::AGENTLESS_FAULTS;
 pub(crate) use setup::{ConnectError, LoginError, Lookup, PluginError, SetupError};
 
 /// An error of another crate or library.

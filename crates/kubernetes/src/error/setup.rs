@@ -9,7 +9,6 @@ use kube::config::KubeconfigError;
 use tower::BoxError;
 
 use super::{ApiError, IMAGE_HELP, JobStartError};
-use crate::admission::AGENTLESS_FAULTS;
 use crate::container_status::StatusReason;
 use crate::permissions::Permission;
 use crate::selection::PodSelector;
@@ -17,6 +16,24 @@ use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime::StartError;
 use firedrill_target::restore_kubernetes::Kind;
 use firedrill_target::{Refused, TargetError, api};
+
+/// The faults that need no agent, and therefore work in every namespace. `kill` works better with one.
+pub(crate) const AGENTLESS_FAULTS: [&str; 14] = [
+    "kill",
+    "stop",
+    "restart",
+    "rolling-restart",
+    "evict",
+    "cordon",
+    "drain",
+    "taint",
+    "scale",
+    "rollout-restart",
+    "machine-off",
+    "machine-cut",
+    "datacenter-loss",
+    "command",
+];
 
 /// A drill cannot be planned or started. A field `roles` has the YAML of roles with the necessary permissions.
 #[derive(Debug, thiserror::Error)]

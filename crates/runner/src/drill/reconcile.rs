@@ -5,10 +5,10 @@
 //! always with the latest condition. Changes may therefore overlap in any order; a change that had to wait may find
 //! its work already done.
 //!
-//! Applying and proving are two steps: a link is cut at both ends, and can be measured only after both have changed. The
-//! fault starts when the last node has changed. The record has the whole interval from `issued` to `effective`, and
-//! reports give its length as the resolution of their figures. If another change interferes with a proof, the reconciler
-//! measures again. It also runs the user's own fault commands, because they are the same on every target.
+//! Applying and proving are two steps: a link is cut at both ends, and can be measured only after both have changed.
+//! The fault starts when the last node has changed. The record has the whole interval from `issued` to `effective`, and
+//! reports give its length as the resolution of their figures. If another change interferes with a proof, the
+//! reconciler measures again. It also runs the user's own fault commands, because they are the same on every target.
 //!
 //! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 

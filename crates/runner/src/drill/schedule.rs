@@ -112,7 +112,9 @@ impl Drill {
                 () = self.clock.sleep_until(wake) => {
                     self.start_due_changes(reconciler, driver, inventory, timeline, changes)?;
                 }
-                Some(done) = changes.next(), if !changes.is_empty() => self.complete_change(timeline, done),
+                Some(done) = changes.next(), if !changes.is_empty() => {
+                    self.complete_change(timeline, done);
+                }
                 Some(injection) = commands.injections.recv(), if admission.is_empty() => {
                     admission.push(self.prepare_unplanned(injection, timeline.faults.len() as u32));
                 }
@@ -120,7 +122,8 @@ impl Drill {
                     let Injection { fault, length, reply } = injection;
                     // A caller that is gone cannot learn of the fault, and may request it again.
                     if !reply.is_closed() {
-                        let _ = reply.send(prepared.and_then(|()| self.admit(timeline, &fault, length)));
+                        let id = prepared.and_then(|()| self.admit(timeline, &fault, length));
+                        let _ = reply.send(id);
                     }
                 }
                 _ = tick.tick() => {

@@ -149,8 +149,8 @@ impl Timeline {
             .collect()
     }
 
-    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. `recover`: that
-    /// time, if the plan has no faults.
+    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. `recover`:
+    /// that time, if the plan has no faults.
     pub fn add_unplanned(&mut self, fault: PlannedFault, recover: Duration) {
         if self.faults.is_empty() {
             self.rest = recover;

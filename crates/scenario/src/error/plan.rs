@@ -152,9 +152,9 @@ pub enum BindError {
 /// Why a fault that is not in the plan is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotAdmitted {
-    /// It would be healed at once.
-    #[error("the fault's duration is 0")]
-    ZeroLength,
+    /// It would be healed at once, or last longer than a scenario can state.
+    #[error("the fault's duration is {0:?}, expected more than 0 and at most 24 h")]
+    Length(std::time::Duration),
     /// The drill has no client that could find the leader.
     #[error("`{fault}` needs the leader, which only a `workload` finds")]
     LeaderWithoutWorkload {

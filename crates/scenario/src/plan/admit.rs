@@ -9,6 +9,8 @@ use crate::error::NotAdmitted;
 use crate::fault::Spec;
 use firedrill_check::inventory::Inventory;
 
+const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);
+
 /// A fault that is not in the plan.
 #[derive(Debug, Clone)]
 pub struct Unplanned<'a> {
@@ -33,9 +35,8 @@ pub fn admit(
     fault: &Unplanned,
 ) -> Result<Vec<PlannedFault>, NotAdmitted> {
     let Unplanned { spec, id, at, length } = *fault;
-
-    if length.is_zero() {
-        return Err(NotAdmitted::ZeroLength);
+    if length.is_zero() || length > LENGTH_MAX {
+        return Err(NotAdmitted::Length(length));
     }
     if spec.needs_leader() && scenario.workload.is_none() {
         return Err(NotAdmitted::LeaderWithoutWorkload { fault: spec.name() });
@@ -97,6 +98,7 @@ checks: [linearizable]
             (r#"{"pause": {"nodes": "n2"}}"#, 1, "not possible on target local: no pauses"),
             (r#"{"kill": {"nodes": "n9"}}"#, 1, "n9"),
             (r#"{"kill": {"nodes": "n2"}}"#, 0, "duration is 0"),
+            (r#"{"kill": {"nodes": "n2"}}"#, u64::MAX, "at most 24 h"),
         ] {
             let error = admitted(fault, 30, length).unwrap_err();
             assert!(error.contains(expected), "{error}");

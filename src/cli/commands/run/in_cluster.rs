@@ -49,7 +49,7 @@ fn run_job(
     verbosity: Verbosity,
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
-    let [file] = &scenario_files(&args.scenarios)?[..] else {
+    let [file] = &scenario_files(&args.scenarios).map_err(CliError::invalid)?[..] else {
         return Err(UsageError::SeveralScenarios.into());
     };
     // Starting the job does not require the drill's permissions.
