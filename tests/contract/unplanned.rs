@@ -8,8 +8,8 @@ use firedrill::runner::{self, EventKind, Overrides, RunOptions};
 use firedrill_testkit::{Home, binary};
 use serde_json::json;
 
-/// Runs `s.yaml`, which has no faults, and partitions, pauses and kills a node by commands. `observe` describes the
-/// network without firedrill's help.
+/// Runs `s.yaml`, which has no faults, and partitions, pauses and kills a node by commands. `observe` lists the
+/// node's packet filter without firedrill's help.
 pub fn assert_unplanned_faults(
     home: &Home,
     node: &str,
@@ -28,14 +28,13 @@ pub fn assert_unplanned_faults(
         json!({"kill": {"nodes": node}}),
     ];
     let mut faults = faults.into_iter().map(|fault| serde_json::from_value(fault).unwrap());
-    let healthy = observe();
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let drill = runtime.spawn(async move { runner.run(&prepared, options, &mut commands).await });
-    let mut networks = vec![];
+    let mut drops = vec![];
     while let Some(event) = events.blocking_recv() {
         if matches!(&event.kind, EventKind::Injected { fault, .. } | EventKind::Healed(fault) if fault.id == 0)
         {
-            networks.push(observe());
+            drops.push(observe().contains("drop"));
         }
         if matches!(event.kind, EventKind::LoadStarted(_) | EventKind::Healed(_))
             && let Some(fault) = faults.next()
@@ -45,6 +44,5 @@ pub fn assert_unplanned_faults(
     }
     let report = runtime.block_on(drill).unwrap();
     assert_eq!((report.verdict, report.faults.len()), (Status::Pass, 3), "{report:#?}");
-    assert_ne!(networks[0], healthy);
-    assert_eq!(networks[1], healthy);
+    assert_eq!(drops, [true, false], "during the partition, and after its heal");
 }

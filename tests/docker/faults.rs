@@ -250,3 +250,17 @@ fn clients_follow_a_node_to_its_new_address() {
     assert_ne!(single_node.address(), before, "else this test tests nothing");
     drill.end().expect(0, &[]);
 }
+
+#[test]
+fn other_container_at_the_address_of_a_dead_node_does_not_hide_the_outage() {
+    if !engine() {
+        return;
+    }
+    let single_node = SingleNode::start();
+    let address = single_node.address();
+    single_node.scenario("  - {at: 1s, for: 12s, inject: {kill: {nodes: one}}}\n");
+    let mut drill = single_node.home.start("run s.yaml -v");
+    drill.wait_for("fault 1: injected");
+    single_node.run(&format!("{}-other", single_node.name), &format!("--ip {address}"));
+    drill.end().expect(3, &["-other, which is not a node, took its address"]);
+}

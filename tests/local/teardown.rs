@@ -43,6 +43,19 @@ fn watchdog_runs_the_teardown_after_a_kill_during_setup() {
 }
 
 #[test]
+fn watchdog_kills_the_children_of_an_unfinished_setup_command() {
+    let home = Home::new();
+    let set_up =
+        "setup: [{run: [sh, -c, 'touch set-up; sleep 600 & touch started; wait'], timeout: 1h}]\n";
+    home.write("s.yaml", &format!("{SHORT}{set_up}{TEARDOWN}"));
+    let mut drill = home.start("run s.yaml");
+    eventually("the child runs", || exists(&home.path("started")));
+    drill.signal(Signal::KILL);
+    drill.end();
+    assert_torn_down_once(&home);
+}
+
+#[test]
 fn watchdog_heals_before_the_teardown() {
     let home = Home::new();
     let set_up = "setup: [{run: [sh, -c, 'touch set-up; sleep 600 & echo $! > daemon']}]\n";

@@ -16,9 +16,9 @@ use futures::StreamExt;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::discover;
 use super::member::Member;
 use super::running::RunningTarget;
+use super::{discover, taken_addresses};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
@@ -99,7 +99,13 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
         // This may be a node in a new container.
         (Some("start"), None) if !attributes.contains_key(firedrill_agent::control::RUN_LABEL) => {
             rediscover(target).await;
+            // A new container of a node is a member by now.
+            if target.members.values().all(|member| member.container() != id) {
+                taken_addresses::report(target, &id).await;
+            }
         }
+        // This event precedes the start of the container's process.
+        (Some("connect"), None) => drop(taken_addresses::withdraw(target, &id).await),
         _ => {}
     }
 }

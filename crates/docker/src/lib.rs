@@ -14,7 +14,7 @@
 //! | planning | `provider`, `discover`, `ports`, `survey`, `supported_faults` |
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
-//! | nodes during a drill | `target`, `running`, `member`, `events`, `ready`, `logs` |
+//! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
 //! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
@@ -59,6 +59,7 @@ mod running;
 mod ssh;
 mod subnet;
 mod survey;
+mod taken_addresses;
 mod target;
 mod used_resources;
 

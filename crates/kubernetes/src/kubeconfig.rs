@@ -3,7 +3,7 @@
 
 use kube::config::{AuthInfo, Cluster, Kubeconfig};
 
-use super::cluster::Which;
+use firedrill_target::restore_kubernetes::Which;
 
 /// The parts of a kubeconfig file that one context uses.
 struct SelectedContext {

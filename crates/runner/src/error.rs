@@ -19,6 +19,8 @@ pub type Cause = Box<dyn std::error::Error + Send + Sync>;
 pub enum Error {
     #[error("cannot write {}: {source}", path.display())]
     Write { path: PathBuf, source: io::Error },
+    #[error("cannot write {}: it is not a regular file; name one", .0.display())]
+    NotRegular(PathBuf),
     #[error("{}: {source}", path.display())]
     ReadFolder { path: PathBuf, source: io::Error },
     #[error("{}: this folder has no scenario (*.yaml, *.yml)", .0.display())]

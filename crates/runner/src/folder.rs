@@ -14,6 +14,8 @@ pub const CONFIG_FILE: &str = "firedrill.yaml";
 /// The overrides of the scenario's values.
 pub const OVERRIDES_FILE: &str = "overrides.json";
 const PLAN_FILE: &str = "plan.json";
+/// How many symbolic links in a row are followed, as in Linux.
+const LINKS_MAX: usize = 40;
 
 /// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
 pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
@@ -44,14 +46,56 @@ pub(crate) fn overrides(folder: &Path) -> Vec<(String, String)> {
     serde_json::from_str(&text).unwrap_or_default()
 }
 
-/// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder.
+/// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,
+/// and refuses to replace a device or a pipe.
 pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
-    let mut partial = path.as_os_str().to_owned();
+    let mut file = path.to_path_buf();
+    for _ in 0..LINKS_MAX {
+        let Ok(target) = fs::read_link(&file) else { break };
+        file = file.with_file_name(target);
+        // `/dev/stdout` leads there. Replacing its file would lose the other output.
+        if file.starts_with("/proc") {
+            return Err(Error::NotRegular(path.to_path_buf()));
+        }
+    }
+    if file == Path::new("/dev/null") {
+        return Ok(());
+    }
+    if fs::symlink_metadata(&file).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
+        return Err(Error::NotRegular(path.to_path_buf()));
+    }
+    let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     let written = folder
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::write(&partial, text))
-        .and_then(|()| fs::rename(&partial, path));
+        .and_then(|()| fs::rename(&partial, &file));
     written.map_err(Error::write(path))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::{FileTypeExt, symlink};
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn links_are_followed_and_special_files_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        symlink("reports/target", path("link")).unwrap();
+        for text in ["first", "second"] {
+            replace_file(&path("link"), text).unwrap();
+            assert_eq!(fs::read_to_string(path("reports/target")).unwrap(), text);
+        }
+        assert!(path("link").is_symlink());
+        let _socket = UnixListener::bind(path("socket")).unwrap();
+        symlink("loop", path("loop")).unwrap();
+        for name in ["socket", "loop"] {
+            assert!(matches!(replace_file(&path(name), "x"), Err(Error::NotRegular(_))), "{name}");
+        }
+        assert!(path("socket").metadata().unwrap().file_type().is_socket());
+    }
 }

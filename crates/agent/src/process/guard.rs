@@ -8,7 +8,7 @@
 //! user (`sudo`) loses the signal.
 //!
 //! The guard also marks each process that has a run ID in its environment, in a way that the process cannot undo
-//! (`mark`). Set-up and teardown commands have no run ID: the daemons that they start belong to the user.
+//! (`mark`). Setup and teardown commands have IDs of their own: the daemons that they start belong to the user.
 
 use std::ffi::OsString;
 use std::io;

@@ -74,12 +74,20 @@ impl Drill {
     ) -> Result<(), CommandError> {
         let mut step = Step::new(stage, command::quote(argv), self.clock.now());
         self.emit(EventKind::Step(step.clone()));
-        let env = CommandEnv { guard: self.safety.guard.clone(), ..Default::default() };
+        // If the runner dies now, the command's children must end before the teardown. Daemons of a finished command
+        // belong to the user, so each command has a mark of its own.
+        let mark = format!("{}/{}", self.options.header.run, step.started_at.0);
+        let entry = self.journal(Undo::ReapProcesses { run: mark.clone() });
+        let entry = entry.inspect_err(|e| tracing::warn!("{e}")).ok().flatten();
+        let env = CommandEnv { guard: self.safety.guard.clone(), run: Some(mark), folder: None };
         let result = tokio::select! {
             biased;
             () = stop.cancelled() => Err(CommandError::Cancelled { command: step.command.clone() }),
             result = command::run(argv.clone(), *limit, env) => result,
         };
+        if let Some(Err(e)) = self.safety.journal.as_ref().zip(entry).map(|(j, id)| j.done(id)) {
+            tracing::warn!("{e}");
+        }
         step.ended_at = Some(self.clock.now());
         step.error = result.as_ref().err().map(CommandError::reason);
         self.emit(EventKind::Step(step));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::{FILE, JournalError, Line, Undo};
+use super::{FILE, JournalError, Line, Undo, run_of_mark};
 use crate::journal::origin::{self, Origin};
 use firedrill_agent::process;
 
@@ -112,13 +112,13 @@ impl Contents {
                 None => Some("not run: the journal does not name its working folder".into()),
             },
             Undo::RemoveFolder(path) => {
-                // The name that `cli::run` gives to the folder of the nodes' data.
-                let original = format!("firedrill-{}", self.run);
-                let is_owned_by_user = path.file_name().is_some_and(|name| *name == *original);
-                (!is_owned_by_user)
+                // The name that `folder::create` gives to the folder of the nodes' data.
+                let name_of_data = format!("firedrill-{}", self.run);
+                let is_of_run = path.file_name().is_some_and(|name| *name == *name_of_data);
+                (!is_of_run)
                     .then(|| format!("not removed: it is not a data folder of run {}", self.run))
             }
-            Undo::ReapProcesses { run } => (*run != self.run)
+            Undo::ReapProcesses { run } => (run_of_mark(run) != self.run)
                 .then(|| format!("not killed: this is the journal of run {}", self.run)),
             Undo::Platform(_) => None,
         }

@@ -41,7 +41,7 @@ pub const FILE: &str = "journal.jsonl";
 pub enum Undo {
     /// Kill all processes of the run.
     ReapProcesses {
-        /// The run's name.
+        /// The run's name, or `RUN/ID` for the processes of one command of its setup or teardown.
         run: String,
     },
     /// Remove a folder and its contents.
@@ -60,6 +60,10 @@ pub enum Undo {
     Platform(PlatformChange),
 }
 
+fn run_of_mark(mark: &str) -> &str {
+    mark.split_once('/').map_or(mark, |(run, _)| run)
+}
+
 impl From<Restore> for Undo {
     fn from(restore: Restore) -> Undo {
         match restore {
@@ -73,7 +77,7 @@ impl Undo {
     /// The command with which a user can do this manually.
     pub fn by_hand(&self) -> String {
         match self {
-            Undo::ReapProcesses { run } => format!("firedrill heal {run}"),
+            Undo::ReapProcesses { run } => format!("firedrill heal {}", run_of_mark(run)),
             Undo::RemoveFolder(path) => format!("rm -r {}", path.display()),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
             Undo::Platform(change) => change.by_hand(),
