@@ -8,7 +8,7 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 drill: ## run a drill: five nodes in three datacenters lose the leader's datacenter
-	$(CARGO) run --locked --profile drill --no-default-features -- run scenarios/leader-datacenter-loss.yaml
+	$(CARGO) run --locked --package firedrill --profile drill --no-default-features -- run scenarios/leader-datacenter-loss.yaml
 
 # The tiers of the tests: see docs/development.md. ARGS passes options or a filter to nextest.
 TEST = CARGO="$(CARGO)" .ci/test
@@ -37,7 +37,7 @@ bench: ## measure the cost of recording, load and checks, the delay of faults, a
 	$(CARGO) bench --locked --bench workload --bench check --bench drill --bench docker --bench kubernetes
 
 dist: ## build the static release binary and its packages in target/packages (slow)
-	$(CARGO) build --profile dist --locked
+	$(CARGO) build --package firedrill --profile dist --locked
 	packaging/pack target/$$(rustc --print host-tuple)/dist/firedrill
 
 schema: ## write the JSON Schema of scenarios, for editors

@@ -49,7 +49,7 @@ pub enum CliError {
     Report(#[from] firedrill_report::ReportError),
 }
 
-/// What is wrong with the user's input.
+/// An error in the user's input.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum UsageError {

@@ -66,7 +66,7 @@ services:
         &format!(
             "name: truth
 target: {{docker: {{project: {name}, ports: {{client: {{web: 8000, balancer: 8080}}}}}}}}
-workload: {{client: {{http: {{url: 'http://{address}/'}}}}, model: requests, rate: 100/s, workers: 20}}
+workload: {{client: {{http: {{url: 'http://{address}/'}}}}, model: requests, rate: 40/s, workers: 40}}
 blast_radius: {{nodes: 1, zones: 1}}
 faults: [{{at: 4s, for: 2s, inject: {{kill: {{nodes: web}}}}}}]
 checks: [{{recovery: {{within: 60s}}}}]

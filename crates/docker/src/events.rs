@@ -99,13 +99,10 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
         // This may be a node in a new container.
         (Some("start"), None) if !attributes.contains_key(firedrill_agent::control::RUN_LABEL) => {
             rediscover(target).await;
-            // A new container of a node is a member by now.
-            if target.members.values().all(|member| member.container() != id) {
-                taken_addresses::report(target, &id).await;
-            }
+            taken_addresses::watch(target, &id).await;
         }
-        // This event precedes the start of the container's process.
-        (Some("connect"), None) => drop(taken_addresses::withdraw(target, &id).await),
+        // For a container that starts, this event precedes its process.
+        (Some("connect"), None) => taken_addresses::watch(target, &id).await,
         _ => {}
     }
 }

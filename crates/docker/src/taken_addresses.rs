@@ -18,10 +18,12 @@ use firedrill_target::managed;
 
 /// How long a connection that a client was already opening may still reach the other container.
 const PENDING_CONNECTIONS: Duration = Duration::from_secs(10);
+/// How long it takes to recognise the new container of a node.
+const REDISCOVERY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An address of a node that another container has now.
-pub(super) struct Taken {
+struct Taken {
     node: NodeId,
     address: String,
     container: String,
@@ -29,8 +31,10 @@ pub(super) struct Taken {
 
 /// Stops clients from connecting to nodes that are down, if this container has their address. A node gets an address
 /// again when it starts.
-pub(super) async fn withdraw(target: &RunningTarget, container: &str) -> Vec<Taken> {
-    let is_down = |member: &&Member| member.exit_reported.load(Ordering::Acquire);
+async fn withdraw(target: &RunningTarget, container: &str) -> Vec<Taken> {
+    let is_down = |member: &&Member| {
+        member.exit_reported.load(Ordering::Acquire) && member.container() != container
+    };
     if !target.members.values().any(|member| is_down(&member)) {
         return vec![];
     }
@@ -51,11 +55,11 @@ pub(super) async fn withdraw(target: &RunningTarget, container: &str) -> Vec<Tak
     taken
 }
 
-/// Like [`withdraw`], for a container that has started. If it accepts connections at a node's address, the node's
-/// fault is not proven.
-pub(super) async fn report(target: &Arc<RunningTarget>, container: &str) {
-    for Taken { node, address, container } in withdraw(target, container).await {
-        let target = target.clone();
+/// Handles a container that is not known as a node, and has started or joined a network. If it accepts connections at
+/// the address of a node that is down, the node's fault is not proven.
+pub(super) async fn watch(target: &Arc<RunningTarget>, id: &str) {
+    for Taken { node, address, container } in withdraw(target, id).await {
+        let (target, id) = (target.clone(), id.to_string());
         runtime::spawn(async move {
             let accepts = async {
                 while TcpStream::connect(&address).await.is_err() {
@@ -67,8 +71,11 @@ pub(super) async fn report(target: &Arc<RunningTarget>, container: &str) {
             let (Some(Ok(())), Some(member)) = (accepts.await, target.members.get(&node)) else {
                 return;
             };
-            // The node may have its address back.
-            if target.book.endpoints(&node).values().all(|current| *current != address) {
+            // The container may be the node's new one, or the node may have its address back.
+            sleep(REDISCOVERY).await;
+            if member.container() != id
+                && target.book.endpoints(&node).values().all(|current| *current != address)
+            {
                 let lapse = format!(
                     "container {container}, which is not a node, took its address {address} and \
                      may have answered clients; give the nodes a network of their own"

@@ -21,6 +21,8 @@ pub enum Error {
     Write { path: PathBuf, source: io::Error },
     #[error("cannot write {}: it is not a regular file; name one", .0.display())]
     NotRegular(PathBuf),
+    #[error("cannot write {}: a report would replace this YAML file; name another", .0.display())]
+    ReplacesYaml(PathBuf),
     #[error("{}: {source}", path.display())]
     ReadFolder { path: PathBuf, source: io::Error },
     #[error("{}: this folder has no scenario (*.yaml, *.yml)", .0.display())]

@@ -1,6 +1,7 @@
 //! The folder of a run. `docs/report.md` lists its files.
 
 use std::fs;
+use std::io::Write;
 use std::path::Path;
 
 use crate::error::Error;
@@ -47,7 +48,7 @@ pub(crate) fn overrides(folder: &Path) -> Vec<(String, String)> {
 }
 
 /// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,
-/// and refuses to replace a device or a pipe.
+/// and refuses to replace a device, a pipe or a scenario.
 pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
     let mut file = path.to_path_buf();
     for _ in 0..LINKS_MAX {
@@ -64,14 +65,20 @@ pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
     if fs::symlink_metadata(&file).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
         return Err(Error::NotRegular(path.to_path_buf()));
     }
+    // After `--json a.yaml b.yaml`, the user has forgotten the report's name.
+    if file.is_file() && file.extension().is_some_and(|suffix| suffix == "yaml" || suffix == "yml")
+    {
+        return Err(Error::ReplacesYaml(path.to_path_buf()));
+    }
     let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+    let _ = fs::remove_file(&partial); // it may be a link to another file
     let written = folder
         .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(&partial, text))
+        .and_then(|()| fs::File::create_new(&partial)?.write_all(text.as_bytes()))
         .and_then(|()| fs::rename(&partial, &file));
-    written.map_err(Error::write(path))
+    written.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(Error::write(path))
 }
 
 #[cfg(test)]
@@ -97,5 +104,18 @@ mod tests {
             assert!(matches!(replace_file(&path(name), "x"), Err(Error::NotRegular(_))), "{name}");
         }
         assert!(path("socket").metadata().unwrap().file_type().is_socket());
+    }
+
+    #[test]
+    fn other_files_are_not_overwritten() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        fs::write(path("s.yaml"), "name: s").unwrap();
+        assert!(matches!(replace_file(&path("s.yaml"), "x"), Err(Error::ReplacesYaml(_))));
+        symlink("s.yaml", path("report.partial")).unwrap();
+        replace_file(&path("report"), "x").unwrap();
+        assert_eq!(fs::read_to_string(path("s.yaml")).unwrap(), "name: s");
+        fs::create_dir(path("folder")).unwrap();
+        assert!(replace_file(&path("folder"), "x").is_err() && !path("folder.partial").exists());
     }
 }

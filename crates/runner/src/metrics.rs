@@ -11,6 +11,8 @@ use firedrill_report::{RunReport, metrics};
 pub fn update(file: Option<&Path>, reports: &[RunReport]) -> Result<(), Error> {
     let Some(file) = file else { return Ok(()) };
     let reports: Vec<RunReport> = reports.iter().cloned().map(RunReport::scrubbed).collect();
-    let before = fs::read_to_string(file).unwrap_or_default(); // or no file yet
+    // Reading a pipe would block.
+    let before =
+        file.is_file().then(|| fs::read_to_string(file).ok()).flatten().unwrap_or_default();
     replace_file(file, &metrics::render(&reports, &before))
 }

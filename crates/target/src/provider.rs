@@ -69,7 +69,7 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// Why it cannot apply `condition` to `node`, and how to enable it. An engine that does not answer gives no reason:
     /// planning works without an engine, and a drill reports the problem itself.
     fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String>;
-    /// Describes it for the user who confirms a drill.
+    /// Describes it for the question before a drill.
     fn describe(&self) -> String;
     /// Creates the target of a run, without starting anything.
     fn create(&self, prepared: &Prepared, paths: &RunPaths)

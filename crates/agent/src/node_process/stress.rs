@@ -21,6 +21,7 @@ use firedrill_core::condition::Resources;
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Duration of a CPU usage measurement.
 const SAMPLE: Duration = Duration::from_millis(300);
+const SAMPLES_MAX: usize = 10;
 /// Period of a thread that computes for only a share of the time.
 const PERIOD: Duration = Duration::from_millis(20);
 /// Clock ticks per second in `/proc/PID/stat`: 100 on every architecture that Rust supports.
@@ -86,7 +87,13 @@ impl Stress {
             0 => None,
             _ => {
                 let (started_at, before) = (Instant::now(), ticks(self.pid));
-                sleep(SAMPLE).await;
+                // The kernel counts whole ticks. On a busy machine, a small load may need several samples for one.
+                for _ in 0..SAMPLES_MAX {
+                    sleep(SAMPLE).await;
+                    if ticks(self.pid) != before {
+                        break;
+                    }
+                }
                 let (elapsed, after) = (started_at.elapsed(), ticks(self.pid));
                 let used = after.zip(before).map(|(a, b)| a.saturating_sub(b) as f64 / TICKS);
                 Some(used.unwrap_or_default() / elapsed.as_secs_f64())
