@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 
 use check::CheckArgs;
-use firedrill_docker::image::Reference;
+use firedrill_core::image_reference::Reference;
 use firedrill_runner::Overrides;
 use internal::Passed;
 
