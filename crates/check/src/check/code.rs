@@ -81,16 +81,22 @@ codes! {
         IntermediateRead "intermediate-read",
         /// A transaction did not find its own earlier reads or writes.
         InternalInconsistency "internal-inconsistency",
+        /// A message reached a subscriber later than the limit.
+        LateMessage "late-message",
         /// A latency percentile exceeds its limit.
         LatencyTooHigh "latency-too-high",
         /// Two readers each miss a write that the other one saw.
         LongFork "long-fork",
+        /// An acknowledged message reached no subscriber.
+        LostMessage "lost-message",
         /// Two transactions changed the same version of a key.
         LostUpdate "lost-update",
         /// An acknowledged write is missing from a later read.
         LostWrite "lost-write",
         /// A member is still not healthy and caught up when the limit has passed.
         MemberNotRestored "member-not-restored",
+        /// An acknowledged message reached some subscribers, but not all.
+        MissedMessage "missed-message",
         /// The session guarantee `monotonic-reads` does not hold.
         MonotonicReadsViolated "monotonic-reads-violated",
         /// The session guarantee `monotonic-writes` does not hold.
@@ -101,8 +107,12 @@ codes! {
         NonmonotonicSend "nonmonotonic-send",
         /// No order of the operations explains their results.
         NotLinearizable "not-linearizable",
+        /// A subscriber did not receive messages again after a fault.
+        NotReconnected "not-reconnected",
         /// Service is not back when the limit has passed.
         NotRecovered "not-recovered",
+        /// The subscribers of a channel received its messages in different orders.
+        OrdersDiffer "orders-differ",
         /// Elements or messages came in another order than they were sent.
         OutOfOrder "out-of-order",
         /// An alert that does not belong to the fault fired.
@@ -127,6 +137,10 @@ codes! {
         ReadYourWritesViolated "read-your-writes-violated",
         /// A message precedes one that had been acknowledged before it was sent.
         RealtimeReorder "realtime-reorder",
+        /// Subscribers tried to connect at a higher rate than the limit.
+        ReconnectStorm "reconnect-storm",
+        /// All subscribers received messages again, but later than the limit.
+        ReconnectTooSlow "reconnect-too-slow",
         /// Service came back, but later than the limit.
         RecoveryTooSlow "recovery-too-slow",
         /// All members are caught up again, but later than the limit.
@@ -135,6 +149,8 @@ codes! {
         ReplicasDiffer "replicas-differ",
         /// An operation read an old value after a newer one was acknowledged or read.
         StaleRead "stale-read",
+        /// Servers announced more gaps than the limit allows.
+        TooManyGaps "too-many-gaps",
         /// More nodes died of another cause than firedrill than the limit allows.
         TooManyNodeDeaths "too-many-node-deaths",
         /// The total of a counter is impossible for its additions.
@@ -147,6 +163,8 @@ codes! {
         WriteSkew "write-skew",
         /// The session guarantee `writes-follow-reads` does not hold.
         WritesFollowReadsViolated "writes-follow-reads-violated",
+        /// A subscriber received a message that was sent to another channel.
+        WrongChannel "wrong-channel",
         /// The balances of a bank do not add up to its total.
         WrongTotal "wrong-total",
     }
@@ -181,6 +199,8 @@ codes! {
         MembersNotPolled "members-not-polled",
         /// The check does not support the model of the workload.
         ModelUnsupported "model-unsupported",
+        /// A subscriber received no message before the first fault.
+        NoDeliveries "no-deliveries",
         /// The record has no end, because the runner died.
         NoEnd "no-end",
         /// The plan has no fault, or not the one that the check names.
@@ -197,8 +217,12 @@ codes! {
         NoSuccess "no-success",
         /// A node died of another cause than firedrill.
         NodeDied "node-died",
+        /// The record ends while missing messages might still arrive.
+        NotDrained "not-drained",
         /// The clients did too little in some phase.
         NotEnoughWork "not-enough-work",
+        /// No fault disconnected or interrupted a subscriber.
+        NotInterrupted "not-interrupted",
         /// An object was written, and not read after that.
         NotReadAtEnd "not-read-at-end",
         /// Something could not be restored.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::client_delay::ClientDelays;
+use super::delivery::MessageCheck;
 use super::load::Load;
 use super::saturation::Saturation;
 use super::scope::{Scope, ScopedCheck};
@@ -16,6 +17,43 @@ use super::{
 };
 use crate::history::Record;
 use crate::history::run::Run;
+
+/// A check of a whole run.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum RunCheck {
+    /// A check of the record, or of a part of it.
+    Record(ScopedCheck),
+    /// A check of the model `messages`, with its line in the scenario.
+    Messages(MessageCheck, Option<u32>),
+}
+
+impl RunCheck {
+    /// The check of the record. `None`: it is another kind of check.
+    pub fn as_record(&self) -> Option<&ScopedCheck> {
+        match self {
+            RunCheck::Record(check) => Some(check),
+            RunCheck::Messages(..) => None,
+        }
+    }
+
+    fn needs_fault(&self) -> bool {
+        match self {
+            RunCheck::Record(check) => check.spec.needs_fault(),
+            RunCheck::Messages(check, _) => check.needs_fault(),
+        }
+    }
+
+    fn name_and_line(&self) -> (String, Option<u32>) {
+        match self {
+            RunCheck::Record(ScopedCheck { spec, scope, line }) => match spec {
+                Spec::Exec(spec::Exec { name: Some(name), .. }) => (format!("exec {name}"), *line),
+                _ => (scope.qualify(spec.name()), *line),
+            },
+            RunCheck::Messages(check, line) => (check.name().into(), *line),
+        }
+    }
+}
 
 /// Judges a record with these checks. Each comes with the line of the scenario that requests it. Case names depend
 /// only on the plan and the checks: a second `recovery` is named `recovery 2`.
@@ -37,8 +75,8 @@ pub fn judge_allowed(
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
     let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
-    let checks: Vec<_> = checks.iter().map(unscoped).collect();
-    judge_parts(record, &checks, budget, refuse, &|_| Ok(None))
+    let checks: Vec<_> = checks.iter().map(unscoped).map(RunCheck::Record).collect();
+    judge_parts(record, None, &checks, budget, refuse)
 }
 
 /// Like [`judge_allowed`], with checks that may be limited to a group or to a kind of operation.
@@ -48,19 +86,30 @@ pub fn judge_run(
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
-    let select = |scope: &Scope| scope.select(run).map_err(text::unknown_group);
-    judge_parts(&run.record, checks, budget, refuse, &select)
+    let checks: Vec<_> = checks.iter().cloned().map(RunCheck::Record).collect();
+    judge_all(run, &checks, budget, refuse)
 }
 
-/// `select` returns the part of the record for a scope, `None` for all of it, or why there is no such part.
-fn judge_parts(
-    record: &Record,
-    checks: &[ScopedCheck],
+/// Like [`judge_run`], with all kinds of checks.
+pub fn judge_all(
+    run: &Run,
+    checks: &[RunCheck],
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
-    select: &dyn Fn(&Scope) -> Result<Option<Record>, String>,
 ) -> Judgement {
-    let has_deaths_check = checks.iter().any(|check| matches!(check.spec, Spec::NodeDeaths(_)));
+    judge_parts(&run.record, Some(run), checks, budget, refuse)
+}
+
+/// `run` is the run of the record. Without it, all checks must be checks of the whole record.
+fn judge_parts(
+    record: &Record,
+    run: Option<&Run>,
+    checks: &[RunCheck],
+    budget: Budget,
+    refuse: &dyn Fn(&Spec) -> Option<String>,
+) -> Judgement {
+    let mut specs = checks.iter().filter_map(RunCheck::as_record).map(|check| &check.spec);
+    let has_deaths_check = specs.any(|spec| matches!(spec, Spec::NodeDeaths(_)));
     let mut cases = vec![
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
@@ -75,55 +124,64 @@ fn judge_parts(
     }
     cases.extend(record.faults.iter().flat_map(injection::cases));
     // A drill without faults passes if its other checks do.
-    let skips_fault_checks =
-        record.faults.is_empty() && checks.iter().any(|check| !check.spec.needs_fault());
+    let skips_fault_checks = record.faults.is_empty() && checks.iter().any(|c| !c.needs_fault());
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
-    for ScopedCheck { spec, scope, line } in checks {
-        let name = match spec {
-            Spec::Exec(spec::Exec { name: Some(name), .. }) => format!("exec {name}"),
-            _ => scope.qualify(spec.name()),
-        };
+    for check in checks {
+        let (name, line) = check.name_and_line();
         let count = name_counts.entry(name.clone()).or_default();
         *count += 1;
         let name = if *count > 1 { format!("{name} {count}") } else { name };
-        if skips_fault_checks && spec.needs_fault() {
-            let finding = Finding::new(Code::NotApplicable, text::NO_FAULT);
-            cases.push(Case { name, kind: CaseKind::Check, line: *line, finding, seconds: 0.0 });
-            continue;
-        }
-        let part = match refuse(spec) {
-            Some(reason) => Err(Finding::new(Code::CheckRefused, reason)),
-            None => select(scope).map_err(Finding::inconclusive),
+        let started_at = Instant::now();
+        let finding = match check {
+            _ if skips_fault_checks && check.needs_fault() => {
+                Finding::new(Code::NotApplicable, text::NO_FAULT)
+            }
+            RunCheck::Record(check) => match refuse(&check.spec) {
+                Some(reason) => Finding::new(Code::CheckRefused, reason),
+                None => check_record(record, run, check, budget),
+            },
+            RunCheck::Messages(check, _) => match run {
+                Some(run) => check.check(run),
+                None => continue,
+            },
         };
-        cases.push(match part {
-            Err(finding) => {
-                Case { name, kind: CaseKind::Check, line: *line, finding, seconds: 0.0 }
-            }
-            Ok(part) => {
-                let part = part.as_ref().unwrap_or(record);
-                let check = scope.build(spec, record, budget);
-                let case = run_check(check.as_ref(), name, *line, part, spec);
-                if spec.judges_service() {
-                    downgrade_if_misleading(case, record, part, check.as_ref())
-                } else {
-                    case
-                }
-            }
-        });
+        let seconds = started_at.elapsed().as_secs_f64();
+        cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
     Judgement::of(cases)
+}
+
+fn check_record(
+    record: &Record,
+    run: Option<&Run>,
+    check: &ScopedCheck,
+    budget: Budget,
+) -> Finding {
+    let ScopedCheck { spec, scope, .. } = check;
+    let part = match run.map_or(Ok(None), |run| scope.select(run)) {
+        Ok(part) => part,
+        Err(group) => return Finding::inconclusive(text::unknown_group(group)),
+    };
+    let (part, check) = (part.as_ref().unwrap_or(record), scope.build(spec, record, budget));
+    match spec.judges(&part.header.workload) {
+        Err(reason) => Finding::new(Code::ModelUnsupported, reason),
+        Ok(()) if spec.judges_service() => {
+            downgrade_if_misleading(check.check(part), record, part, check.as_ref())
+        }
+        Ok(()) => check.check(part),
+    }
 }
 
 /// Bad service says nothing about how the system handles faults if none was injected, if the machine was overloaded,
 /// or if the check might not have failed with a faster runner. `part`: what the check has judged.
 fn downgrade_if_misleading(
-    mut case: Case,
+    mut finding: Finding,
     record: &Record,
     part: &Record,
     check: &dyn Check,
-) -> Case {
-    if case.finding.verdict != Verdict::Fail {
-        return case;
+) -> Finding {
+    if finding.verdict != Verdict::Fail {
+        return finding;
     }
     let none_injected =
         !record.faults.is_empty() && record.faults.iter().all(|f| f.injected.is_none());
@@ -143,29 +201,14 @@ fn downgrade_if_misleading(
         false if is_overloaded() => (Code::RunnerBusy, text::OVERLOADED),
         false if is_saturated() => (Code::RunnerBusy, text::SATURATED),
         false if is_client_slow() => (Code::RunnerBusy, text::CLIENT_SLOW),
-        false => return case,
+        false => return finding,
     };
-    case.finding.verdict = Verdict::Inconclusive;
-    case.finding.code = code;
-    case.finding.summary += reason;
-    case
+    finding.verdict = Verdict::Inconclusive;
+    finding.code = code;
+    finding.summary += reason;
+    finding
 }
 
 fn drill_case(name: &str, finding: Finding) -> Case {
     Case { name: name.into(), kind: CaseKind::Drill, line: None, finding, seconds: 0.0 }
-}
-
-fn run_check(
-    check: &dyn Check,
-    name: String,
-    line: Option<u32>,
-    record: &Record,
-    spec: &Spec,
-) -> Case {
-    let started_at = Instant::now();
-    let finding = match spec.judges(&record.header.workload) {
-        Ok(()) => check.check(record),
-        Err(reason) => Finding::new(Code::ModelUnsupported, reason),
-    };
-    Case { name, kind: CaseKind::Check, line, finding, seconds: started_at.elapsed().as_secs_f64() }
 }

@@ -48,7 +48,8 @@ pub enum Call {
     Enqueue { key: Key, element: i64 },
     /// Queue: remove an element from the head. Reply: [`Reply::Value`], with `None` if the queue is empty.
     Dequeue { key: Key },
-    /// Log: append a message. Reply: [`Reply::Offset`], its position in the log.
+    /// Log: append a message. Reply: [`Reply::Offset`], its position in the log. The model `messages`
+    /// publishes with this call, and its reply is [`Reply::Done`].
     Append { key: Key, message: Message },
     /// Log: read all messages from an offset to the end. Reply: [`Reply::Messages`].
     ReadLog { key: Key, from: u64 },

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
 use super::{Call, NodeEvent, Outcome, Record, Time};
 use crate::inventory::NodeId;
@@ -39,6 +40,8 @@ pub struct Run {
     pub groups: Vec<GroupRecord>,
     /// The names of the requests of the model `requests`, in the order of their [kinds](Call::kind).
     pub requests: Vec<String>,
+    /// The observations of the subscribers, for the model `messages`.
+    pub subscriptions: Option<Subscriptions>,
 }
 
 /// A group of nodes, and what its own client has observed. The history has only what the workload's client has.
@@ -100,6 +103,8 @@ pub enum Stage {
     Initialize,
     /// The clients work, and faults are injected and healed.
     Load,
+    /// The drill waits for the subscribers to receive the last messages.
+    Drain,
     /// The drill waits for the members to catch up.
     CatchUp,
     /// The clients read all data.
@@ -180,6 +185,7 @@ impl From<Record> for Run {
             notes: vec![],
             groups: vec![],
             requests: vec![],
+            subscriptions: None,
         }
     }
 }
@@ -188,6 +194,7 @@ impl Run {
     /// Reads a history, and the other facts from the same folder. Runs of earlier releases have only the history.
     pub fn read(history: &Path) -> Result<Run, HistoryError> {
         let mut run = Run::from(file::read(history)?);
+        run.subscriptions = Subscriptions::read(history)?;
         let path = history.with_file_name(RUN_FILE);
         match fs::read(&path) {
             Ok(text) => {
@@ -245,6 +252,7 @@ impl Run {
             Call::Elements { .. } => "elements",
             Call::Enqueue { .. } => "enqueue",
             Call::Dequeue { .. } => "dequeue",
+            Call::Append { .. } if self.record.header.workload.model == "messages" => "publish",
             Call::Append { .. } => "append",
             Call::ReadLog { .. } => "read-log",
             Call::Transfer { .. } => "transfer",

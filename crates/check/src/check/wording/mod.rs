@@ -1,5 +1,6 @@
 //! Snapshots of the summary of each kind of finding. Other tests compare codes and data.
 
+mod deliveries;
 mod drills;
 mod objects;
 mod recorded;
@@ -70,7 +71,7 @@ fn explanations_are_described() {
 
 #[test]
 fn every_code_has_a_snapshot() {
-    let all = [drills::all(), objects::all(), transactions::all()].concat();
+    let all = [deliveries::all(), drills::all(), objects::all(), transactions::all()].concat();
     let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // These are not codes of checks.
     let others = [Code::NoRecord, Code::Skipped, Code::Other];

@@ -1,0 +1,112 @@
+//! Measures how long each subscriber receives no new message after a fault.
+//!
+//! A subscriber receives again when a message arrives that was sent after the injection (or the heal), and after the
+//! subscriber's last disconnection during the fault. A later disconnection is an interruption of its own.
+
+use std::time::Duration;
+
+use super::connections::Connections;
+use super::{Facts, ReconnectCheck};
+use crate::check::spec::Since;
+use crate::history::deliveries::Subscriber;
+use crate::history::{FaultSpan, Time};
+
+/// The time in which a subscriber received no new message.
+#[derive(Debug, Clone, Copy)]
+pub struct Interruption {
+    pub subscriber: usize,
+    pub from: Time,
+    /// `None`: it lasted until the end of the record.
+    pub to: Option<Time>,
+    /// Its length, as far as it is known.
+    pub length: Duration,
+    /// The length that remains if publishers had sent without pauses.
+    pub least: Duration,
+    /// Whether it might have been within the limit with a faster runner or client program.
+    pub is_local: bool,
+}
+
+/// The effect of one fault on all subscribers.
+pub struct Recovery<'a> {
+    pub fault: &'a FaultSpan,
+    pub disconnected: usize,
+    /// The longest interruption of each subscriber.
+    pub interruptions: Vec<Interruption>,
+}
+
+impl Recovery<'_> {
+    pub fn longest(&self) -> Option<&Interruption> {
+        self.interruptions.iter().max_by_key(|i| (i.to.is_none(), i.length))
+    }
+}
+
+pub struct Measurement<'a> {
+    pub facts: &'a Facts<'a>,
+    pub spec: &'a ReconnectCheck,
+    /// The end of the load, after which no message is sent.
+    pub load_end: Time,
+}
+
+impl Measurement<'_> {
+    /// Measures from `from` to the first message that was sent after `from`, and that arrives after `after`.
+    fn interruption(
+        &self,
+        (number, subscriber, connections): (usize, &Subscriber, &Connections),
+        from: Time,
+        after: Time,
+    ) -> Interruption {
+        let publications = &self.facts.publications;
+        let later =
+            &subscriber.deliveries[subscriber.deliveries.partition_point(|d| d.at < after)..];
+        let is_new = |key, message| publications.get(key, message).is_some_and(|p| p.sent >= from);
+        let to = later.iter().find(|d| d.key == subscriber.key && is_new(d.key, d.message));
+        let to = to.map(|delivery| delivery.at);
+        let end = to.or(self.facts.subscriptions.drained).unwrap_or(self.load_end);
+        let open = connections.latest(end).filter(|c| c.end.is_none_or(|(at, _)| at >= end));
+        // While no message is on its way to a subscribed client, the system is not the one that keeps it waiting.
+        let known = open.map_or(end, |connection| {
+            let offered = publications.since(subscriber.key, from.max(connection.from));
+            let last = offered[..offered.partition_point(|p| p.sent <= end)].last();
+            match (to, offered.first(), last) {
+                (_, _, None) => connection.from,
+                (Some(_), Some(first), _) => connection.from.max(from) + end.since(first.sent),
+                (_, _, Some(last)) => last.sent,
+            }
+        });
+        let least = known.since(from);
+        let excess = least.saturating_sub(self.spec.within.0);
+        let has_failed = connections.local_failure.is_some_and(|(at, _)| at <= end);
+        let is_local = has_failed || self.facts.stalled(from, end) >= excess;
+        Interruption { subscriber: number, from, to, length: end.since(from), least, is_local }
+    }
+
+    /// `None`: the fault was not injected, or not healed.
+    pub fn recovery<'f>(&self, fault: &'f FaultSpan, all: &[Connections]) -> Option<Recovery<'f>> {
+        let injected = fault.injected.as_ref()?;
+        let origin = match self.spec.from {
+            Since::Injection => injected.effective,
+            Since::Heal => fault.healed.as_ref()?.issued,
+        };
+        let starts =
+            self.facts.record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued));
+        let next = starts.filter(|at| *at > origin).min().unwrap_or(self.load_end);
+        let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
+        let mut recovery = Recovery { fault, disconnected: 0, interruptions: vec![] };
+        let subscribers = self.facts.subscriptions.subscribers.iter().zip(all).enumerate();
+        for (number, (subscriber, connections)) in subscribers {
+            let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
+            let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= healed);
+            recovery.disconnected += usize::from(during.len() + later.len() > 0);
+            let measure =
+                |from, after| self.interruption((number, subscriber, connections), from, after);
+            let first = measure(origin, during.last().map_or(origin, |at| origin.max(*at)));
+            // After a disconnection just before the end of the load, there may be no message to wait for.
+            let later = later.into_iter().map(|at| measure(at, at));
+            let later =
+                later.filter(|other| other.to.is_some() || other.least > self.spec.within.0);
+            let longest = later.chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
+            recovery.interruptions.extend(longest);
+        }
+        Some(recovery)
+    }
+}

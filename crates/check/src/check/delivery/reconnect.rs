@@ -1,0 +1,91 @@
+//! The check `reconnect`: the time until each subscriber receives again, and the rate of new connections.
+
+use std::time::Duration;
+
+use super::connections::Connections;
+use super::interruptions::Measurement;
+use super::{Facts, ReconnectCheck, text};
+use crate::check::{Code, Finding};
+use crate::history::Time;
+use crate::history::deliveries::{Subscriber, SubscriberEvent};
+
+/// A subscriber that receives again this soon after the next message was sent has not been interrupted.
+const UNINTERRUPTED: Duration = Duration::from_millis(500);
+
+/// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
+fn peak(facts: &Facts, from: Time) -> (usize, Time) {
+    let events = facts.subscriptions.subscribers.iter().flat_map(|s| &s.events);
+    let attempts =
+        events.filter(|(at, event)| *at >= from && *event == SubscriberEvent::Connecting);
+    let mut times: Vec<Time> = attempts.map(|(at, _)| *at).collect();
+    times.sort_unstable();
+    let count = |(i, at): (usize, &Time)| {
+        (times[i..].partition_point(|other| *other < *at + Duration::from_secs(1)), *at)
+    };
+    times.iter().enumerate().map(count).rev().max_by_key(|(count, _)| *count).unwrap_or((0, from))
+}
+
+/// Judges a run.
+pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
+    let record = facts.record;
+    let last_sent = record.operations.last().map(|operation| operation.invoked);
+    let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
+    let measurement = Measurement { facts, spec, load_end };
+    let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
+    let recoveries: Vec<_> =
+        record.faults.iter().filter_map(|f| measurement.recovery(f, &all)).collect();
+    let interruptions =
+        || recoveries.iter().flat_map(|r| r.interruptions.iter().map(move |i| (r, i)));
+    let first_fault = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+    let worst = interruptions().max_by_key(|(_, i)| (i.to.is_none(), i.length));
+    let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
+        return Finding::new(Code::NoFault, text::NO_FAULT);
+    };
+    let (within, (attempts, peak_at)) = (spec.within.0, peak(facts, first_fault));
+    let too_slow = interruptions().filter(|(_, i)| i.least > within);
+    let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
+    let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);
+    let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
+    let is_felt = recoveries.iter().any(|recovery| recovery.disconnected > 0)
+        || interruptions().any(|(_, interruption)| interruption.least > UNINTERRUPTED);
+    let finding = match too_slow {
+        _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
+            Finding::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
+        }
+        Some((recovery, slow)) if !slow.is_local => {
+            let code = slow.to.map_or(Code::NotReconnected, |_| Code::ReconnectTooSlow);
+            Finding::new(code, summary(recovery, slow)).during(Some(recovery.fault))
+        }
+        _ if spec.max_rate.is_some_and(|max| attempts as f64 > max.per_second().ceil()) => {
+            Finding::new(Code::ReconnectStorm, text::storm(spec, attempts))
+                .during(text::latest_fault(record, peak_at))
+        }
+        Some((recovery, slow)) => {
+            Finding::new(Code::RunnerBusy, summary(recovery, slow) + text::MAY_BE_LOCAL)
+        }
+        None if facts.subscriptions.drained.is_none() => {
+            Finding::new(Code::NotDrained, text::NOT_DRAINED)
+        }
+        None if longest.to.is_none() => {
+            Finding::new(Code::TooShort, text::unfinished(recovery, longest))
+        }
+        None if longest.length > within => {
+            Finding::new(Code::TooUncertain, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
+        }
+        None if !is_felt => Finding::new(Code::NotInterrupted, text::NOT_INTERRUPTED),
+        None => {
+            Finding::pass(summary(recovery, longest) + &text::without_disconnections(&recoveries))
+        }
+    };
+    let finding = finding
+        .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(&all, recovery)))
+        .with_evidence((attempts > 0).then(|| text::peak(attempts, peak_at)))
+        .with_figure("peak_connections_per_s", attempts as f64);
+    let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
+    match longest.to {
+        None => finding,
+        Some(_) => finding
+            .with_figure("reconnect_ms", milliseconds(longest.length))
+            .with_figure("reconnect_resolution_ms", milliseconds(longest.length - longest.least)),
+    }
+}

@@ -1,0 +1,156 @@
+//! The findings for the recorded runs in `tests/deliveries`. The name of a run's folder starts with the expected code,
+//! and its label `check` has the check.
+
+use std::path::Path;
+
+use crate::check::Finding;
+use crate::check::delivery::MessageCheck;
+use crate::history::run::{HISTORY_FILE, Run};
+
+fn judged() -> Vec<(String, Finding)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/deliveries");
+    let mut folders: Vec<_> = root.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
+    folders.sort();
+    let judge = |folder: &Path| {
+        let run = Run::read(&folder.join(HISTORY_FILE)).unwrap();
+        let check: MessageCheck = serde_json::from_str(&run.record.header.labels["check"]).unwrap();
+        (folder.file_name().unwrap().to_string_lossy().into_owned(), check.check(&run))
+    };
+    folders.iter().map(|folder| judge(folder)).collect()
+}
+
+pub(super) fn all() -> Vec<Finding> {
+    judged().into_iter().map(|(_, finding)| finding).collect()
+}
+
+#[test]
+fn recorded_runs_have_their_code() {
+    for (name, finding) in judged() {
+        assert!(name.starts_with(&format!("{}--", finding.code)), "{name}: {finding:?}");
+    }
+}
+
+#[test]
+fn findings_have_their_data() {
+    let all = judged();
+    let find = |name: &str| &all.iter().find(|(other, _)| other.ends_with(name)).unwrap().1;
+    let missed = find("skipped-on-resume");
+    assert_eq!((missed.object.as_deref(), missed.fault), (Some("channel 0"), Some(0)));
+    assert_eq!(missed.operations, [8]);
+    for (name, figure, value) in [
+        ("skipped-on-resume", "missing_deliveries", 1.0),
+        ("acknowledged-before-the-kill", "lost_messages", 1.0),
+        ("before-an-announced-gap", "missing_in_gaps", 2.0),
+        ("resumed-after-a-kill", "lag_steady_p50_ms", 20.0),
+        ("resumed-after-a-kill", "lag_faulted_max_ms", 410.0),
+        ("back-in-time", "reconnect_ms", 510.0),
+        ("no-backoff", "peak_connections_per_s", 22.0),
+    ] {
+        let found = find(name).figures[figure];
+        assert!((found - value).abs() < 0.5, "{name}: {figure} is {found}");
+    }
+}
+
+#[test]
+fn recorded_runs_are_described() {
+    let describe = |(name, finding): &(String, Finding)| {
+        let evidence = finding.evidence.first().filter(|line| !line.starts_with("lag "));
+        let evidence = evidence.map(|line| format!("    {line}\n")).unwrap_or_default();
+        format!("{name}\n    {}\n{evidence}", finding.summary)
+    };
+    insta::assert_snapshot!(judged().iter().map(describe).collect::<String>(), @r"
+    aborted-read--refused-message-arrives
+        1 message received although refused; in all 31 acknowledged messages for 4 subscribers
+        subscriber 0 (connected to n2) received the refused message 0-0-4 at 2.510 s; publisher 0 sent it via n2 at 2.100 s, refused: status 429 (during fault 1: kill n1)
+    duplicate--with-exactly-once
+        1 message received again by 1 subscriber; in all 32 acknowledged messages for 4 subscribers
+        subscriber 0 (connected to n2) received message 0-0-3 again at 2.550 s; publisher 0 sent it via n2 at 1.600 s, acknowledged at 1.610 s (400 ms before fault 1: kill n1)
+    late-message--connected-to-a-hanging-node
+        3 messages later than 1s at 1 subscriber; in all 32 acknowledged messages for 4 subscribers
+        subscriber 1 (connected to n2) received message 0-0-4 only at 4.500 s; publisher 0 sent it via n2 at 2.100 s, acknowledged at 2.110 s (during fault 1: kill n1)
+    lost-message--acknowledged-before-the-kill
+        1 message lost for all subscribers; in all 32 acknowledged messages for 4 subscribers
+        subscriber 0 (connected to n1) and all others never received message 0-0-3; publisher 0 sent it via n2 at 1.600 s, acknowledged at 1.610 s (400 ms before fault 1: kill n1)
+    missed-message--after-an-announced-gap
+        1 message missed by some: 1 delivery to 1 subscriber; in all 32 acknowledged messages for 4 subscribers; allowed: 1 announced gap with 2 deliveries missing
+        subscriber 0 (connected to n2) never received message 0-0-9; publisher 0 sent it via n2 at 4.600 s, acknowledged at 4.610 s (600 ms after the heal of fault 1: kill n1)
+    missed-message--before-an-announced-gap
+        1 message missed by some: 1 delivery to 1 subscriber; in all 32 acknowledged messages for 4 subscribers; allowed: 1 announced gap with 2 deliveries missing
+        subscriber 0 (connected to n1) never received message 0-0-1; publisher 0 sent it via n2 at 0.600 s, acknowledged at 0.610 s (1.400 s before fault 1: kill n1)
+    missed-message--skipped-on-resume
+        1 message missed by some: 1 delivery to 1 subscriber; in all 32 acknowledged messages for 4 subscribers
+        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) never received message 0-0-4; publisher 0 sent it via n2 at 2.100 s, acknowledged at 2.110 s (during fault 1: kill n1)
+    missed-message--the-last-one
+        1 message missed by some: 1 delivery to 1 subscriber; in all 32 acknowledged messages for 4 subscribers
+        subscriber 3 (connected to n2) never received message 1-1-15; publisher 1 sent it via n2 at 7.850 s, acknowledged at 7.860 s (3.850 s after the heal of fault 1: kill n1)
+    no-deliveries--nothing-before-the-fault
+        subscriber 1 (connected to n2) of channel 0 received nothing before the first fault
+    not-drained--interrupted
+        the drill ended before the subscribers were drained
+    not-drained--longer-limit-than-the-drain
+        subscriber 3 (connected to n2) had not received message 1-1-15 at the end, but its 5s were not over; publisher 1 sent it via n2 at 7.850 s, acknowledged at 7.860 s (3.850 s after the heal of fault 1: kill n1)
+    not-interrupted--fault-misses-the-subscribers
+        no fault disconnected or interrupted a subscriber, so nothing shows that they can reconnect; inject a fault into the nodes that serve them
+        fault 1: kill n1: 0 of 4 subscribers disconnected; subscriber 3 (connected to n2) received again last, after 370 ms
+    not-reconnected--never-back
+        1 subscriber never received again after fault 1, limit 2s; at most 2 connections/s
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 0 (disconnected from n1 at 2.000 s) did not receive again; last error: n2: status 503
+    not-reconnected--no-subscription-at-the-end
+        1 subscriber never got back; in all 32 acknowledged messages for 4 subscribers; allowed: 12 messages missed by some: 12 deliveries to 1 subscriber
+        subscriber 0 (disconnected from n1 at 2.000 s) never got back; last error: n2: status 503 (during fault 1: kill n1)
+    not-reconnected--subscribed-but-silent
+        1 subscriber received nothing after the last fault; in all 32 acknowledged messages for 4 subscribers; allowed: 12 messages missed by some: 12 deliveries to 1 subscriber
+        subscriber 0 (connected to n2) received none of the messages of channel 0 after 4.000 s (0.0 ms after the heal of fault 1: kill n1)
+    ok--announced-gap
+        32 acknowledged messages delivered to 4 subscribers at least once, in each publisher's order, within 1s, except as allowed: 1 announced gap with 2 deliveries missing
+        subscriber 0 (connected to n2) was notified of a gap at 3.500 s: $.limited (during fault 1: kill n1)
+    ok--back-in-time
+        all subscribers received again 510 ms after fault 1, limit 2s; at most 2 connections/s
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 2 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) received again last, after 510 ms
+    ok--duplicate-with-at-least-once
+        32 acknowledged messages delivered to 4 subscribers at least once, in each publisher's order, within 1s, except as allowed: 1 message received again by 1 subscriber
+    ok--limit-counts-from-the-reconnection
+        32 acknowledged messages delivered to 4 subscribers at least once, in one order, within 1s
+    ok--loss-with-at-most-once
+        32 acknowledged messages delivered to 4 subscribers at most once, in each publisher's order, within 1s, except as allowed: 1 message missed by some: 1 delivery to 1 subscriber
+    ok--resumed-after-a-kill
+        32 acknowledged messages delivered to 4 subscribers exactly once, in each publisher's order, within 1s
+    ok--unknown-outcome-may-be-missing
+        31 acknowledged messages delivered to 4 subscribers at least once, in each publisher's order, within 1s
+    orders-differ--new-message-before-the-replay
+        the subscribers of 1 channel disagree on the order; in all 32 acknowledged messages for 4 subscribers
+        subscriber 1 (connected to n2) received message 0-0-4 before message 0-0-5 (during fault 1: kill n1)
+    out-of-order--new-message-before-the-replay
+        1 message out of the publisher's order at 1 subscriber; in all 32 acknowledged messages for 4 subscribers
+        subscriber 0 (connected to n2) received message 0-0-4 at 2.700 s, after the later message 0-0-5; publisher 0 sent it via n2 at 2.100 s, acknowledged at 2.110 s (during fault 1: kill n1)
+    phantom--never-sent
+        1 message received but never sent; in all 32 acknowledged messages for 4 subscribers
+        subscriber 1 (connected to n2) received message 0-7-7 at 3.000 s, which was never sent (during fault 1: kill n1)
+    reconnect-storm--no-backoff
+        subscribers tried 22 connections in one second, limit 10/s
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 2 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) received again last, after 510 ms
+    reconnect-too-slow--back-after-three-seconds
+        all subscribers received again 3.010 s after fault 1, limit 2s; at most 2 connections/s
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 2 (disconnected from n1 at 2.000 s, back on n2 at 5.000 s) received again last, after 3.010 s
+    reconnect-too-slow--hanging-node
+        all subscribers received again 2.500 s after fault 1, limit 2s; at most 2 connections/s
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 1 (connected to n2) received again last, after 2.500 s
+    runner-busy--client-program-failed
+        1 message missed by some: 1 delivery to 1 subscriber; in all 32 acknowledged messages for 4 subscribers; the runner or the client program was slow or failed, and may be the cause: use fewer subscribers, a lower rate or a faster machine
+        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) never received message 0-0-4; publisher 0 sent it via n2 at 2.100 s, acknowledged at 2.110 s (during fault 1: kill n1)
+    runner-busy--late-during-a-stall
+        1 message later than 1s at 1 subscriber; in all 32 acknowledged messages for 4 subscribers; the runner or the client program was slow or failed, and may be the cause: use fewer subscribers, a lower rate or a faster machine
+        subscriber 1 (connected to n2) received message 0-0-15 only at 9.000 s; publisher 0 sent it via n2 at 7.600 s, acknowledged at 7.610 s (3.600 s after the heal of fault 1: kill n1)
+    too-many-gaps--limit-zero
+        1 announced gap with 2 deliveries missing, limit 0; in all 32 acknowledged messages for 4 subscribers
+        subscriber 0 (connected to n2) was notified of a gap at 3.500 s: $.limited (during fault 1: kill n1)
+    too-short--no-message-after-the-fault
+        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) received no message after the last fault, but too few were acknowledged on channel 0 to tell whether it is back
+    too-uncertain--few-messages
+        all subscribers received again 1.120 s after fault 1, limit 1s; at most 2 connections/s; too few messages were sent to tell: raise `rate`, or use fewer `keys`
+        fault 1: kill n1: 2 of 4 subscribers disconnected; subscriber 3 (connected to n2) received again last, after 1.120 s
+    wrong-channel--message-of-another-channel
+        1 message received on another channel; in all 32 acknowledged messages for 4 subscribers
+        subscriber 1 (connected to n2) of channel 0 received message 1-1-5 of another channel at 3.000 s; publisher 1 sent it via n2 at 2.850 s, acknowledged at 2.860 s (during fault 1: kill n1)
+    ");
+}
