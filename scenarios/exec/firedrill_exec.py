@@ -6,6 +6,7 @@ import os
 import socket
 import sys
 import time
+from collections.abc import Callable
 from typing import Any
 
 Json = Any
@@ -17,7 +18,8 @@ class Failed(Exception):
 
 
 class Client:
-    """Define `async def call(self, call)`, and optionally `leader()`, `replica(node, call)`, `standing(node)` and
+    """Define `async def call(self, call)`, or for the model `messages`, `publish(key, value, publisher)` and
+    `subscribe(subscription)`, which yields events. Optional: `leader()`, `replica(node, call)`, `standing(node)` and
     `cleanup()`. Methods run concurrently, are cancelled when their request times out, and must never block."""
 
     members: list[str] | None = None  # the nodes that store data; default: all
@@ -53,12 +55,19 @@ async def standing(client: Any, node: str) -> Json:
         return {"unknown": repr(error)}
 
 
-async def answer(client: Any, request: Json) -> Json:
+async def answer(client: Any, request: Json, send: Callable[[Json], None]) -> Json:
     match request:
-        case {"ping": True}:
+        case {"ping": True} | {"cancel": _}:
             return {"ok": "done"}
         case {"call": call} if "replica" not in request:
             return {"ok": await client.call(call)}
+        case {"publish": message}:
+            await client.publish(message["key"], message["value"], request["process"])
+            return {"ok": "done"}
+        case {"subscribe": subscription}:
+            async for event in client.subscribe(subscription):
+                send(event)
+            return {"fail": "the subscription ended"}
         case {"replica": node, "call": call} if hasattr(client, "replica"):
             return {"ok": await client.replica(node, call)}
         case {"leader": True} if hasattr(client, "leader"):
@@ -81,23 +90,33 @@ async def serve(client_class: type[Client]) -> None:
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
     client = client_class(json.loads(await lines.readline())["hello"])
     await client.start()
+    subscriptions: dict[int, asyncio.Task[None]] = {}
 
     async def respond(request: Json) -> None:
+        def send(fields: Json) -> None:
+            output.write(json.dumps({"id": request["id"], **fields}) + "\n")
+            output.flush()
+
         seconds = request["deadline_ms"] / 1000 - time.time() if "deadline_ms" in request else 29
         try:
-            if seconds <= 0 and "call" in request:
+            if seconds <= 0 and "process" in request:
                 raise Failed("the call timed out before the client could start it")
-            async with asyncio.timeout(seconds):
-                result = await answer(client, request)
-        except Exception as error:
-            may_write = "call" in request and request["call"]["f"] not in READS and not isinstance(error, Failed)
-            result = {"unknown" if may_write else "fail": f"{type(error).__name__}: {error}"[:300].rstrip(": ")}
-        output.write(json.dumps({"id": request["id"], **result}) + "\n")
-        output.flush()
+            async with asyncio.timeout(None if "subscribe" in request else seconds):
+                result = await answer(client, request, send)
+        except (Exception, asyncio.CancelledError) as error:
+            is_write = "publish" in request or "call" in request and request["call"]["f"] not in READS
+            outcome = "unknown" if is_write and not isinstance(error, Failed) else "fail"
+            result = {outcome: f"{type(error).__name__}: {error}"[:300].rstrip(": ")}
+        subscriptions.pop(request["id"], None)
+        send(result)
 
     async with asyncio.TaskGroup() as tasks:
         while line := await lines.readline():
             request = json.loads(line)
             client.endpoints = request.get("endpoints", client.endpoints)
-            tasks.create_task(respond(request))
+            if cancelled := subscriptions.pop(request.get("cancel"), None):
+                asyncio.get_running_loop().call_soon(cancelled.cancel)  # a task that has not started cannot answer
+            task = tasks.create_task(respond(request))
+            if "subscribe" in request:
+                subscriptions[request["id"]] = task
         os._exit(0)  # a library's threads must not keep the process alive

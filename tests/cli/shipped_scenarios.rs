@@ -62,6 +62,7 @@ fn all_expected_scenarios_are_shipped() {
         "leader-datacenter-loss",
         "leader-killed",
         "majorities-ring",
+        "message-delivery",
         "minority-partition",
         "one-way-partition",
         "overlapping-faults",

@@ -18,6 +18,7 @@ mod image;
 mod installed;
 mod killed;
 mod members;
+mod messages;
 mod ownership;
 mod remote;
 mod resources;

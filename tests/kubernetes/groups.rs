@@ -158,3 +158,25 @@ fn clients_use_the_address_and_host_of_an_ingress() {
     members.kubectl(&format!("patch ingress chat --subresource=status --type=merge -p {status}"));
     members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
 }
+
+#[test]
+fn subscribers_move_to_other_pods() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.system(&manifest(cluster, "store.yaml"), "statefulsets/store");
+    let (namespace, image) = (&members.namespace, &cluster.image);
+    let scenario = format!(
+        "name: messages
+target:
+  kubernetes:
+    {{namespace: {namespace}, agent_image: '{image}', statefulset: store, ports: {{client: 7000}}}}
+workload: {{client: store, model: messages, rate: 20/s, keys: 2, subscribers: 3, timeout: 3s}}
+steady_state: {{window: 1s, success: 60%, rate: 30%}}
+faults: [{{at: 1s, for: 2s, inject: {{kill: {{nodes: follower}}}}}}]
+recover: 2s
+checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s}}}}]
+"
+    );
+    members.home.write("s.yaml", &scenario);
+    let output = members.home.run_until_conclusive(|| members.command("run s.yaml"));
+    output.expect(0, &["delivered to 6 subscribers exactly once", "received again"]);
+}

@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::condition::Condition;
+use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
 use firedrill_check::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_check::history::{
@@ -63,6 +64,15 @@ pub enum EventKind {
     },
     /// An operation was due, but no worker was free.
     Dropped,
+    /// Observations of the subscribers.
+    Observed(deliveries::Entry),
+    /// The number of subscribers with a subscription has changed. At most twice a second.
+    Subscribed {
+        /// That number.
+        count: usize,
+        /// The number of all subscribers.
+        all: usize,
+    },
     /// A sample of a probe, or a fact about the probe.
     Sample(Sample),
     /// The system is not in its steady state when the first fault is due. The faults wait for it.
@@ -142,6 +152,13 @@ pub enum EventKind {
     },
     /// The drill ends before its plan is complete. Contains the reason.
     Aborting(String),
+    /// The load has ended. The drill waits for the subscribers to receive the last messages.
+    Draining {
+        /// Minimum time to wait.
+        within: Duration,
+        /// Maximum time to wait.
+        limit: Duration,
+    },
     /// Some members have not recovered yet. The drill waits for them.
     WaitingForMembers {
         /// Maximum time to wait.
@@ -164,10 +181,10 @@ pub enum EventKind {
 }
 
 impl EventKind {
-    /// Whether this is an operation or a sample. A drill can have many thousands of them per second.
+    /// Whether this is an operation, a delivery or a sample. A drill can have many thousands of them per second.
     pub fn is_measurement(&self) -> bool {
-        use EventKind::{Dropped, Invoked, Returned, Sample};
-        matches!(self, Invoked { .. } | Returned { .. } | Dropped | Sample(_))
+        use EventKind::{Dropped, Invoked, Observed, Returned, Sample};
+        matches!(self, Invoked { .. } | Returned { .. } | Dropped | Observed(_) | Sample(_))
     }
 }
 

@@ -26,13 +26,15 @@ pub enum Model {
     ListAppend,
     /// Requests to a stateless service, which only succeed or fail.
     Requests,
+    /// Channels: publishers send unique messages, and subscribers stay connected to receive them.
+    Messages,
 }
 
 impl Model {
     /// The balance of each bank account before the load. The workload's driver opens the accounts with it.
     pub const OPENING_BALANCE: i64 = firedrill_check::history::OPENING_BALANCE;
 
-    /// All models that work on data, which are all except requests.
+    /// All models that work on data, which are all except requests and messages.
     pub const fn with_data() -> &'static [Model] {
         use Model::*;
         &[Register, Counter, Set, Queue, Log, Bank, ListAppend]
@@ -41,7 +43,7 @@ impl Model {
     /// All models, in the order of the catalogue.
     pub const fn all() -> &'static [Model] {
         use Model::*;
-        &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Requests]
+        &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Requests, Messages]
     }
 
     /// The model's name in a scenario.
@@ -55,6 +57,7 @@ impl Model {
             Model::Bank => "bank",
             Model::ListAppend => "list-append",
             Model::Requests => "requests",
+            Model::Messages => "messages",
         }
     }
 

@@ -123,6 +123,11 @@ pub(crate) enum Abort {
     ProbeWithoutLimit { name: String, fields: &'static str },
     #[error("the workload failed: {0}")]
     Workload(tokio::task::JoinError),
+    #[error(
+        "{subscribers} subscribers need about {needed} open files, but this process may have only \
+         {limit}; raise the hard limit (`ulimit -Hn`), or use fewer subscribers"
+    )]
+    TooFewFiles { subscribers: u32, needed: u64, limit: u64 },
     #[error("no steady state before the first fault: {0}; nothing was injected")]
     NotSteady(String),
     #[error(

@@ -6,7 +6,7 @@ use crate::error::{Error, InvalidScenario};
 use crate::folder::{self, SCENARIO_FILE};
 use crate::{assemble, config, consent};
 use firedrill_check::check::explanation::html::html;
-use firedrill_check::check::{self, Budget, Code, Spec};
+use firedrill_check::check::{self, Budget, Code, RunCheck, Spec};
 use firedrill_check::history::run::{Run, find_history};
 use firedrill_check::history::{End, encoding};
 use firedrill_core::secret::{files, scrub};
@@ -26,7 +26,7 @@ pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> R
     let mut report = match history.as_deref().map(Run::read) {
         Some(Ok(run)) => {
             let checks = assemble::checks(&prepared.scenario);
-            let judgement = check::judge_run(&run, &checks, Budget::default(), &|_| None);
+            let judgement = check::judge_all(&run, &checks, Budget::default(), &|_| None);
             let report = RunReport::from_run(&run, &judgement, Some(display_path(&paths.folder)));
             // If the disk was full, the record does not say how the drill ended.
             match (&run.record.end, &end.aborted) {
@@ -103,11 +103,12 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
     let checks = assemble::checks(&scenario(path, options.scenario.as_deref(), folder)?);
     let recorded = || {
         let checks = assemble::checks(&scenario(path, None, folder).ok()?);
-        Some(checks.into_iter().map(|check| (check.spec, check.line)).collect())
+        let checks = checks.iter().filter_map(RunCheck::as_record);
+        Some(checks.map(|check| (check.spec.clone(), check.line)).collect())
     };
     let refusal = consent::refusal(folder, recorded);
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
-    let judgement = check::judge_run(&run, &checks, options.budget, &refuse);
+    let judgement = check::judge_all(&run, &checks, options.budget, &refuse);
     let report = RunReport::from_run(&run, &judgement, Some(display_path(folder)));
     Ok(RunReport { notes: run.notes, ..report }.with_set(&folder::overrides(folder)))
 }

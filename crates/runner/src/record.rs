@@ -2,16 +2,18 @@
 
 use std::path::Path;
 
+use firedrill_check::history::deliveries::{self, SubscriberEvent};
 use firedrill_check::history::file::{self, HistoryError};
 use firedrill_check::history::run::{self, Entry, HISTORY_FILE};
 use firedrill_core::event::{Event, EventKind, Start};
-use firedrill_core::secret::scrub_bytes;
+use firedrill_core::secret::{scrub, scrub_bytes};
 
 /// Writes the record of one drill, with secrets redacted.
 #[derive(Debug)]
 pub struct Recorder {
     history: file::Writer,
     run: run::Writer,
+    deliveries: deliveries::Writer,
     run_failure: Option<HistoryError>,
 }
 
@@ -20,7 +22,9 @@ impl Recorder {
     pub fn create(folder: &Path, start: &Start) -> Result<Recorder, HistoryError> {
         let path = folder.join(HISTORY_FILE);
         let history = file::Writer::create_filtered(&path, &start.header, scrub_bytes)?;
-        Ok(Recorder { history, run: run::Writer::create(folder, scrub_bytes)?, run_failure: None })
+        let (run, deliveries) =
+            (run::Writer::create(folder, scrub_bytes)?, deliveries::Writer::new(folder));
+        Ok(Recorder { history, run, deliveries, run_failure: None })
     }
 
     /// Writes an event, if the record keeps it. The line is in the file when this function returns.
@@ -43,6 +47,7 @@ impl Recorder {
             EventKind::Invoked { id, invocation } => history.invoked_as(id, invocation),
             EventKind::Returned { id, outcome } => history.returned(id, at, outcome),
             EventKind::Dropped => history.dropped(at),
+            EventKind::Observed(entry) => self.observe(entry),
             EventKind::Sample(sample) => history.sample(&sample),
             EventKind::Steady(steady) => history.steady(steady),
             EventKind::Admitted(fault)
@@ -64,6 +69,8 @@ impl Recorder {
             | EventKind::ProbeProgress { .. }
             | EventKind::NotRecoveredYet { .. }
             | EventKind::Observing { .. }
+            | EventKind::Subscribed { .. }
+            | EventKind::Draining { .. }
             | EventKind::Aborting(_)
             | EventKind::WaitingForMembers { .. }
             | EventKind::FinalReads { .. }
@@ -74,6 +81,22 @@ impl Recorder {
     fn append(&mut self, entry: Entry) {
         if self.run_failure.is_none() {
             self.run_failure = self.run.write(&entry).err();
+        }
+    }
+
+    /// Redacts only texts, because a short secret could also match a number.
+    fn observe(&mut self, mut entry: deliveries::Entry) {
+        if let deliveries::Entry::Events(events) = &mut entry {
+            for (.., event) in events {
+                if let SubscriberEvent::Disconnected { reason, .. } | SubscriberEvent::Gap(reason) =
+                    event
+                {
+                    *reason = scrub(reason).into();
+                }
+            }
+        }
+        if self.run_failure.is_none() {
+            self.run_failure = self.deliveries.write(&entry).err();
         }
     }
 

@@ -12,6 +12,7 @@ use crate::journal::{Journal, Undo};
 use crate::notify::Notifier;
 use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, secrets};
+use firedrill_check::history::deliveries::DELIVERIES_FILE;
 use firedrill_check::history::run::HISTORY_FILE;
 use firedrill_check::history::{End, file};
 use firedrill_core::event::Event;
@@ -98,8 +99,11 @@ impl Runner {
         let end = drill::run(options, target, driver, safety, commands, subscribers).await;
         secrets::scrub_node_logs(&paths.folder);
         let end = end?;
-        if let Err(e) = file::compress(&paths.folder.join(HISTORY_FILE)) {
-            tracing::warn!("cannot compress the history: {e}");
+        let files = [HISTORY_FILE, DELIVERIES_FILE].map(|name| paths.folder.join(name));
+        for error in
+            files.iter().filter(|path| path.exists()).filter_map(|path| file::compress(path).err())
+        {
+            tracing::warn!("cannot compress the record: {error}");
         }
         Ok((paths, end))
     }

@@ -3,6 +3,7 @@
 
 use std::num::NonZeroU64;
 
+use firedrill_core::model::Model;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 use firedrill_target::provider::Prepared;
 
@@ -23,6 +24,12 @@ const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use an
      port `client` that accepts writes, so they may bypass a proxy; to drill the proxy, give that \
      port only to it";
 
+const SPREADS_SUBSCRIBERS: &str = "subscribers are spread over the nodes, and try another one \
+     after each disconnection, as behind a load balancer";
+
+const PING_ACKNOWLEDGES: &str = "the broker does not acknowledge messages, so each counts as \
+     acknowledged when the broker has answered a ping after it";
+
 const TAKES_ALL: &str = "clients take all elements from the queues, and discard those of others";
 
 const CONFINED: &str = "the nodes of a datacenter that is cut off reach only each other and their \
@@ -36,9 +43,8 @@ fn is_kubernetes(prepared: &Prepared) -> bool {
 /// Every n-th operation of the `http` client closes its connection. `None`: clients keep their connections.
 pub(crate) fn renewal(prepared: &Prepared) -> Option<NonZeroU64> {
     let workload = prepared.scenario.workload.as_ref()?;
-    let ClientSpec::Http(client) = &workload.client.value else { return None };
     renewal_of(
-        client,
+        workload.http()?,
         workload.rate.per_second(),
         is_kubernetes(prepared),
         prepared.platform.is_forwarded(),
@@ -68,8 +74,17 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
     let has_choice =
         prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len())
             > 1;
-    match prepared.scenario.client().map(|client| &client.value) {
-        Some(ClientSpec::Http(client)) => {
+    let workload = prepared.scenario.workload.as_ref();
+    let http = workload.and_then(|workload| workload.http());
+    let has_frames = http.and_then(|http| http.publish.as_ref()).is_some_and(|p| p.frame.is_some());
+    if workload.is_some_and(|workload| workload.model == Model::Messages)
+        && http.is_none_or(|http| http.node_access().is_some())
+        && has_choice
+    {
+        notes.push(SPREADS_SUBSCRIBERS.into());
+    }
+    match (workload.map(|workload| &workload.client.value), http) {
+        (_, Some(client)) if !has_frames => {
             let is_balanced = client.node_access().is_some();
             if let (true, Target::Kubernetes(pods)) = (is_balanced, &prepared.scenario.target.value)
             {
@@ -90,8 +105,14 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
                 notes.push(TAKES_ALL.into());
             }
         }
-        Some(ClientSpec::Etcd(_)) if has_choice => notes.push(HEALTH_CHECKED.into()),
-        Some(ClientSpec::Postgres(_) | ClientSpec::Mysql(_)) if has_choice => {
+        (Some(ClientSpec::Mqtt(client)), _) if client.qos == 0 => {
+            notes.push(PING_ACKNOWLEDGES.into())
+        }
+        (Some(ClientSpec::Nats(client)), _) if client.jetstream.is_none() => {
+            notes.push(PING_ACKNOWLEDGES.into())
+        }
+        (Some(ClientSpec::Etcd(_)), _) if has_choice => notes.push(HEALTH_CHECKED.into()),
+        (Some(ClientSpec::Postgres(_) | ClientSpec::Mysql(_)), _) if has_choice => {
             notes.push(FINDS_PRIMARY.into())
         }
         _ => {}

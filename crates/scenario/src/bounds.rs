@@ -2,8 +2,9 @@
 
 use serde::de::{Deserialize, Deserializer, Error};
 
-use crate::error::ValueError;
+use crate::error::{MessageError, ValueError};
 use crate::fault::At;
+use firedrill_check::history::deliveries::MAX_SUBSCRIBERS;
 use firedrill_check::quantity::Span;
 use firedrill_core::secret::{self, REDACTED, Secret};
 
@@ -93,6 +94,31 @@ pub fn url<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<Secret>>, D::Err
 /// Like [`url`], for a required field.
 pub fn required_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Error> {
     url(d)?.ok_or_else(|| Error::custom(ValueError::MissingUrl))
+}
+
+/// The URL of a WebSocket.
+pub fn websocket_url<'de, D: Deserializer<'de>>(d: D) -> Result<At<Secret>, D::Error> {
+    let url = At::<Secret>::deserialize(d)?;
+    match url.reveal().is_none_or(|text| text == REDACTED || is_websocket(text)) {
+        true => Ok(url),
+        false => Err(Error::custom(MessageError::InvalidUrl)),
+    }
+}
+
+/// Whether the text is the URL of a WebSocket.
+pub fn is_websocket(url: &str) -> bool {
+    url.strip_prefix("ws").is_some_and(|rest| is_http(&format!("http{rest}")))
+}
+
+/// The number of subscribers of a channel.
+pub fn subscribers<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
+    let (count, high) = (At::<u32>::deserialize(d)?, MAX_SUBSCRIBERS);
+    match (1..=high).contains(&count.value) {
+        true => Ok(Some(count)),
+        false => {
+            Err(Error::custom(ValueError::NumberOutOfRange { low: 1, high, found: count.value }))
+        }
+    }
 }
 
 /// Whether the text has the form HOST:PORT.

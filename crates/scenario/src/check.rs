@@ -4,13 +4,18 @@
 //! [`CheckSpec`] instead. The fields `group` and `of` are taken out of the tree before it is decoded.
 
 use std::borrow::Cow;
+use std::fmt;
+use std::sync::LazyLock;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::value::{EnumAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeSeed, EnumAccess, Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value as Json, json};
 
 use crate::fault::At;
 use crate::tree::{Entry, Node, Value};
+use firedrill_check::check::delivery::MessageCheck;
 use firedrill_check::check::{Scope, Spec};
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
@@ -32,6 +37,8 @@ const SCOPED: [(&str, &str, &str); 5] = [
 pub enum CheckSpec {
     /// A check of the drill's record, or of a part of it.
     Record(Spec, At<Scope>),
+    /// A check of the model `messages`.
+    Messages(MessageCheck),
 }
 
 impl CheckSpec {
@@ -39,6 +46,7 @@ impl CheckSpec {
     pub fn name(&self) -> &'static str {
         match self {
             CheckSpec::Record(spec, _) => spec.name(),
+            CheckSpec::Messages(check) => check.name(),
         }
     }
 
@@ -46,6 +54,7 @@ impl CheckSpec {
     pub fn as_record(&self) -> Option<&Spec> {
         match self {
             CheckSpec::Record(spec, _) => Some(spec),
+            CheckSpec::Messages(_) => None,
         }
     }
 
@@ -53,19 +62,22 @@ impl CheckSpec {
     pub fn as_record_mut(&mut self) -> Option<&mut Spec> {
         match self {
             CheckSpec::Record(spec, _) => Some(spec),
+            CheckSpec::Messages(_) => None,
         }
     }
 
     /// The part of the run that it judges.
     pub fn scope(&self) -> &At<Scope> {
+        static ALL: LazyLock<At<Scope>> = LazyLock::new(At::default);
         match self {
             CheckSpec::Record(_, scope) => scope,
+            CheckSpec::Messages(_) => &ALL,
         }
     }
 
     pub(super) fn set_scope(&mut self, new: At<Scope>) {
-        match self {
-            CheckSpec::Record(_, scope) => *scope = new,
+        if let CheckSpec::Record(_, scope) = self {
+            *scope = new;
         }
     }
 }
@@ -96,7 +108,78 @@ pub(super) fn take_scopes(root: &mut Node) -> Vec<At<Scope>> {
 // Not `#[serde(untagged)]`, which would lose the position of an error and the suggestion of a similar name.
 impl<'de> Deserialize<'de> for CheckSpec {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Spec::deserialize(deserializer).map(|spec| CheckSpec::Record(spec, At::default()))
+        deserializer.deserialize_enum("CheckSpec", NAMES, ByName)
+    }
+}
+
+/// The names of all checks.
+pub(super) const NAMES: &[&str] = &[
+    "linearizable",
+    "counter",
+    "set",
+    "queue",
+    "log",
+    "bank",
+    "sessions",
+    "list-append",
+    "convergence",
+    "lost-writes",
+    "recovery",
+    "redundancy",
+    "availability",
+    "latency",
+    "probe",
+    "alert",
+    "exec",
+    "node-deaths",
+    "delivery",
+    "reconnect",
+];
+
+/// Reads the name of a check, and then passes the check to the enum that has this name.
+struct ByName;
+
+impl<'de> Visitor<'de> for ByName {
+    type Value = CheckSpec;
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("a check")
+    }
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<CheckSpec, A::Error> {
+        let (name, content) = access.variant_seed(ByName)?;
+        let check = EnumAccessDeserializer::new(Named::<A> { name, content });
+        match name {
+            "delivery" | "reconnect" => MessageCheck::deserialize(check).map(CheckSpec::Messages),
+            _ => Spec::deserialize(check).map(|spec| CheckSpec::Record(spec, At::default())),
+        }
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for ByName {
+    type Value = &'static str;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<&'static str, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let known = NAMES.iter().copied().find(|known| *known == name);
+        known.ok_or_else(|| D::Error::unknown_variant(&name, NAMES))
+    }
+}
+
+/// A check whose name has been read.
+struct Named<'de, A: EnumAccess<'de>> {
+    name: &'static str,
+    content: A::Variant,
+}
+
+impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for Named<'de, A> {
+    type Error = A::Error;
+    type Variant = A::Variant;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, A::Variant), A::Error> {
+        Ok((seed.deserialize(StrDeserializer::new(self.name))?, self.content))
     }
 }
 
@@ -128,6 +211,9 @@ impl JsonSchema for CheckSpec {
                 }
             }
         }
+        let mut others = MessageCheck::json_schema(generator);
+        let [all, others] = [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
+        all.zip(others).into_iter().for_each(|(all, others)| all.append(others));
         schema
     }
 }

@@ -152,6 +152,9 @@ impl Scenario {
             ClientSpec::Postgres(options) => options.tls.as_mut(),
             ClientSpec::Mysql(options) => options.tls.as_mut(),
             ClientSpec::Http(options) => options.tls.as_mut(),
+            ClientSpec::Websocket(options) => options.0.tls.as_mut(),
+            ClientSpec::Mqtt(options) => options.tls.as_mut(),
+            ClientSpec::Nats(options) => options.tls.as_mut(),
             ClientSpec::Store | ClientSpec::Exec(_) => None,
         });
         let probes = self.probes.iter_mut().filter_map(|probe| probe.value.tls());

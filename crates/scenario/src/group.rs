@@ -135,7 +135,7 @@ impl Scenario {
         let is_workload_group = |used: &At<String>| group.is_none_or(|group| group == **used);
         settings.is_some_and(|group| group.client.is_some() || group.leader.is_some())
             || self.workload.as_ref().is_some_and(|workload| {
-                !matches!(workload.client.value, ClientSpec::Http(_))
+                workload.client.can_find_leader()
                     && workload.group.as_ref().is_none_or(is_workload_group)
             })
     }

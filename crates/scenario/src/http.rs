@@ -1,5 +1,6 @@
 //! The options of the `http` client: where the service is, and which requests to send.
 
+mod messages;
 mod operations;
 mod results;
 
@@ -17,6 +18,7 @@ use crate::fault::{At, Place};
 use firedrill_check::quantity::Span;
 use firedrill_core::secret::Secret;
 
+pub use messages::{Condition, Frames, JsonPath, Pong, Receive, WebsocketClient};
 pub(crate) use operations::is_only_placeholder;
 pub use operations::operation_names;
 pub use results::{NextPage, Selector};
@@ -54,6 +56,25 @@ pub struct HttpClient {
     /// optionally `cas`. counter: `add`, `total`. log: `append`, `read-log`. queue: `enqueue`, `dequeue`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub operations: BTreeMap<String, At<HttpRequest>>,
+    /// For the model `messages`: the request that publishes `{value}`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publish: Option<Box<At<HttpRequest>>>,
+    /// For the model `messages`: the request that subscribes. Its answer is a stream of server-sent events, or else it
+    /// is repeated as a long poll. `{cursor}` is that of the last message, and empty at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscribe: Option<Box<At<HttpRequest>>>,
+    /// For the model `messages`: where an event or an answer has messages. Default: anywhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub receive: Option<At<Receive>>,
+    /// For the model `messages`: the events or answers that announce a gap. Default: none, so that all gaps are silent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gap: Option<At<Condition>>,
+    /// How long the answer to a long poll may take. Default: 60s.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub poll_timeout: Option<At<Span>>,
+    /// The frames of the client `websocket`.
+    #[serde(skip)]
+    pub frames: Option<Frames>,
     /// The requests to send before the load, in order. They can `capture` values for later requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prepare: Vec<At<HttpRequest>>,
@@ -170,6 +191,15 @@ pub struct HttpRequest {
     /// In writes: the status codes that leave the outcome unknown, in addition to all unexpected ones except 4xx.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<StatusCodes>,
+    /// In `publish` of the client `websocket`: the frame to send instead of a request; a text, or a value as JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frame: Option<At<Json>>,
+    /// With `frame`: the answers that acknowledge the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ack: Option<At<Condition>>,
+    /// With `frame`: the answers after which the message must never arrive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused: Option<At<Condition>>,
 }
 
 /// What a request is repeated for.
@@ -206,7 +236,8 @@ impl HttpClient {
             "" => self.port.as_deref(),
             port => Some(port.strip_prefix('.')?),
         };
-        Some(NodeAccess { port, is_https: scheme == "https", prefix })
+        let prefix = if self.frames.is_some() { "" } else { prefix };
+        Some(NodeAccess { port, is_https: matches!(scheme, "https" | "wss"), prefix })
     }
 
     /// The errors that involve several fields, or the characters in a field.
@@ -252,7 +283,7 @@ impl HttpClient {
         if host.starts_with("{address.") && self.port.is_some() {
             return Some(RuleError::TwoPorts);
         }
-        if path.contains(['?', '#']) && self.appends_paths() {
+        if path.contains(['?', '#']) && self.appends_paths() && self.frames.is_none() {
             return Some(RuleError::QueryWithRequests);
         }
         None
@@ -265,7 +296,7 @@ fn literal_text(secret: &Secret) -> Option<&str> {
 }
 
 /// The scheme, the host with its port, and the rest of a URL.
-fn split_url(url: &str) -> Option<(&str, &str, &str)> {
+pub fn split_url(url: &str) -> Option<(&str, &str, &str)> {
     let (scheme, rest) = url.split_once("://")?;
     let (host, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     Some((scheme, host, path))
@@ -300,6 +331,7 @@ impl HttpRequest {
     fn validate(&self, place: Place, common: &BTreeMap<String, At<Secret>>, errors: &mut Errors) {
         match self.paths().collect::<Vec<_>>()[..] {
             [(_, path)] => errors.extend(path_error(path).map(|error| (path.place, error))),
+            [] if self.frame.is_some() => {}
             [] => errors.push((place, RuleError::MissingMethod)),
             [_, (_, path), ..] => errors.push((path.place, RuleError::TwoMethods)),
         }

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
 //! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
-//! | `target`, `group`, `workload`, `http`, `step`, `check` | the main sections of a scenario |
+//! | `target`, `group`, `workload`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
 //! | `initialize`, `probes`, `notify`, `limits` | the other sections |
 //! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
 //! | `redact`, `secrets` | find secrets in the text and in the fields |
@@ -20,6 +20,7 @@
 //! change, run `make schema`.
 
 mod bounds;
+mod brokers;
 mod check;
 mod config;
 mod decode;
@@ -62,12 +63,14 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+pub use brokers::{Durable, JetStream, MqttClient, MqttGap, NatsClient, Storage};
 pub use check::CheckSpec;
 pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
 pub use group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
-pub use http::{Connections, ForEach, HttpClient, HttpRequest, NodeAccess};
+pub use http::{Condition as FrameCondition, Frames, JsonPath, Pong, Receive, WebsocketClient};
+pub use http::{Connections, ForEach, HttpClient, HttpRequest, NodeAccess, split_url};
 pub use http::{NextPage, Selector as AnswerSelector, operation_names};
 pub use initialize::{Initialize, NodeReference, ReferencedNode};
 pub use json::Json;
@@ -92,12 +95,13 @@ pub use target::{
 };
 pub use tls::TlsOptions;
 pub use workload::{
-    ClientSpec, EtcdClient, ExecClient, MysqlClient, PostgresClient, RedisClient, SentinelLogin,
-    Workload,
+    ClientSpec, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect, RedisClient,
+    SentinelLogin, Workload,
 };
 
 use crate::fault::At;
 use firedrill_check::catalogue::{Entry, entries};
+use firedrill_check::check::delivery::MessageCheck;
 use firedrill_check::check::{Scope, Spec};
 use firedrill_check::inventory::Groups;
 use firedrill_check::quantity::Span;
@@ -266,11 +270,19 @@ impl Scenario {
             .filter_map(|check| Some(At { value: check.as_record()?, place: check.place }))
     }
 
+    /// The checks of the model `messages`, in order.
+    pub fn message_checks(&self) -> impl Iterator<Item = &MessageCheck> {
+        self.checks.iter().filter_map(|check| match &check.value {
+            CheckSpec::Messages(check) => Some(check),
+            CheckSpec::Record(..) => None,
+        })
+    }
+
     /// Like [`Scenario::record_checks`], without the checks of groups that the workload's client does not serve.
     pub fn workload_checks(&self) -> impl Iterator<Item = At<&Spec>> {
         let is_served = |name| {
             self.groups.get(name).is_none_or(|group| group.client.is_none())
-                && self.client().is_some_and(|client| !matches!(client.value, ClientSpec::Http(_)))
+                && self.client().is_some_and(|client| client.http().is_none())
         };
         let checks = self.checks.iter().filter(move |check| match &check.scope().value {
             Scope::Group(name) => is_served(name),

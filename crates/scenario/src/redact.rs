@@ -160,7 +160,7 @@ impl<'a> Search<'a> {
                     self.ordinary.extend(name_parts.map(String::from));
                 }
                 let is_address = ADDRESSES.contains(&name)
-                    || HTTP_PATHS.contains(&name) && parents.contains("client.http");
+                    || HTTP_PATHS.contains(&name) && is_in_http_client(parents);
                 let tokens = if is_address { Tokens::Likely } else { Tokens::Named };
                 let takes_references = matches!(name, "url" | "proxy") || parents.ends_with("env");
                 if self.url(node, text, tokens) && takes_references {
@@ -257,7 +257,11 @@ fn names_http_value(parents: &str, node: &Node) -> bool {
         parents.rsplit('.').collect::<Vec<_>>()[..],
         ["capture", _, "prepare", ..] | ["next", _, "operations", ..]
     );
-    parents.contains("client.http") && (is_selector || crate::http::is_only_placeholder(text))
+    is_in_http_client(parents) && (is_selector || crate::http::is_only_placeholder(text))
+}
+
+fn is_in_http_client(parents: &str) -> bool {
+    parents.contains("client.http") || parents.contains("client.websocket")
 }
 
 /// Whether the text of a request contains a secret after its name: `user=drill&password=...`.

@@ -3,17 +3,14 @@
 
 use std::collections::BTreeMap;
 
-use super::bounds::validate_url;
-use super::http::{HttpClient, HttpRequest, validate_header_value};
-use super::{ClientSpec, EnvValue, Scenario, Target, clients_mut};
+use super::bounds::{is_websocket, validate_url};
+use super::http::{Frames, HttpClient, HttpRequest, validate_header_value};
+use super::{ClientSpec, EnvValue, NatsClient, Scenario, Target, clients_mut};
 use crate::error::SecretError;
 use crate::fault::{At, Place};
 use firedrill_check::check::Spec;
 use firedrill_core::secret::Secret;
 use firedrill_core::secret::url::{self, Tokens};
-
-/// The path of the `http` client.
-const HTTP: &str = "workload.client.http";
 
 /// A secret that a drill needs.
 #[derive(Debug)]
@@ -30,7 +27,9 @@ impl SecretField<'_> {
     /// Checks that the value fits its field. Accepts a reference that is not resolved yet.
     pub fn validate(&self) -> Result<(), SecretError> {
         let Some(value) = self.secret.reveal() else { return Ok(()) };
-        if self.path.ends_with(".url") || self.path.ends_with(".proxy") {
+        if self.path.ends_with(".websocket.url") {
+            is_websocket(value).then_some(()).ok_or(SecretError::InvalidWebsocketUrl)?;
+        } else if self.path.ends_with(".url") || self.path.ends_with(".proxy") {
             validate_url(value).map_err(|_| SecretError::InvalidUrl)?;
         } else if self.path.contains(".headers.") {
             validate_header_value(value)?;
@@ -73,8 +72,24 @@ impl Scenario {
                         mysql.password.as_mut().map(|secret| (client("mysql.password"), secret)),
                     );
                 }
-                ClientSpec::Http(http) => {
-                    collect_http(http, &mut found);
+                ClientSpec::Http(http) => collect_http(http, &client("http"), &mut found),
+                ClientSpec::Websocket(websocket) => {
+                    collect_http(&mut websocket.0, &client("websocket"), &mut found);
+                }
+                ClientSpec::Mqtt(mqtt) => {
+                    found.extend(
+                        mqtt.password.as_mut().map(|secret| (client("mqtt.password"), secret)),
+                    );
+                }
+                ClientSpec::Nats(nats) => {
+                    let NatsClient { password, token, credentials, .. } = &mut **nats;
+                    for (name, secret) in
+                        [("password", password), ("token", token), ("credentials", credentials)]
+                    {
+                        found.extend(
+                            secret.as_mut().map(|secret| (client(&format!("nats.{name}")), secret)),
+                        );
+                    }
                 }
                 ClientSpec::Exec(exec) => {
                     let env = exec.env.iter_mut();
@@ -117,21 +132,22 @@ impl Scenario {
     /// The URLs and paths that contain a secret, but that no reference can replace. Each has its path for `--set`.
     pub fn inline_secrets(&self) -> Vec<(String, At<&str>)> {
         let mut found: Vec<(String, &str, Place)> = vec![];
-        if let Some(ClientSpec::Http(http)) = self.client().map(|client| &client.value) {
+        if let Some((name, http)) = self.client().and_then(|c| Some((c.name(), c.http()?))) {
+            let client = format!("workload.client.{name}");
             // Placeholders work only in a URL that is written out.
             let url = http.url.as_ref().filter(|url| url.reference().is_none());
             if let Some((url, text)) = url.and_then(|url| Some((url, url.reveal()?)))
                 && text.contains('{')
             {
-                found.push((format!("{HTTP}.url"), text, url.place));
+                found.push((format!("{client}.url"), text, url.place));
             }
             if let Some(path) = &http.path {
-                found.push((format!("{HTTP}.path"), &path.value, path.place));
+                found.push((format!("{client}.path"), &path.value, path.place));
             }
             for (name, request) in http.all_requests() {
                 let (method, path) = request.target();
                 found.push((
-                    format!("{HTTP}.{name}.{}", method.to_lowercase()),
+                    format!("{client}.{name}.{}", method.to_lowercase()),
                     path,
                     request.place,
                 ));
@@ -151,28 +167,40 @@ impl Scenario {
 
 type NamedSecrets<'a> = Vec<(String, &'a mut At<Secret>)>;
 
-fn collect_http<'a>(client: &'a mut HttpClient, found: &mut NamedSecrets<'a>) {
-    found.extend(client.url.iter_mut().map(|secret| (format!("{HTTP}.url"), secret)));
-    collect_fields(&mut client.headers, &format!("{HTTP}.headers"), found);
-    if let Some(login) = &mut client.login {
-        collect_request(login, &format!("{HTTP}.login"), found);
+fn collect_http<'a>(client: &'a mut HttpClient, path: &str, found: &mut NamedSecrets<'a>) {
+    found.extend(client.url.iter_mut().map(|secret| (format!("{path}.url"), secret)));
+    collect_fields(&mut client.headers, &format!("{path}.headers"), found);
+    let HttpClient { prepare, requests, cleanup, operations, login, publish, subscribe, .. } =
+        client;
+    for (name, request) in [("login", login), ("publish", publish), ("subscribe", subscribe)] {
+        request.iter_mut().for_each(|r| collect_request(r, &format!("{path}.{name}"), found));
     }
-    let HttpClient { prepare, requests, cleanup, operations, .. } = client;
+    if let Some(Frames { send, ping, pong, .. }) = &mut client.frames {
+        let send = send.iter_mut().enumerate().map(|(i, frame)| (format!("send.{i}"), frame));
+        let ping = ping.as_mut().map(|frame| ("ping".into(), frame));
+        let pong = pong.as_mut().map(|pong| ("pong.send".into(), &mut pong.send));
+        for (name, frame) in send.chain(ping).chain(pong) {
+            frame.value.secrets(format!("{path}.{name}"), found);
+        }
+    }
     for (list, requests) in [("prepare", prepare), ("requests", requests), ("cleanup", cleanup)] {
         for (i, request) in requests.iter_mut().enumerate() {
-            collect_request(request, &format!("{HTTP}.{list}.{i}"), found);
+            collect_request(request, &format!("{path}.{list}.{i}"), found);
         }
     }
     for (name, request) in operations {
-        collect_request(request, &format!("{HTTP}.operations.{name}"), found);
+        collect_request(request, &format!("{path}.operations.{name}"), found);
     }
 }
 
 fn collect_request<'a>(request: &'a mut At<HttpRequest>, path: &str, found: &mut NamedSecrets<'a>) {
-    let HttpRequest { headers, json, form, body, .. } = &mut request.value;
+    let HttpRequest { headers, json, form, body, frame, .. } = &mut request.value;
     collect_fields(headers, &format!("{path}.headers"), found);
     if let Some(json) = json {
         json.value.secrets(format!("{path}.json"), found);
+    }
+    if let Some(frame) = frame {
+        frame.value.secrets(format!("{path}.frame"), found);
     }
     if let Some(form) = form {
         collect_fields(&mut form.value, &format!("{path}.form"), found);

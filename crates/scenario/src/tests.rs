@@ -121,69 +121,69 @@ guard: []
 
 #[test]
 fn errors_are_reported_together_in_order() {
-    insta::assert_snapshot!(render_errors(INVALID), @r#"
-drill.yaml:1:7: expected a name of letters, digits, `-`, `_` and `.`, at most 100, not beginning with a dot; found `wrong one`
-  |
-1 | name: wrong one
-  |       ^^^^^^^^^
+    insta::assert_snapshot!(render_errors(INVALID), @r"
+    drill.yaml:1:7: expected a name of letters, digits, `-`, `_` and `.`, at most 100, not beginning with a dot; found `wrong one`
+      |
+    1 | name: wrong one
+      |       ^^^^^^^^^
 
-drill.yaml:3:28: unknown field `prots`
-  |
-3 |   local: {zones: {dc1: 2}, prots: [a]}
-  |                            ^^^^^
-  |
-  = did you mean `ports`? known: zones, nodes, groups, command, ports, peers, env, bugs, ready, stop_timeout
+    drill.yaml:3:28: unknown field `prots`
+      |
+    3 |   local: {zones: {dc1: 2}, prots: [a]}
+      |                            ^^^^^
+      |
+      = did you mean `ports`? known: zones, nodes, groups, command, ports, peers, env, bugs, ready, stop_timeout
 
-drill.yaml:5:11: unknown name `stor`
-  |
-5 |   client: stor
-  |           ^^^^
-  |
-  = did you mean `store`? known: store, etcd, redis, postgres, mysql, http, exec
+    drill.yaml:5:11: unknown name `stor`
+      |
+    5 |   client: stor
+      |           ^^^^
+      |
+      = did you mean `store`? known: store, etcd, redis, postgres, mysql, http, websocket, mqtt, nats, exec
 
-drill.yaml:7:9: expected a rate above 0 and at most 1000000/s, such as 500/s or 30/m, found `fast`
-  |
-7 |   rate: fast
-  |         ^^^^
+    drill.yaml:7:9: expected a rate above 0 and at most 1000000/s, such as 500/s or 30/m, found `fast`
+      |
+    7 |   rate: fast
+      |         ^^^^
 
-drill.yaml:9:9: expected a duration with its unit, at most 24h, such as 500ms, 15s or 2m, found `10 parsecs`
-  |
-9 |   - at: 10 parsecs
-  |         ^^^^^^^^^^
+    drill.yaml:9:9: expected a duration with its unit, at most 24h, such as 500ms, 15s or 2m, found `10 parsecs`
+      |
+    9 |   - at: 10 parsecs
+      |         ^^^^^^^^^^
 
-drill.yaml:11:14: unknown name `kil`
-   |
-11 |     inject: {kil: {nodes: one}}
-   |              ^^^
-   |
-   = did you mean `kill`?
+    drill.yaml:11:14: unknown name `kil`
+       |
+    11 |     inject: {kil: {nodes: one}}
+       |              ^^^
+       |
+       = did you mean `kill`?
 
-drill.yaml:12:5: missing field `for`
-   |
-12 |   - at: 10s
-   |     ^
+    drill.yaml:12:5: missing field `for`
+       |
+    12 |   - at: 10s
+       |     ^
 
-drill.yaml:13:51: unknown field `jiter`
-   |
-13 |     inject: {latency: {nodes: one, latency: 10ms, jiter: 5ms}}
-   |                                                   ^^^^^
-   |
-   = did you mean `jitter`? known: nodes, between, latency, jitter, direction
+    drill.yaml:13:51: unknown field `jiter`
+       |
+    13 |     inject: {latency: {nodes: one, latency: 10ms, jiter: 5ms}}
+       |                                                   ^^^^^
+       |
+       = did you mean `jitter`? known: nodes, between, latency, jitter, direction
 
-drill.yaml:15:5: unknown name `linearisable`
-   |
-15 |   - linearisable
-   |     ^^^^^^^^^^^^
-   |
-   = did you mean `linearizable`? known: linearizable, counter, set, queue, log, bank, sessions, list-append, convergence, lost-writes, recovery, redundancy, availability, latency, probe, alert, exec, node-deaths
+    drill.yaml:15:5: unknown name `linearisable`
+       |
+    15 |   - linearisable
+       |     ^^^^^^^^^^^^
+       |
+       = did you mean `linearizable`? known: linearizable, counter, set, queue, log, bank, sessions, list-append, convergence, lost-writes, recovery, redundancy, availability, latency, probe, alert, exec, node-deaths, delivery, reconnect
 
-drill.yaml:16:1: unknown field `guard`
-   |
-16 | guard: []
-   | ^^^^^
-   |
-   = did you mean `guards`?
-"#);
+    drill.yaml:16:1: unknown field `guard`
+       |
+    16 | guard: []
+       | ^^^^^
+       |
+       = did you mean `guards`?
+    ");
 }
 
 #[test]
@@ -246,26 +246,26 @@ fn overrides_replace_and_add_values() {
 #[test]
 fn override_errors_point_to_the_override() {
     let errors = set(&[("workload.rte", "1/s"), ("workload.keys", "many"), ("faults.3.at", "1s")]);
-    insta::assert_snapshot!(errors.unwrap_err(), @r#"
---set:1:10: unknown field `rte`
-  |
-1 | workload.rte=1/s
-  |          ^^^
-  |
-  = did you mean `rate`? known: client, group, model, workers, rate, keys, clients_in, timeout, keep
+    insta::assert_snapshot!(errors.unwrap_err(), @r"
+    --set:1:10: unknown field `rte`
+      |
+    1 | workload.rte=1/s
+      |          ^^^
+      |
+      = did you mean `rate`? known: client, group, model, workers, rate, keys, subscribers, reconnect, clients_in, timeout, keep
 
---set:1:15: expected a whole number, found `many`
-  |
-1 | workload.keys=many
-  |               ^^^^
+    --set:1:15: expected a whole number, found `many`
+      |
+    1 | workload.keys=many
+      |               ^^^^
 
---set:1:8: index `3` is out of range for a list of 1
-  |
-1 | faults.3.at=1s
-  |        ^
-  |
-  = did you mean `0`? known: 0
-"#);
+    --set:1:8: index `3` is out of range for a list of 1
+      |
+    1 | faults.3.at=1s
+      |        ^
+      |
+      = did you mean `0`? known: 0
+    ");
 }
 
 #[test]
@@ -436,6 +436,7 @@ fn blank_line_has_a_hint_but_no_excerpt() {
 mod arbitrary_input;
 mod clients;
 mod config;
+mod delivery;
 mod messages;
 mod operations;
 mod secrets;

@@ -2,6 +2,7 @@
 //! rule.
 
 mod groups;
+mod messages;
 mod operations;
 mod pods;
 mod probes;
@@ -44,6 +45,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.client();
     rules.requests();
     rules.operations();
+    rules.messages();
     rules.model_support();
     rules.probes();
     rules.errors.sort_by_key(|(place, _)| *place);
@@ -295,9 +297,8 @@ impl Rules<'_> {
     }
 
     fn requests(&mut self) {
-        let Some(At { value: ClientSpec::Http(client), place }) = self.scenario.client() else {
-            return;
-        };
+        let Some(At { value, place }) = self.scenario.client() else { return };
+        let Some(client) = value.http() else { return };
         for (place, error) in client.validate() {
             self.refuse(place, error);
         }

@@ -6,11 +6,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::bounds;
-use super::http::HttpClient;
+use super::brokers::{MqttClient, NatsClient};
+use super::http::{HttpClient, WebsocketClient};
 use super::tls::TlsOptions;
 use crate::error::RuleError;
 use crate::fault::{Argv, At};
-use firedrill_check::quantity::{Rate, Span};
+use firedrill_check::quantity::{Rate, Ratio, Span};
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_core::ssl_mode::SslMode;
@@ -33,11 +34,17 @@ pub struct Workload {
     pub workers: Option<u32>,
     /// Rate at which operations start, regardless of how fast the system responds.
     pub rate: Rate,
-    /// Number of keys (counters, sets, queues, logs, or accounts of a bank). 1 to 1000000; at least 2 for a bank.
-    /// Default: 10.
+    /// Number of keys (counters, sets, queues, logs, channels, or accounts of a bank). 1 to 1000000; at least 2 for a
+    /// bank. Default: 10.
     #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
     #[schemars(range(min = 1, max = 1000000))]
     pub keys: At<u32>,
+    /// For the model `messages`: the number of subscribers of each channel. At most 100000 in all. Default: 5.
+    #[serde(default, deserialize_with = "bounds::subscribers")]
+    #[schemars(range(min = 1, max = 100000))]
+    pub subscribers: Option<At<u32>>,
+    /// For the model `messages`: how subscribers notice a dead connection, and connect again.
+    pub reconnect: Option<At<Reconnect>>,
     /// The zone of the clients. Faults that affect the links of all nodes in this zone to a node outside also affect
     /// the clients. Default: outside all zones.
     pub clients_in: Option<At<String>>,
@@ -50,6 +57,44 @@ pub struct Workload {
     pub keep: bool,
 }
 
+/// How subscribers connect again. Use the values of the system's real clients.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Reconnect {
+    /// The delay before the first attempt. It doubles until a message arrives again. 1ms to 10m. Default: 100ms.
+    #[serde(deserialize_with = "bounds::timeout")]
+    pub backoff: Span,
+    /// The maximum delay. Default: 2s, or `backoff` if that is longer.
+    pub max_backoff: Option<Span>,
+    /// The share by which each delay is shortened at most, at random. Default: 50%.
+    pub jitter: Ratio,
+    /// How long an attempt may take until the subscription is confirmed. 1ms to 10m. Default: 5s.
+    #[serde(deserialize_with = "bounds::timeout")]
+    pub timeout: Span,
+    /// The interval of pings, and how long their answers may take. 1ms to 10m. Default: 5s.
+    #[serde(deserialize_with = "bounds::timeout")]
+    pub heartbeat: Span,
+}
+
+impl Default for Reconnect {
+    fn default() -> Reconnect {
+        Reconnect {
+            backoff: Span::millis(100),
+            max_backoff: None,
+            jitter: Ratio::new(0.5),
+            timeout: Span::secs(5),
+            heartbeat: Span::secs(5),
+        }
+    }
+}
+
+impl Reconnect {
+    /// The maximum delay: the configured one, or else the default.
+    pub fn max_backoff(&self) -> Span {
+        self.max_backoff.unwrap_or(self.backoff.max(Span::secs(2)))
+    }
+}
+
 fn keys_default() -> At<u32> {
     At::without_place(10)
 }
@@ -58,12 +103,14 @@ fn timeout_default() -> Span {
 }
 
 impl Workload {
-    /// The options of the client, if it is `http`.
+    /// The options of the client, if it is `http` or `websocket`.
     pub fn http(&self) -> Option<&HttpClient> {
-        match &self.client.value {
-            ClientSpec::Http(client) => Some(client),
-            _ => None,
-        }
+        self.client.http()
+    }
+
+    /// The number of subscribers of each channel.
+    pub fn subscribers(&self) -> u32 {
+        self.subscribers.map_or(5, |count| count.value)
     }
 
     /// How long reads may miss an acknowledged write.
@@ -89,6 +136,7 @@ impl Workload {
         let calls: &[&str] = match self.model {
             Model::Bank => &["transfer", "balances"],
             Model::ListAppend => &["txn"],
+            Model::Messages => &["publish"],
             Model::Requests => return self.request_names(),
             model => super::http::operation_names(model),
         };
@@ -112,13 +160,52 @@ pub enum ClientSpec {
     /// MySQL 8 and later, and MariaDB 10.6 and later. Connects to the primary, or to a synced member of Galera.
     Mysql(MysqlClient),
     /// Any HTTP service. Sends GET requests, a mix of requests, or the operations of a data model, and treats status
-    /// codes from 200 to 299 as success by default. Never uses a proxy.
+    /// codes from 200 to 299 as success by default. Subscribes with server-sent events or long polling. Never uses a
+    /// proxy.
     Http(Box<HttpClient>),
+    /// A messaging service whose subscribers use a WebSocket. Publishes with frames or with HTTP requests.
+    Websocket(Box<WebsocketClient>),
+    /// MQTT 3.1.1 and 5, with QoS 0 to 2 and kept sessions.
+    Mqtt(MqttClient),
+    /// NATS 2.9 and later, with or without JetStream.
+    Nats(Box<NatsClient>),
     /// Your own client program in any language, which communicates in JSON lines (docs/exec-client.md).
     Exec(ExecClient),
 }
 
 impl ClientSpec {
+    /// The options of the client, if it is `http` or `websocket`.
+    pub fn http(&self) -> Option<&HttpClient> {
+        match self {
+            ClientSpec::Http(client) => Some(client),
+            ClientSpec::Websocket(client) => Some(&client.0),
+            _ => None,
+        }
+    }
+
+    /// Like [`ClientSpec::http`], to change the options.
+    pub fn http_mut(&mut self) -> Option<&mut HttpClient> {
+        match self {
+            ClientSpec::Http(client) => Some(client),
+            ClientSpec::Websocket(client) => Some(&mut client.0),
+            _ => None,
+        }
+    }
+
+    /// Whether the client can only publish and subscribe.
+    pub fn is_only_for_messages(&self) -> bool {
+        self.models() == [Model::Messages]
+    }
+
+    /// Whether the client can ask for the leader.
+    pub fn can_find_leader(&self) -> bool {
+        match self {
+            ClientSpec::Http(_) | ClientSpec::Websocket(_) | ClientSpec::Mqtt(_) => false,
+            ClientSpec::Nats(client) => client.jetstream.is_some(),
+            _ => true,
+        }
+    }
+
     /// The client's name in the catalogue.
     pub fn name(&self) -> &'static str {
         match self {
@@ -128,6 +215,9 @@ impl ClientSpec {
             ClientSpec::Postgres(_) => "postgres",
             ClientSpec::Mysql(_) => "mysql",
             ClientSpec::Http(_) => "http",
+            ClientSpec::Websocket(_) => "websocket",
+            ClientSpec::Mqtt(_) => "mqtt",
+            ClientSpec::Nats(_) => "nats",
             ClientSpec::Exec(_) => "exec",
         }
     }
@@ -135,7 +225,11 @@ impl ClientSpec {
     /// The models that the client supports.
     pub fn models(&self) -> &'static [Model] {
         match self {
-            ClientSpec::Store | ClientSpec::Etcd(_) => Model::with_data(),
+            ClientSpec::Store => {
+                use Model::{Bank, Counter, ListAppend, Log, Messages, Queue, Register, Set};
+                &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Messages]
+            }
+            ClientSpec::Etcd(_) => Model::with_data(),
             ClientSpec::Redis(_) => {
                 &[Model::Register, Model::Counter, Model::Set, Model::Queue, Model::Log]
             }
@@ -143,8 +237,11 @@ impl ClientSpec {
                 &[Model::Register, Model::Counter, Model::Set, Model::Bank, Model::ListAppend]
             }
             ClientSpec::Http(_) => {
-                use Model::{Counter, Log, Queue, Register, Requests, Set};
-                &[Register, Counter, Set, Queue, Log, Requests]
+                use Model::{Counter, Log, Messages, Queue, Register, Requests, Set};
+                &[Register, Counter, Set, Queue, Log, Requests, Messages]
+            }
+            ClientSpec::Websocket(_) | ClientSpec::Mqtt(_) | ClientSpec::Nats(_) => {
+                &[Model::Messages]
             }
             ClientSpec::Exec(_) => Model::all(),
         }

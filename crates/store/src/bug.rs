@@ -48,17 +48,25 @@ pub enum Bug {
     /// queues without `pause_minority`. It shows when the leader is separated from its peers but not from its
     /// clients.
     SplitBrain,
+    /// A subscription that resumes starts with the next new message, and skips those since the subscriber's last one.
+    /// This is like a gateway that relies on Redis publish/subscribe alone. It shows when subscribers lose their node.
+    ResumeSkips,
+    /// A retried publication is not recognized, so subscribers receive its message twice. This is like a chat service
+    /// without IDs from its clients. It shows when an acknowledgement is lost or late.
+    DuplicateDelivery,
 }
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Bug; 6] = [
+    pub const ALL: [Bug; 8] = [
         Bug::StaleReads,
         Bug::EarlyAck,
         Bug::LostFsync,
         Bug::DuplicateAppend,
         Bug::DirtyTransactions,
         Bug::SplitBrain,
+        Bug::ResumeSkips,
+        Bug::DuplicateDelivery,
     ];
 
     /// Returns the name of the bug on the command line and in scenarios.
@@ -70,6 +78,8 @@ impl Bug {
             Bug::DuplicateAppend => "duplicate-append",
             Bug::DirtyTransactions => "dirty-transactions",
             Bug::SplitBrain => "split-brain",
+            Bug::ResumeSkips => "resume-skips",
+            Bug::DuplicateDelivery => "duplicate-delivery",
         }
     }
 }

@@ -47,7 +47,8 @@ impl ElectionTimer {
         self.election / 6
     }
 
-    fn silence(&self) -> Duration {
+    /// The time since the last contact.
+    pub(crate) fn silence(&self) -> Duration {
         self.last_contact.lock().elapsed()
     }
 

@@ -110,6 +110,8 @@ pub(crate) enum Refusal {
     NotAnOperation,
     #[error("not a read")]
     NotARead,
+    #[error("this node has lost contact with the leader")]
+    NoContact,
     #[error("the node is overloaded: the request waited too long for its turn")]
     Overloaded,
     #[error("counter {key} is {total}: adding {delta} overflows")]

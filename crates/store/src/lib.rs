@@ -5,10 +5,10 @@
 //! data.
 //!
 //! A request passes through these modules: [`protocol`] (the messages of clients), `service` (which node may answer),
-//! `propose` or `read_index` (the consensus, each with a `backlog`), and `machine` (the state machine). `peer` connects
-//! the nodes, `disk` stores the consensus state, and `election_timer` triggers heartbeats and elections. There are no
-//! snapshots, log compaction or membership changes: a drill takes minutes, and a restarted node applies the whole log
-//! again.
+//! `propose` or `read_index` (the consensus, each with a `backlog`), and `machine` (the state machine). `feed` serves
+//! subscribers, `peer` connects the nodes, `disk` stores the consensus state, and `election_timer` triggers heartbeats
+//! and elections. There are no snapshots, log compaction or membership changes: a drill takes minutes, and a restarted
+//! node applies the whole log again.
 //!
 //! Raft is openraft 0.9, the released version, with its own timers off; `raft` and `election_timer` explain why. The
 //! store is a package of its own so that the development profile can optimise it: most processes of a drill are its
@@ -21,6 +21,7 @@ mod command;
 mod disk;
 mod election_timer;
 mod error;
+mod feed;
 mod http;
 mod listen;
 mod machine;

@@ -9,9 +9,9 @@ use tokio_util::codec::{Framed, LinesCodec, LinesCodecError};
 use tokio_util::sync::CancellationToken;
 
 use super::error::Refusal;
-use super::protocol::{LINE, Request, Response};
+use super::protocol::{LINE, Request, Response, drill};
 use super::service::Service;
-use super::{accept, http};
+use super::{accept, feed, http};
 
 /// Answers clients until `stop` is cancelled.
 pub(crate) async fn serve(listener: TcpListener, service: Arc<Service>, stop: CancellationToken) {
@@ -39,6 +39,9 @@ async fn handle_connection(stream: TcpStream, service: &Service) -> Result<(), L
             return http::respond(lines, path, service).await;
         }
         let request = serde_json::from_str(&line);
+        if let Ok(Request::Subscribe { client, subscribe }) = request {
+            return feed::serve(lines, drill(client), subscribe, service).await;
+        }
         let may_abandon = matches!(&request, Ok(request) if service.may_abandon(request));
         let mut answer = pin!(answer(request, service));
         let mut pipelined = None;

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use firedrill_check::history::Call;
+use firedrill_check::history::{Call, Key, Message};
 
 use super::command::{Answer, Command, Origin};
 use super::objects::Objects;
@@ -44,6 +44,11 @@ impl Machine {
             Some(objects) => objects.read(call),
             None => Objects::default().read(call),
         }
+    }
+
+    /// The messages of a drill's log.
+    pub(crate) fn log(&self, drill: u32, key: Key) -> &[Message] {
+        self.drills.get(&drill).map_or(&[], |objects| objects.log(key))
     }
 
     fn cached_answer(&self, from: Origin) -> Option<Answer> {

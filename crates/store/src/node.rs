@@ -81,6 +81,7 @@ async fn run_consensus(
         raft: raft.clone(),
         bugs: options.bugs.iter().copied().collect(),
         election: options.election(),
+        timer: timer.clone(),
         links: links.clone(),
         requests: Default::default(),
     });

@@ -132,6 +132,11 @@ impl Objects {
         Ok(())
     }
 
+    /// The messages of a log.
+    pub(crate) fn log(&self, key: Key) -> &[Message] {
+        self.logs.get(&key).map_or(&[], Vec::as_slice)
+    }
+
     /// Answers a read. Refuses calls that would change an object.
     pub(crate) fn read(&self, call: &Call) -> Answer {
         let reply = match call {
@@ -141,7 +146,7 @@ impl Objects {
                 Reply::Values(self.sets.get(key).into_iter().flatten().copied().collect())
             }
             Call::ReadLog { key, from } => {
-                let log = self.logs.get(key).map(Vec::as_slice).unwrap_or_default();
+                let log = self.log(*key);
                 let from = usize::try_from(*from).unwrap_or(usize::MAX);
                 Reply::Messages(log.get(from..).unwrap_or_default().into())
             }

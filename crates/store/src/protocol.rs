@@ -7,6 +7,9 @@
 //! - `{"client": 7, "seq": 1, "open": {"accounts": 5, "balance": 100}}`: opens bank accounts. Existing accounts do
 //!   not change.
 //! - `{"client": 7, "seq": 1, "remove": true}`: removes all objects of the client's drill.
+//! - `{"client": 7, "seq": 1, "publish": {"f": "append", ...}}`: publishes a message to the channel that is this log.
+//! - `{"client": 7, "subscribe": {"key": 1, "from": 12}}`: subscribes to a channel. The node then only sends lines of
+//!   [`Feed`] on this connection.
 //! - `{"status": true}`: returns a [`Status`].
 //!
 //! `client` is never reused, and its upper 32 bits identify the drill. Each drill has its own objects. `seq` counts
@@ -33,7 +36,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_check::history::{Call, Reply};
+use firedrill_check::history::{Call, Key, Message, Reply};
 
 use crate::error::{Refusal, UnknownOutcome};
 
@@ -58,6 +61,25 @@ pub enum Request {
         /// The time that the client still waits, in milliseconds.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         timeout_ms: Option<u64>,
+    },
+    /// Publishes a message.
+    Publish {
+        /// The client's ID, which is never reused.
+        client: u64,
+        /// The sequence number of the request.
+        seq: u64,
+        /// The call that appends the message to its channel.
+        publish: Call,
+        /// The time that the client still waits, in milliseconds.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timeout_ms: Option<u64>,
+    },
+    /// Subscribes to a channel.
+    Subscribe {
+        /// The client's ID, which names the drill.
+        client: u64,
+        /// The channel and the position.
+        subscribe: Subscription,
     },
     /// Opens bank accounts. Idempotent.
     Open {
@@ -91,16 +113,19 @@ impl Request {
     /// Returns how long the client still waits, if the request contains it.
     pub fn timeout(&self) -> Option<Duration> {
         match self {
-            Request::Operation { timeout_ms, .. } | Request::Open { timeout_ms, .. } => {
-                timeout_ms.map(Duration::from_millis)
-            }
-            Request::Remove { .. } | Request::Status { .. } => None,
+            Request::Operation { timeout_ms, .. }
+            | Request::Publish { timeout_ms, .. }
+            | Request::Open { timeout_ms, .. } => timeout_ms.map(Duration::from_millis),
+            Request::Subscribe { .. } | Request::Remove { .. } | Request::Status { .. } => None,
         }
     }
 
     /// Sets how long the client still waits.
     pub fn set_timeout(&mut self, left: Duration) {
-        if let Request::Operation { timeout_ms, .. } | Request::Open { timeout_ms, .. } = self {
+        if let Request::Operation { timeout_ms, .. }
+        | Request::Publish { timeout_ms, .. }
+        | Request::Open { timeout_ms, .. } = self
+        {
             *timeout_ms = Some(u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
         }
     }
@@ -109,6 +134,30 @@ impl Request {
 /// Returns the drill to which a client belongs.
 pub fn drill(client: u64) -> u32 {
     (client >> 32) as u32
+}
+
+/// What a subscriber asks for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subscription {
+    /// The channel.
+    pub key: Key,
+    /// The offset of the first message. `None`: the next one that is published.
+    pub from: Option<u64>,
+}
+
+/// A line to a subscriber.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Feed {
+    /// The next messages. A line without any confirms the subscription, or is a heartbeat.
+    Messages {
+        /// The messages, in order.
+        messages: Vec<Message>,
+        /// The offset after them, at which to resume.
+        next: u64,
+    },
+    /// The subscription ends, for this reason.
+    Fail(String),
 }
 
 /// The accounts `0..accounts`, each with the same balance.

@@ -11,8 +11,9 @@ use openraft::{
     Snapshot, SnapshotMeta, StorageIOError, StoredMembership,
 };
 
-use firedrill_check::history::Call;
+use firedrill_check::history::{Call, Key, Message};
 use parking_lot::RwLock;
+use tokio::sync::watch;
 
 use super::command::{Answer, Answers};
 use super::error::BackendError;
@@ -26,6 +27,8 @@ pub(crate) struct Replica(Arc<RwLock<Applied>>);
 #[derive(Debug, Default)]
 struct Applied {
     machine: Machine,
+    /// Wakes the subscribers.
+    changes: watch::Sender<()>,
     last_log_id: Option<LogId>,
     membership: StoredMembership<u64, BasicNode>,
 }
@@ -34,6 +37,14 @@ impl Replica {
     /// Reads the state that this node has applied. Other nodes may be ahead.
     pub(crate) fn read(&self, drill: u32, call: &Call) -> Answer {
         self.0.read().machine.read(drill, call)
+    }
+    /// Calls a function with the messages of a log, as far as this node has applied them.
+    pub(crate) fn log<T>(&self, drill: u32, key: Key, read: impl FnOnce(&[Message]) -> T) -> T {
+        read(self.0.read().machine.log(drill, key))
+    }
+    /// Returns a receiver that is notified whenever entries have been applied.
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.0.read().changes.subscribe()
     }
     /// Returns a copy of the current state.
     pub(crate) fn copy(&self) -> Machine {
@@ -83,6 +94,7 @@ impl RaftStateMachine<TypeConfig> for Replica {
                 }
             }));
         }
+        applied.changes.send_replace(());
         Ok(answers)
     }
 

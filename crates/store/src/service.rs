@@ -1,6 +1,7 @@
 //! Answers clients: implements the rules for linearizability, and the places where each bug breaks them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ServerState;
@@ -9,6 +10,7 @@ use firedrill_check::history::{Call, Reply};
 
 use super::Bug;
 use super::command::{Answer, Command, Op, Origin};
+use super::election_timer::ElectionTimer;
 use super::error::{Refusal, UnknownOutcome};
 use super::metrics::{self, ConsensusMetrics, RequestMetrics};
 use super::options::Cluster;
@@ -30,6 +32,7 @@ pub(crate) struct Service {
     pub(crate) speculative: SpeculativeState,
     pub(crate) bugs: BTreeSet<Bug>,
     pub(crate) election: Duration,
+    pub(crate) timer: Arc<ElectionTimer>,
     pub(crate) links: Links,
     pub(crate) requests: RequestMetrics,
 }
@@ -66,27 +69,39 @@ impl Service {
             }
             Request::Operation { client, seq, call, .. } => {
                 let ops = split(call, self.has(Bug::DirtyTransactions));
-                self.write(client, seq, ops, timeout).await
+                self.write(client, Some(seq), ops, timeout).await
+            }
+            Request::Publish { client, seq, publish, .. } => {
+                let seq = (!self.has(Bug::DuplicateDelivery)).then_some(seq);
+                self.write(client, seq, vec![Op::Call(publish)], timeout).await
             }
             Request::Open { client, seq, open, .. } => {
                 let op = Op::Open { accounts: open.accounts, balance: open.balance };
-                self.write(client, seq, vec![op], timeout).await
+                self.write(client, Some(seq), vec![op], timeout).await
             }
             Request::Remove { client, seq, remove: true } => {
-                self.write(client, seq, vec![Op::Remove], timeout).await
+                self.write(client, Some(seq), vec![Op::Remove], timeout).await
             }
             Request::Remove { .. } => Refusal::RemoveIsFalse.into(),
-            Request::Status { .. } => Refusal::NotAnOperation.into(),
+            Request::Subscribe { .. } | Request::Status { .. } => Refusal::NotAnOperation.into(),
         }
     }
 
-    fn has(&self, bug: Bug) -> bool {
+    /// Whether this node leads a majority, or has heard from a leader recently.
+    pub(crate) fn has_contact(&self) -> bool {
+        match is_leading(&self.raft) {
+            true => !self.lacks_quorum_for(self.election * 3),
+            false => self.timer.silence() < self.election * 3,
+        }
+    }
+
+    pub(crate) fn has(&self, bug: Bug) -> bool {
         self.bugs.contains(&bug)
     }
 
     async fn read(&self, client: u64, seq: u64, call: Call, timeout: Duration) -> Response {
         if self.has(Bug::DirtyTransactions) && matches!(call, Call::Txn { .. }) {
-            return self.write(client, seq, split(call, true), timeout).await;
+            return self.write(client, Some(seq), split(call, true), timeout).await;
         }
         let drill = drill(client);
         if self.has(Bug::StaleReads) {
@@ -110,11 +125,18 @@ impl Service {
         self.speculative.read(drill, call).await.map_or_else(|_| self.redirect(), response)
     }
 
-    async fn write(&self, client: u64, seq: u64, ops: Vec<Op>, timeout: Duration) -> Response {
-        let deduplicates = !self.has(Bug::DuplicateAppend);
+    /// `seq`: `None` if a retry is not recognized.
+    async fn write(
+        &self,
+        client: u64,
+        seq: Option<u64>,
+        ops: Vec<Op>,
+        timeout: Duration,
+    ) -> Response {
+        let seq = seq.filter(|_| !self.has(Bug::DuplicateAppend));
         let mut replies = vec![];
         for (part, op) in (0..).zip(ops) {
-            let from = deduplicates.then_some(Origin { client, seq, part });
+            let from = seq.map(|seq| Origin { client, seq, part });
             match self.commit(Command { drill: drill(client), from, op }, timeout).await {
                 Ok(Answer::Ok(reply)) => replies.push(reply),
                 Ok(answer) => return response(answer),

@@ -8,6 +8,7 @@
 //! | [`generate`] | seeded generators of calls, one for each model |
 //! | [`engine`] | starts calls at a constant rate, and detects when the runner itself is too slow |
 //! | [`final_reads`] | reads all data back after the heal, from the system and from each replica |
+//! | [`messages`] | the subscribers and publishers of the model `messages` |
 //! | [`client`] | the traits for clients and drivers, and one implementation for each kind of system |
 //! | `session` | a worker's process number and client, and their replacement after an unknown outcome |
 //! | `clock` | the drill's [`Clock`] |
@@ -21,6 +22,7 @@ pub mod engine;
 mod error;
 pub mod final_reads;
 pub mod generate;
+pub mod messages;
 mod session;
 
 pub use clock::Clock;
@@ -29,6 +31,7 @@ pub use firedrill_core::model::Model;
 
 use firedrill_check::history::Outcome;
 use firedrill_check::history::Time;
+use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
 
 /// Records operations as they happen.
@@ -46,4 +49,8 @@ pub trait Sink: Send + Sync {
     /// Records an interval in which a client program was slow or did not run, and the delay that it may have added to
     /// each operation.
     fn client_delayed(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
+    /// Records observations of the subscribers.
+    fn observed(&self, _entry: deliveries::Entry) {}
+    /// Reports how many of all subscribers have a subscription now.
+    fn subscribed(&self, _count: usize, _all: usize) {}
 }

@@ -88,6 +88,16 @@ pub(super) fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severit
         }
         EventKind::Aborting(why) => (Severity::Alarm, format!("ABORTING: {why}")),
         EventKind::LoadEnded(_) => (Severity::Plain, format!("{load} ends")),
+        EventKind::Subscribed { count, all } => {
+            (Severity::Plain, format!("{count} of {} subscribed", plural(*all, "subscriber")))
+        }
+        EventKind::Draining { within, limit } => {
+            let [least, most] = [within, limit].map(|time| humantime::format_duration(*time));
+            (
+                Severity::Plain,
+                format!("waiting for the last messages, for {least} and at most {most}"),
+            )
+        }
         EventKind::WaitingForMembers { limit } => {
             let most = millis(*limit);
             (Severity::Plain, format!("waiting for all members to catch up, at most {most}"))

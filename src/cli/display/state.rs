@@ -119,6 +119,7 @@ impl State {
             EventKind::Aborting(_) => self.phase = "aborting",
             EventKind::LoadEnded(_) if self.real_traffic() => self.phase = "observed",
             EventKind::LoadEnded(_) => self.phase = "load ended",
+            EventKind::Draining { .. } => self.phase = "draining",
             EventKind::WaitingForMembers { .. } => self.phase = "members",
             EventKind::FinalReads { .. } => self.phase = "final reads",
             EventKind::CleanedUp { .. } | EventKind::Stage(Stage::Restore) => {

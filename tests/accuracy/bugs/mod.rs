@@ -32,7 +32,7 @@ const ISOLATED_FOLLOWER: &str = "{at: 1s, for: 3s, inject: {partition: {isolate:
 const ISOLATED_LEADER: &str = "{at: 1s, for: 3s, inject: {partition: {isolate: leader}}}";
 const SLOW_NODE: &str = "{at: 1s, for: 2s, inject: {latency: {nodes: one, latency: 20ms}}}";
 
-const ROWS: [Row; 10] = [
+const ROWS: [Row; 12] = [
     // Clients still reach the isolated follower, which answers from its stale data.
     Row {
         bug: "stale-reads",
@@ -112,6 +112,28 @@ const ROWS: [Row; 10] = [
         summary_parts: &["log k", "message ", "is duplicated, at offsets "],
         evidence_parts: &["read log k"],
     },
+    // The leader commits messages while the follower's subscribers move to another node.
+    Row {
+        bug: "resume-skips",
+        model: "messages",
+        keys: 3,
+        rate: 200,
+        faults: "{at: 1s, for: 1s, inject: {kill: {nodes: follower}}}",
+        caught_by: &["delivery"],
+        summary_parts: &[" missed by some: "],
+        evidence_parts: &["never received message ", "; publisher ", "fault 1: kill n"],
+    },
+    // The connection is reset after the message was published, so the client sends it again.
+    Row {
+        bug: "duplicate-delivery",
+        model: "messages",
+        keys: 3,
+        rate: 200,
+        faults: "{every: 300ms..500ms, from: 1s, until: 5s, for: 200ms, choose: [{reset: {nodes: leader}}]}",
+        caught_by: &["delivery"],
+        summary_parts: &[" received again by "],
+        evidence_parts: &["received message ", " again at "],
+    },
     // Other clients see partial transactions, whatever the fault is.
     Row {
         bug: "dirty-transactions",
@@ -155,9 +177,10 @@ impl Row {
     fn scenario(&self) -> String {
         let Row { bug, model, keys, rate, faults, .. } = self;
         let checks = match (self.caught_by[0], *model) {
-            ("linearizable", _) => "linearizable, lost-writes",
-            (_, "bank") => "bank",
-            _ => &format!("{model}, lost-writes"),
+            ("linearizable", _) => "linearizable, lost-writes, convergence",
+            (_, "bank") => "bank, convergence",
+            (_, "messages") => "{delivery: {guarantee: exactly-once}}",
+            _ => &format!("{model}, lost-writes, convergence"),
         };
         format!(
             "name: {bug}-{model}
@@ -167,7 +190,7 @@ workload: {{client: store, model: {model}, workers: 12, rate: {rate}/s, keys: {k
 steady_state: {{window: 500ms, success: 10%, rate: 10%}}
 faults: [{faults}]
 recover: 2s
-checks: [{checks}, convergence]
+checks: [{checks}]
 "
         )
     }
@@ -212,7 +235,7 @@ checks: [{checks}, convergence]
     fn assert_reported(&self, case: &Case, result: &DrillResult) {
         // Banks and transactions have several objects.
         let has_object =
-            case.object.starts_with('k') || matches!(self.model, "bank" | "list-append");
+            case.object.starts_with(['k', 'c']) || matches!(self.model, "bank" | "list-append");
         let is_known =
             case.code == "lost-write" || (case.name != "lost-writes" && case.code != "other");
         let has_data = has_object && is_known && case.operations > 0;

@@ -147,6 +147,7 @@ fn drill_controlled(
         setup: vec![],
         teardown: vec![],
         workload: Some(workload),
+        messaging: None,
         settle: Duration::from_millis(100),
         redundancy: None,
         recovery: vec![],

@@ -22,8 +22,8 @@ fn at(place: Place, subject: &str) -> impl Fn(AddressError) -> Located {
 /// Whether a scenario can name addresses. If not, Compose need not read the project again.
 pub(super) fn has_addresses(prepared: &Prepared) -> bool {
     let scenario = &prepared.scenario;
-    let client = scenario.client().map(|client| &client.value);
-    matches!(client, Some(ClientSpec::Http(http)) if http.node_access().is_none())
+    let client = scenario.client().and_then(|client| client.http());
+    client.is_some_and(|http| http.node_access().is_none())
         || runs_programs(prepared)
         || !scenario.probes.is_empty()
         || scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)))

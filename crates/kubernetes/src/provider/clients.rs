@@ -6,15 +6,13 @@ use crate::EntryPoint;
 use crate::error::UnresolvedHost;
 use firedrill_core::secret::Secret;
 use firedrill_scenario::fault::At;
-use firedrill_scenario::{ClientSpec, Diagnostic, Scenario, Target};
+use firedrill_scenario::{Diagnostic, Scenario, Target};
 use firedrill_target::provider::Prepared;
 
 /// Gives the workload's client the host and the TLS setting of an Ingress.
 pub(super) fn adapt(scenario: &mut Scenario, entry_point: &EntryPoint) {
-    let client = scenario.workload.as_mut().map(|workload| &mut workload.client.value);
-    let (EntryPoint::Ingress { host, tls_name, .. }, Some(ClientSpec::Http(client))) =
-        (entry_point, client)
-    else {
+    let client = scenario.workload.as_mut().and_then(|workload| workload.client.value.http_mut());
+    let (EntryPoint::Ingress { host, tls_name, .. }, Some(client)) = (entry_point, client) else {
         return;
     };
     if let Some(host) = host {
@@ -26,17 +24,17 @@ pub(super) fn adapt(scenario: &mut Scenario, entry_point: &EntryPoint) {
         tls.server_name.get_or_insert_with(|| name.clone());
     }
     if let Some(url) = &mut client.url
-        && let Some(rest) = url.reveal().and_then(|url| url.strip_prefix("http://"))
+        && let Some((scheme @ ("http" | "ws"), rest)) =
+            url.reveal().and_then(|url| url.split_once("://"))
     {
-        url.value = Secret::literal(format!("https://{rest}"));
+        url.value = Secret::literal(format!("{scheme}s://{rest}"));
     }
 }
 
 /// Why the clients' URL cannot be reached from here, if its name does not resolve.
 fn unresolved_host(prepared: &Prepared) -> Option<UnresolvedHost> {
     let scenario = &prepared.scenario;
-    let (Target::Kubernetes(_), ClientSpec::Http(client)) =
-        (&scenario.target.value, &scenario.client()?.value)
+    let (Target::Kubernetes(_), client) = (&scenario.target.value, scenario.client()?.http()?)
     else {
         return None;
     };

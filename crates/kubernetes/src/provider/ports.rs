@@ -37,14 +37,16 @@ pub(super) fn read(scenario: &Scenario, spec: &Kubernetes) -> Ports {
     let of_group = group.map(|group| scenario.group_port(group));
     let client = || of_group.clone().unwrap_or(CLIENT.into());
     let default = || first.filter(|_| group.is_none() && !has_entry_point).cloned();
-    ports.workload = scenario.client().and_then(|spec| match &spec.value {
-        ClientSpec::Exec(_) => None,
-        ClientSpec::Http(http) => Some(match http.node_access()?.port {
+    ports.workload = scenario.client().and_then(|spec| match (&spec.value, spec.http()) {
+        (ClientSpec::Exec(_), _) => None,
+        (_, Some(http)) => Some(match http.node_access()?.port {
             Some(CLIENT) => client(),
             Some(name) => name.into(),
             None => default().unwrap_or_else(client),
         }),
-        ClientSpec::Store => Some(default().unwrap_or_else(client)),
+        (ClientSpec::Store | ClientSpec::Mqtt(_) | ClientSpec::Nats(_), _) => {
+            Some(default().unwrap_or_else(client))
+        }
         _ => Some(client()),
     });
     ports.workload_group = group.cloned();

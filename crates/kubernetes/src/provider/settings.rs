@@ -3,7 +3,7 @@
 use crate::entry_point::EntryRequest;
 use crate::survey::Needs;
 use crate::{ClientAccess, PodSelection, PodSelector, PodSource, Ports};
-use firedrill_scenario::{ClientSpec, Kubernetes, PodClients, PodSet, Scenario};
+use firedrill_scenario::{Kubernetes, PodClients, PodSet, Scenario};
 
 pub(super) fn pods(spec: &Kubernetes, ports: &Ports) -> PodSelection {
     let source = |(group, set): (Option<&str>, PodSet)| {
@@ -47,7 +47,7 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
 
 fn entry_point(scenario: &Scenario, spec: &Kubernetes) -> Option<EntryRequest> {
     let text = spec.service.as_ref().or(spec.ingress.as_ref())?;
-    let ClientSpec::Http(client) = &scenario.client()?.value else { return None };
+    let client = scenario.client()?.http()?;
     let (name, port) = text.split_once(':').map_or((text.as_str(), None), |(n, p)| (n, Some(p)));
     let host = client.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));
     Some(EntryRequest {

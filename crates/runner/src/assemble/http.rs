@@ -1,5 +1,6 @@
 //! Converts the requests of a scenario into those of the `http` client.
 
+mod messages;
 mod templates;
 
 use std::ops::RangeInclusive;
@@ -24,9 +25,10 @@ pub(super) fn options(
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
     variables.extend(["run", "value", "from", "after"].iter().filter(|_| client.has_run()));
+    variables.extend(["cursor", "subscriber"].iter().filter(|_| client.publish.is_some()));
     let converter = Converter { client, prefix, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
-    both.map_err(|error| ClientError { client: "http", error })
+    both.map_err(|error| ClientError { client: workload.client.name(), error })
 }
 
 struct Converter<'a> {
@@ -41,6 +43,10 @@ impl Converter<'_> {
         let client = self.client;
         let to_nodes = client.node_access();
         let routing = match (&client.url, to_nodes) {
+            (Some(url), None) if client.frames.is_some() => {
+                let (scheme, host, _) = scenario::split_url(text(url)?).unwrap_or_default();
+                Routing::Url(Secret::literal(format!("{}://{host}", scheme.replace("ws", "http"))))
+            }
             (Some(url), None) if !client.appends_paths() => Routing::Url(url.value.clone()),
             (Some(url), None) => Routing::Url(Secret::literal(text(url)?.trim_end_matches('/'))),
             (_, to) => Routing::Nodes {
@@ -50,7 +56,7 @@ impl Converter<'_> {
         };
         let convert = |request: &At<HttpRequest>| self.request(request);
         let mut requests = client.requests.iter().map(convert).collect::<Result<Vec<_>, _>>()?;
-        if requests.is_empty() && client.operations.is_empty() {
+        if requests.is_empty() && client.operations.is_empty() && client.publish.is_none() {
             let path = match (&client.url, to_nodes) {
                 (None, _) => client.path.as_ref().map_or("/", |path| path),
                 (Some(_), Some(to)) => to.prefix,
@@ -83,6 +89,7 @@ impl Converter<'_> {
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,
             operations: self.operations(workload.model)?,
+            messaging: self.messaging()?,
             http2: client.http2.or(sets_host.then_some(false)),
         })
     }

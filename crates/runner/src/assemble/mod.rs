@@ -5,6 +5,7 @@ mod alerts;
 mod groups;
 #[cfg(feature = "http")]
 mod http;
+mod messages;
 #[cfg(feature = "mysql")]
 mod mysql;
 mod probes;
@@ -17,17 +18,21 @@ use crate::drill::live_checker::LiveChecker;
 use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
 use firedrill_check::check::streaming::Streaming;
-use firedrill_check::check::{Scope, ScopedCheck, Spec, spec};
+use firedrill_check::check::{RunCheck, Scope, ScopedCheck, Spec, spec};
 use firedrill_check::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_check::inventory::AddressBook;
 use firedrill_http::tls::Tls;
-use firedrill_scenario::{self as scenario, ClientSpec, Hook, Scenario};
+use firedrill_scenario::{self as scenario, CheckSpec, ClientSpec, Hook, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
 #[cfg(feature = "etcd")]
 use firedrill_workload::client::etcd;
 #[cfg(feature = "http")]
 use firedrill_workload::client::http::Http;
+#[cfg(feature = "mqtt")]
+use firedrill_workload::client::mqtt::Mqtt;
+#[cfg(feature = "nats")]
+use firedrill_workload::client::nats::Nats;
 use firedrill_workload::client::none::NoClients;
 #[cfg(feature = "postgres")]
 use firedrill_workload::client::postgres;
@@ -47,7 +52,7 @@ pub fn driver(prepared: &Prepared, run: &str) -> MakeDriver {
     };
     let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
     #[cfg(feature = "http")]
-    if let ClientSpec::Http(client) = workload.client.value.clone() {
+    if let Some(client) = workload.http().cloned() {
         let renewal = crate::traffic::renewal(prepared);
         return Box::new(move |book| {
             let (options, api) = http::options(&client, &workload)?;
@@ -75,7 +80,14 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
         let driver: Arc<dyn Driver> = match client.clone() {
             ClientSpec::Store => {
                 let opening = (model == Model::Bank).then_some((keys, Model::OPENING_BALANCE));
-                Arc::new(store::StoreDriver::new(book, timeout, salt, opening))
+                let store = store::StoreDriver::new(book, timeout, salt, opening);
+                Arc::new(store.with_channels(model == Model::Messages))
+            }
+            #[cfg(feature = "mqtt")]
+            ClientSpec::Mqtt(client) => Arc::new(Mqtt::new(book, messages::mqtt(client), timeout)?),
+            #[cfg(feature = "nats")]
+            ClientSpec::Nats(client) => {
+                Arc::new(Nats::new(book, messages::nats(*client), keys, timeout)?)
             }
             #[cfg(feature = "etcd")]
             ClientSpec::Etcd(client) => {
@@ -135,7 +147,7 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
 /// The TLS options of an HTTP client. `None`: it uses none.
 fn tls(client: &scenario::HttpClient) -> Option<Tls> {
     let url = client.url.as_ref().and_then(|url| url.reveal());
-    let is_https = url.is_some_and(|url| url.starts_with("https:"));
+    let is_https = url.is_some_and(|url| url.starts_with("https:") || url.starts_with("wss:"));
     client.tls.clone().or_else(|| is_https.then(Default::default)).map(tls_config)
 }
 
@@ -143,6 +155,9 @@ fn tls(client: &scenario::HttpClient) -> Option<Tls> {
 pub(super) fn tls_error(client: &ClientSpec) -> Option<String> {
     let (options, tls) = match client {
         ClientSpec::Http(http) => (http.tls.as_ref(), tls(http)),
+        ClientSpec::Websocket(websocket) => (websocket.0.tls.as_ref(), tls(&websocket.0)),
+        ClientSpec::Mqtt(mqtt) => (mqtt.tls.as_ref(), mqtt.tls.clone().map(tls_config)),
+        ClientSpec::Nats(nats) => (nats.tls.as_ref(), nats.tls.clone().map(tls_config)),
         ClientSpec::Etcd(etcd) => (etcd.tls.as_ref(), etcd.tls.clone().map(tls_config)),
         ClientSpec::Redis(redis) => (redis.tls.as_ref(), redis.tls.clone().map(tls_config)),
         ClientSpec::Postgres(postgres) => match postgres.validate() {
@@ -232,6 +247,7 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
             from: Default::default(),
             until: Default::default(),
         }),
+        messaging: messages::options(scenario, plan.seed),
         settle: workload.map_or(SETTLE, |workload| SETTLE.max(workload.visible_within().0)),
         redundancy: groups::redundancy(scenario, None),
         recovery: recovery(scenario),
@@ -283,11 +299,14 @@ fn hook(hook: &Hook) -> drill::Hook {
 }
 
 /// The scenario's checks, each with its line.
-pub fn checks(scenario: &Scenario) -> Vec<ScopedCheck> {
+pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
     let line = |place: firedrill_scenario::fault::Place| {
         (place.is_known() && place.source == 0).then_some(place.line)
     };
     let checks = scenario.checks.iter().filter_map(|check| {
+        if let CheckSpec::Messages(spec) = &check.value {
+            return Some(RunCheck::Messages(spec.clone(), line(check.place)));
+        }
         let (spec, scope) = (check.as_record()?.clone(), check.scope().value.clone());
         let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
         let scope = match (&spec, api) {
@@ -302,7 +321,7 @@ pub fn checks(scenario: &Scenario) -> Vec<ScopedCheck> {
             ) => Scope::VisibleWithin(workload.visible_within().0),
             _ => scope,
         };
-        Some(ScopedCheck::new(spec, scope, line(check.place)))
+        Some(RunCheck::Record(ScopedCheck::new(spec, scope, line(check.place))))
     });
     checks.collect()
 }
@@ -316,5 +335,8 @@ pub(super) fn is_built(client: &ClientSpec) -> bool {
         ClientSpec::Postgres(_) => cfg!(feature = "postgres"),
         ClientSpec::Mysql(_) => cfg!(feature = "mysql"),
         ClientSpec::Http(_) => cfg!(feature = "http"),
+        ClientSpec::Websocket(_) => cfg!(feature = "websocket"),
+        ClientSpec::Mqtt(_) => cfg!(feature = "mqtt"),
+        ClientSpec::Nats(_) => cfg!(feature = "nats"),
     }
 }

@@ -33,7 +33,7 @@ impl Drill {
         let judge = move || {
             let mut run = Run::read(&history)?;
             run.record.end = end;
-            match check::judge_run(&run, &checks, Budget::default(), &|_| None).verdict {
+            match check::judge_all(&run, &checks, Budget::default(), &|_| None).verdict {
                 Verdict::Fail => Err(CleanupError::DrillFailed),
                 _ => Ok(()),
             }

@@ -27,6 +27,7 @@ mod recovery;
 mod samples;
 mod schedule;
 mod stages;
+pub mod subscribers;
 mod timeline;
 
 use std::collections::BTreeSet;
@@ -44,7 +45,7 @@ use crate::journal::{Journal, Undo};
 use crate::providers::Providers;
 use crate::record::Recorder;
 use crate::watchdog::Watchdog;
-use firedrill_check::check::{ScopedCheck, spec};
+use firedrill_check::check::{RunCheck, spec};
 use firedrill_check::history::file::HistoryError;
 use firedrill_check::history::run::GroupRecord;
 use firedrill_check::history::{End, Header, Time};
@@ -56,6 +57,7 @@ use firedrill_scenario::plan::Plan;
 use firedrill_target::Target;
 use firedrill_target::provider::Prepared;
 use firedrill_workload::client::{ClientError, Driver};
+use firedrill_workload::messages::Subscribers;
 use firedrill_workload::{Clock, engine};
 use guard::Guard;
 use live_checker::{Alarm, LiveChecker};
@@ -107,6 +109,8 @@ pub struct Options {
     pub teardown: Vec<Hook>,
     /// The clients' workload. `None`: the users are the load, and only probes observe the system.
     pub workload: Option<engine::Options>,
+    /// The subscribers, for the model `messages`.
+    pub messaging: Option<subscribers::Messaging>,
     /// Pause before the final reads, in which the healed system settles.
     pub settle: Duration,
     /// How long members may take to recover after a heal. If a check requires it, the drill polls the members' state,
@@ -117,7 +121,7 @@ pub struct Options {
     /// A checker that aborts the drill when it finds a violation.
     pub live_checker: Option<Box<dyn LiveChecker>>,
     /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
-    pub cleanup: Option<Vec<ScopedCheck>>,
+    pub cleanup: Option<Vec<RunCheck>>,
 }
 
 /// A command of the scenario.
@@ -203,6 +207,7 @@ pub async fn run(
         command_targets: Arc::default(),
         alarm: alarm.unwrap_or_default(),
         samples: Arc::default(),
+        subscribers: Mutex::default(),
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
@@ -250,6 +255,8 @@ struct Drill {
     alarm: Alarm,
     /// The samples of the probes.
     samples: Arc<Samples>,
+    /// The subscribers, from just before the load until the drain.
+    subscribers: Mutex<Option<Subscribers>>,
 }
 
 impl Drill {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::live_checker::Sender;
 use crate::events::Bus;
+use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
 use firedrill_check::history::{Outcome, Sample, SampleValue, Stage, Steady, Time};
 use firedrill_check::quantity::Ratio;
@@ -198,6 +199,14 @@ fn bucket_of(at: Time) -> u64 {
 }
 
 impl Sink for Monitor {
+    fn observed(&self, entry: deliveries::Entry) {
+        self.bus.emit(EventKind::Observed(entry));
+    }
+
+    fn subscribed(&self, count: usize, all: usize) {
+        self.bus.emit(EventKind::Subscribed { count, all });
+    }
+
     fn invoked(&self, start: Invocation) -> u64 {
         let load = start.stage == Stage::Load;
         let copy = self.checker.as_ref().filter(|_| load).map(|sender| {

@@ -139,12 +139,15 @@ impl Drill {
         let Options { recovery: checks, steady, header, .. } = &self.options;
         let rate = header.workload.rate.per_second();
         let spans: Vec<_> = timeline.spans.values().collect();
-        recovery::remaining(checks, &self.monitor, steady, rate, &spans, self.clock.now())
+        let now = self.clock.now();
+        recovery::remaining(checks, &self.monitor, steady, rate, &spans, now)
     }
 
-    /// Whether the load has to continue after its planned end, until the system has recovered.
+    /// Whether the load has to continue after its planned end, until the system has recovered and the subscribers are
+    /// back.
     fn waits_for_recovery(&self, timeline: &mut Timeline) -> bool {
-        let left = self.time_to_recover(timeline).filter(|_| timeline.end_of_plan.is_none());
+        let left = self.time_to_recover(timeline).max(self.time_to_reconnect());
+        let left = left.filter(|_| timeline.end_of_plan.is_none());
         if let Some(left) = left.filter(|_| !std::mem::replace(&mut timeline.extended, true)) {
             self.emit(EventKind::NotRecoveredYet { remaining: left });
         }
@@ -244,7 +247,9 @@ impl Drill {
     fn check_steady_state(&self, timeline: &mut Timeline, id: u32) -> Result<bool, Abort> {
         let (now, wait) = (self.clock.now(), self.options.steady.wait);
         let mut steady = self.steady_load(now);
-        let missed = self.unsteady_probe(None, now);
+        let silent = self.subscribers_without_messages();
+        let waiting = silent.as_ref().map(|_| "some subscribers have received nothing".into());
+        let missed = self.unsteady_probe(None, now).or(waiting);
         let load_held = steady.held;
         steady.held &= missed.is_none();
         let dead = self.dead.lock().clone();
@@ -266,6 +271,9 @@ impl Drill {
         if steady.held && std::mem::take(&mut timeline.unsteady) {
             timeline.postpone(now.since(timeline.origin));
             return Ok(false);
+        }
+        if let Some(silent) = silent.filter(|_| load_held && dead.is_empty()) {
+            return Err(Abort::failed(silent));
         }
         if self.options.workload.is_some() || !self.options.steady_probes.is_empty() {
             self.emit(EventKind::Steady(steady));

@@ -38,7 +38,9 @@ impl Drill {
         make_driver: MakeDriver,
         commands: &mut Commands,
     ) -> (Option<Abort>, Vec<String>) {
-        let teardown = match self.announce_abort(self.journal_teardown()) {
+        let teardown = match self
+            .announce_abort(self.reserve_files().and_then(|()| self.journal_teardown()))
+        {
             Ok(teardown) => teardown,
             Err(abort) => return (Some(abort), vec![]), // nothing was changed
         };
@@ -91,6 +93,8 @@ impl Drill {
         let loaded = self.load(&inventory, &systems, commands).await;
         drop(markers);
         commands.reject_waiting();
+        let drained = self.drain(loaded.is_ok()).await;
+        let loaded = drained.and(loaded);
         clients().for_each(|system| system.roster.record(&self.bus, system.client_group()));
         rosters.iter().for_each(JoinHandle::abort);
         if !members.is_empty() && loaded.is_ok() && self.healed.lock().is_some() {
@@ -99,7 +103,8 @@ impl Drill {
         let waits = members.into_iter().map(|m| self.wait_for_members(m, loaded.is_ok()));
         let recovered = try_join_all(waits).await;
         let read = async {
-            let summary = loaded?;
+            // The subscribers have read all messages.
+            let summary = loaded?.filter(|_| self.options.messaging.is_none());
             recovered?;
             OptionFuture::from(summary.map(|s| self.final_reads(&systems.workload, s)))
                 .await
@@ -172,7 +177,8 @@ impl Drill {
         let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
         reconciler.command_targets = self.command_targets.clone();
         let end_of_load = CancellationToken::new();
-        let start = |options| engine::Workers::start(options, systems.workload.driver.clone());
+        let driver = self.subscribe(&systems.workload.driver).await?;
+        let start = |options| engine::Workers::start(options, driver);
         let workers = OptionFuture::from(self.options.workload.as_ref().map(start));
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;

@@ -4,6 +4,7 @@
 //! the visitors word them.
 
 mod group;
+mod message;
 mod operation;
 mod plan;
 mod pod;
@@ -12,6 +13,7 @@ mod syntax;
 mod value;
 
 pub use group::GroupError;
+pub use message::MessageError;
 pub use operation::OperationError;
 pub use plan::{BindError, FaultError, NotAdmitted, PlanError};
 pub use pod::PodError;

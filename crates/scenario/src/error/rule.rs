@@ -1,6 +1,7 @@
 //! Violations of the rules that involve several fields.
 
 use super::group::GroupError;
+use super::message::MessageError;
 use super::operation::OperationError;
 use super::pod::PodError;
 use super::value::ValueError;
@@ -76,6 +77,10 @@ pub enum RuleError {
     VerifyWithoutCa,
     #[error("expected either `token`, or `username` and `password`")]
     IncompleteAuth,
+
+    // The model `messages`
+    #[error(transparent)]
+    Message(#[from] MessageError),
 
     // The `http` client
     #[error(transparent)]
@@ -175,6 +180,7 @@ impl RuleError {
             | Self::UnknownHttpPort { port: name, known }
             | Self::UnknownProbe { name, known } => return name_hint(name, known),
             Self::Operation(error) => return error.help(),
+            Self::Message(error) => return error.help(),
             Self::Group(error) => return error.help(),
             Self::Pod(error) => return error.help(),
             Self::MissingTarget(kind) => {
@@ -254,6 +260,9 @@ pub enum HeaderError {
 /// A secret whose value cannot be used. The message follows the secret's reference, and never quotes the value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
+    /// The URL of a WebSocket has another scheme.
+    #[error("its value is not a URL that starts with ws:// or wss://")]
+    InvalidWebsocketUrl,
     /// The field needs a URL.
     #[error("is not a URL: expected http://HOST[:PORT]/PATH")]
     InvalidUrl,

@@ -10,6 +10,9 @@ use firedrill_core::model::Model;
 /// The placeholders that firedrill fills in itself.
 const BUILT_IN: &[&str] = &["id", "key", "run", "value", "from", "after"];
 
+/// The placeholders that only subscriptions have.
+pub(super) const OF_SUBSCRIBERS: &[&str] = &["cursor", "subscriber"];
+
 /// The names of the write and of the read of a model, followed by those of its optional calls. Empty if `operations`
 /// cannot map the model.
 pub fn operation_names(model: Model) -> &'static [&'static str] {
@@ -19,7 +22,7 @@ pub fn operation_names(model: Model) -> &'static [&'static str] {
         Model::Set => &["insert", "elements"],
         Model::Queue => &["enqueue", "dequeue"],
         Model::Log => &["append", "read-log"],
-        Model::Bank | Model::ListAppend | Model::Requests => &[],
+        Model::Bank | Model::ListAppend | Model::Requests | Model::Messages => &[],
     }
 }
 
@@ -56,6 +59,8 @@ impl Role {
             "dequeue" => read(&["value", "not_found", "fail", "unknown"], &[]),
             "elements" => read(&["values", "next", "not_found", "fail"], &[]),
             "read-log" => read(&["values", "next", "not_found", "fail"], &["from", "after"]),
+            "publish" => write(&["fail", "unknown", "frame", "ack", "refused"], value, value),
+            "subscribe" => Role { placeholders: OF_SUBSCRIBERS, ..Role::default() },
             "prepare" => Role { fields: &["capture", "for_each"], ..Role::default() },
             "cleanup" => Role { fields: &["for_each"], ..Role::default() },
             "requests" => Role { fields: &["name", "weight"], ..Role::default() },
@@ -66,7 +71,7 @@ impl Role {
 }
 
 /// The names of the placeholders in a text.
-fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     names.filter(|name| is_name(name))
 }
@@ -86,7 +91,7 @@ pub(crate) fn is_only_placeholder(text: &str) -> bool {
     is_name(name) && (label.is_empty() || is_scheme || label.strip_suffix('=').is_some_and(is_name))
 }
 
-fn json_texts<'a>(json: &'a Json, texts: &mut Vec<&'a str>) {
+pub(super) fn json_texts<'a>(json: &'a Json, texts: &mut Vec<&'a str>) {
     match json {
         Json::Text(text) => texts.push(text),
         Json::List(items) => items.iter().for_each(|item| json_texts(item, texts)),
@@ -115,6 +120,9 @@ impl HttpRequest {
             ("mismatch", self.mismatch.is_some()),
             ("fail", self.fail.is_some()),
             ("unknown", self.unknown.is_some()),
+            ("frame", self.frame.is_some()),
+            ("ack", self.ack.is_some()),
+            ("refused", self.refused.is_some()),
         ];
         all.into_iter().filter_map(|(name, is_set)| is_set.then_some(name))
     }
@@ -126,7 +134,7 @@ impl HttpRequest {
 
     fn body_texts(&self) -> Vec<At<&str>> {
         let mut found = vec![];
-        if let Some(json) = &self.json {
+        for json in self.json.iter().chain(&self.frame) {
             let mut texts = vec![];
             json_texts(json, &mut texts);
             found.extend(texts.into_iter().map(|value| At { value, place: json.place }));
@@ -158,7 +166,10 @@ impl HttpClient {
             requests.iter().enumerate().map(move |(i, request)| (format!("{list}.{i}"), request))
         });
         let operations = self.operations.iter().map(|(name, r)| (format!("operations.{name}"), r));
-        listed.chain(operations).chain(self.login.as_deref().map(|r| ("login".into(), r)))
+        let single =
+            [("login", &self.login), ("publish", &self.publish), ("subscribe", &self.subscribe)];
+        let single = single.into_iter().filter_map(|(name, r)| Some((name.into(), r.as_deref()?)));
+        listed.chain(operations).chain(single)
     }
 
     /// The names of the captured values, in order, and whether each key has its own.
@@ -245,6 +256,7 @@ impl HttpClient {
     /// Whether requests can have more placeholders than `{id}` and `{key}`. Otherwise, other names in braces are text.
     pub fn has_run(&self) -> bool {
         !(self.operations.is_empty() && self.prepare.is_empty() && self.cleanup.is_empty())
+            || self.publish.is_some()
     }
 
     fn validate_placeholders(&self, request: &HttpRequest, known: &[&str], errors: &mut Errors) {
@@ -272,7 +284,7 @@ impl HttpClient {
         }
     }
 
-    fn unknown(&self, name: &str, known: &[&str]) -> RuleError {
+    pub(super) fn unknown(&self, name: &str, known: &[&str]) -> RuleError {
         if !self.has_run() {
             return RuleError::UnknownPathPlaceholder(name.into());
         }
@@ -286,6 +298,14 @@ impl HttpClient {
 
     /// Checks that `operations` maps the calls of the model. `place` is that of the client.
     pub(crate) fn validate_model(&self, place: Place, model: Model, keys: u32) -> Errors {
+        let mut errors = self.validate_messages(place, model, keys);
+        if self.frames.is_none() {
+            errors.extend(self.validate_operations(place, model, keys));
+        }
+        errors
+    }
+
+    fn validate_operations(&self, place: Place, model: Model, keys: u32) -> Errors {
         let names = operation_names(model);
         let mut errors: Vec<(Place, Invalid)> = vec![];
         if names.is_empty() {

@@ -22,7 +22,7 @@ pub enum Selector {
 }
 
 impl Selector {
-    fn parse(text: &str) -> Result<Selector, OperationError> {
+    pub(super) fn parse(text: &str) -> Result<Selector, OperationError> {
         match text {
             "body" => Ok(Selector::Body),
             _ if !text.starts_with('$') => Err(OperationError::InvalidSelector(text.into())),
@@ -46,7 +46,7 @@ impl Serialize for Selector {
 }
 
 /// A selector that is written as a text, or a mapping with the fields of `T`.
-enum Written<T> {
+pub(super) enum Written<T> {
     Text(Selector),
     Map(T),
 }

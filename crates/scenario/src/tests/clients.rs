@@ -46,14 +46,14 @@ drill.yaml:4:57: unknown field `mastre`
   |
   = did you mean `master`? known: master, username, password, sentinel, tls
 "#);
-    insta::assert_snapshot!(client("postgress").unwrap_err(), @r#"
-drill.yaml:4:48: unknown name `postgress`
-  |
-4 | workload: {model: register, rate: 1/s, client: postgress}
-  |                                                ^^^^^^^^^
-  |
-  = did you mean `postgres`? known: store, etcd, redis, postgres, mysql, http, exec
-"#);
+    insta::assert_snapshot!(client("postgress").unwrap_err(), @r"
+    drill.yaml:4:48: unknown name `postgress`
+      |
+    4 | workload: {model: register, rate: 1/s, client: postgress}
+      |                                                ^^^^^^^^^
+      |
+      = did you mean `postgres`? known: store, etcd, redis, postgres, mysql, http, websocket, mqtt, nats, exec
+    ");
 }
 
 #[test]

@@ -61,9 +61,9 @@ impl Rules<'_> {
         let Some(workload) = self.scenario.workload.as_ref().filter(|w| w.group.is_none()) else {
             return;
         };
-        let port = match &workload.client.value {
-            ClientSpec::Exec(_) => return,
-            ClientSpec::Http(http) => match http.node_access() {
+        let port = match (&workload.client.value, workload.http()) {
+            (ClientSpec::Exec(_), _) => return,
+            (_, Some(http)) => match http.node_access() {
                 Some(access) => access.port.unwrap_or("client"),
                 None => return,
             },
@@ -157,7 +157,8 @@ impl Rules<'_> {
         let scenario = self.scenario;
         let with_client = scenario.groups.iter().filter(|(_, group)| group.client.is_some());
         let known: Vec<String> = with_client.map(|(name, _)| name.clone()).collect();
-        let is_http = matches!(scenario.client().map(|c| &c.value), Some(ClientSpec::Http(_)));
+        let is_http =
+            scenario.client().is_some_and(|c| c.http().is_some() || c.is_only_for_messages());
         for check in &scenario.checks {
             let Some(spec) = check.as_record() else { continue };
             let scope = check.scope();

@@ -6,7 +6,7 @@ use std::num::NonZeroU16;
 use super::Rules;
 use crate::error::{PodError, RuleError};
 use crate::fault::{Place, Spec};
-use crate::{ClientSpec, Kubernetes, PodSet};
+use crate::{Kubernetes, PodSet};
 
 impl Rules<'_> {
     pub(super) fn pods(&mut self, pods: &Kubernetes) {
@@ -60,10 +60,10 @@ impl Rules<'_> {
             Some((name, port)) => is_name(name) && port.parse::<NonZeroU16>().is_ok(),
             None => is_name(text),
         };
-        let error = match self.scenario.client().map(|client| &client.value) {
+        let error = match self.scenario.client().and_then(|client| client.http()) {
             _ if !is_valid => PodError::InvalidEntryPoint { field, text: text.value.clone() },
-            Some(ClientSpec::Http(http)) if http.node_access().is_some() => return,
-            Some(ClientSpec::Http(_)) => PodError::EntryPointWithUrl(field),
+            Some(http) if http.node_access().is_some() => return,
+            Some(_) => PodError::EntryPointWithUrl(field),
             _ => PodError::EntryPointWithoutHttp(field),
         };
         self.refuse(text.place, RuleError::Pod(error));

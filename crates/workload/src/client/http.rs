@@ -4,7 +4,8 @@
 //! Otherwise it fails. If a request that may change something gets no answer, its outcome is unknown. Redirects are
 //! followed, because a server that redirects may have no working service behind it.
 //!
-//! With `operations`, the requests are the calls of a data model, and their answers are recorded for the checks.
+//! With `operations`, the requests are the calls of a data model, and their answers are recorded for the checks. With
+//! the model `messages`, the client publishes and subscribes, also over WebSocket (`messages`).
 //!
 //! Each worker is a user with its own cookies and its own login. The client does not know about members, leaders or
 //! replicas.
@@ -13,6 +14,10 @@ mod alias;
 mod answer;
 mod balancer;
 mod connection;
+mod events;
+mod first_message;
+mod frames;
+mod messages;
 mod operations;
 mod pages;
 mod prepare;
@@ -22,6 +27,8 @@ mod template;
 mod trial;
 mod user;
 mod values;
+#[cfg(feature = "websocket")]
+mod websocket;
 
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,12 +41,13 @@ use reqwest::{Method, Url};
 use rustls::ClientConfig;
 
 use super::failure::{Failure, retry};
+use super::subscriber::{Subscriber, Texts};
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, root_cause};
-use crate::error::{Error, HttpError, Unready};
+use crate::error::{Error, HttpError, MessagingError, Unready};
 use balancer::{Balancer, Server};
 use connection::Connection;
-use firedrill_check::history::{Call, Outcome, Process};
+use firedrill_check::history::{Call, Key, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill_core::secret::Secret;
 use operations::Data;
@@ -50,6 +58,8 @@ use template::{Placeholders, Variables};
 use user::User;
 
 pub use answer::Selector;
+pub use frames::{Condition, Receive};
+pub use messages::{Frames, Messaging, Publish};
 pub use operations::{Operation, Operations};
 pub use pages::NextPage;
 pub use prepare::{Capture, Step};
@@ -104,6 +114,8 @@ pub struct Api {
     pub cleanup: Vec<Step>,
     /// The requests of a data model.
     pub operations: Option<Operations>,
+    /// How to publish and to subscribe, for the model `messages`.
+    pub messaging: Option<Messaging>,
     /// Whether to use HTTP/2. `None`: if the server offers it in the TLS handshake.
     pub http2: Option<bool>,
 }
@@ -117,8 +129,6 @@ pub struct Http {
     renewal: Option<NonZeroU64>,
     keys: u32,
     steps: Steps,
-    /// The text of `{run}`.
-    run: String,
     /// The sessions whose client was replaced, for the next client.
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
 }
@@ -131,6 +141,9 @@ struct Service {
     routing: Routing,
     requests: Requests,
     data: Option<Data>,
+    messaging: Option<Arc<Messaging>>,
+    /// The name of the run, and the texts of its messages.
+    texts: Texts,
     variables: Variables,
     is_always_http2: bool,
     login: Option<Request>,
@@ -155,7 +168,7 @@ impl Http {
     /// Like [`Http::new`], for an application's API.
     pub fn with_api(book: &AddressBook, options: Options, api: Api) -> Result<Http, ClientError> {
         let Options { routing, requests, login, timeout, tls } = options;
-        let Api { keys, prepare, cleanup, operations, http2 } = api;
+        let Api { keys, prepare, cleanup, operations, messaging, http2 } = api;
         let port = match &routing {
             Routing::Nodes { port: Some(port), .. } => port,
             _ => "client",
@@ -175,6 +188,7 @@ impl Http {
         }
         let first = requests.iter().find(|request| request.is_safe()).or(requests.first());
         let first = first.or(operations.as_ref().map(|all| &all.read.request));
+        let first = first.or(messaging.as_ref().map(Messaging::probe));
         let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
         let is_strict = requests.len() == 1 && first.is_safe() && login.is_none();
         let probe = match is_strict {
@@ -198,15 +212,16 @@ impl Http {
             Some(true) => vec![b"h2".into()],
             Some(false) => vec![],
         };
-        let run = format!("fd{:010x}", rand::random::<u64>() >> 24);
-        let variables = Variables::default();
-        variables.set("run", None, run.as_str().into());
+        let (texts, variables) = (Texts::random(), Variables::default());
+        variables.set("run", None, texts.run().into());
         let service = Arc::new(Service {
             book: book.clone(),
             nodes,
             routing,
             requests: Requests::new(requests),
-            data: operations.map(|operations| Data::new(operations, &run)),
+            data: operations.map(|operations| Data::new(operations, texts.run())),
+            messaging: messaging.map(Arc::new),
+            texts,
             variables,
             is_always_http2: http2 == Some(true),
             login,
@@ -217,7 +232,7 @@ impl Http {
             name,
         });
         let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup));
-        Ok(Http { service, balancer, renewal: None, keys, steps, run, idle: Arc::default() })
+        Ok(Http { service, balancer, renewal: None, keys, steps, idle: Arc::default() })
     }
 
     /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
@@ -270,6 +285,10 @@ impl Http {
 }
 
 impl Service {
+    fn client_name(&self) -> &'static str {
+        if self.messaging.as_ref().is_some_and(|m| m.frames.is_some()) { "websocket" } else { NAME }
+    }
+
     /// The placeholders of a new operation.
     fn placeholders(&self, key: u32) -> Placeholders<'_> {
         let id = self.requests.next_id();
@@ -366,17 +385,33 @@ fn ignored_proxy(routing: &Routing) -> Option<&'static str> {
 
 impl Driver for Http {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
+        #[cfg(feature = "websocket")]
+        if let Some(sender) = websocket::Sender::client(&self.service, process) {
+            return Ok(sender);
+        }
         Ok(Box::new(self.new_user(process).map_err(client_error)?))
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
+        let member = messages::Member::new(&self.service, messaging, key, number.to_string())?;
+        let route = self.service.route(number);
+        #[cfg(feature = "websocket")]
+        if messaging.frames.is_some() {
+            return Ok(Box::new(websocket::Listener { member, route }));
+        }
+        Ok(Box::new(events::Listener::new(member, route)))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             self.run_prepare().await.map_err(client_error)?;
-            let ready = match &self.service.data {
-                Some(data) => self.test_mapping(data).await,
-                None => self.wait_until_ready().await,
+            let ready = match (&self.service.data, &self.service.messaging) {
+                (Some(data), _) => self.test_mapping(data).await,
+                (None, Some(messaging)) => self.test_publishing(messaging).await,
+                (None, None) => self.wait_until_ready().await,
             };
-            ready.map_err(client_error)
+            ready.map_err(|error| ClientError { client: self.service.client_name(), error })
         })
     }
 
@@ -396,7 +431,8 @@ impl Driver for Http {
     }
 
     fn data(&self) -> Option<String> {
-        (!self.steps.cleanup.is_empty()).then(|| format!("the data of `cleanup` ({})", self.run))
+        (!self.steps.cleanup.is_empty())
+            .then(|| format!("the data of `cleanup` ({})", self.service.texts.run()))
     }
 
     fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {

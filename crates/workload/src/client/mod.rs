@@ -26,7 +26,9 @@ pub mod exec;
 #[cfg(any(
     feature = "etcd",
     feature = "http",
+    feature = "mqtt",
     feature = "mysql",
+    feature = "nats",
     feature = "postgres",
     feature = "redis"
 ))]
@@ -38,8 +40,12 @@ mod hedging;
 #[cfg(feature = "http")]
 pub mod http;
 mod membership;
+#[cfg(feature = "mqtt")]
+pub mod mqtt;
 #[cfg(feature = "mysql")]
 pub mod mysql;
+#[cfg(feature = "nats")]
+pub mod nats;
 pub mod none;
 #[cfg(feature = "postgres")]
 pub mod postgres;
@@ -48,8 +54,17 @@ pub mod redis;
 #[cfg(any(feature = "mysql", feature = "postgres"))]
 mod sql;
 pub mod store;
-#[cfg(any(feature = "mysql", feature = "postgres", feature = "redis"))]
+pub mod subscriber;
+#[cfg(any(
+    feature = "mqtt",
+    feature = "mysql",
+    feature = "nats",
+    feature = "postgres",
+    feature = "redis"
+))]
 mod tls_stream;
+#[cfg(any(feature = "mqtt", feature = "nats"))]
+mod wire;
 
 pub use crate::error::ClientError;
 pub use firedrill_core::ssl_mode;
@@ -57,8 +72,8 @@ pub use firedrill_http::{root_cause, tls};
 
 use futures::future::BoxFuture;
 
-use crate::Error;
-use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
+use crate::error::{Error, MessagingError};
+use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::NodeId;
 
 /// The connection of one process to the system. It handles one call at a time.
@@ -92,6 +107,14 @@ pub trait Driver: Send + Sync {
     /// Creates the client of a new process. The system need not be running, because connecting is part of an
     /// operation.
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError>;
+    /// Creates a subscriber of a channel, for the model `messages`. Subscribers are numbered from 0.
+    fn subscriber(
+        &self,
+        _number: u32,
+        _key: Key,
+    ) -> Result<Box<dyn subscriber::Subscriber>, Error> {
+        Err(MessagingError::Unsupported.into())
+    }
     /// Creates the initial state for the workload (such as a bank's accounts), and returns when the system answers.
     /// The error names the missing condition.
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>>;

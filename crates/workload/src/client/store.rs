@@ -20,16 +20,18 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
+use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
-use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status};
+use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status, Subscription};
 
 use super::membership::{self, Identity};
+use super::subscriber::{Route, Subscriber};
 use super::{Client, ClientError, Driver};
 use crate::error::{Error, StoreError};
 
 mod connection;
 mod members;
+mod subscriber;
 
 use connection::{Connection, Pool};
 
@@ -57,6 +59,7 @@ pub struct StoreDriver {
     timeout: Duration,
     run: u32,
     accounts: Option<(u32, i64)>,
+    has_channels: bool,
 }
 
 impl StoreDriver {
@@ -74,7 +77,13 @@ impl StoreDriver {
         let nodes: Arc<[NodeId]> = reachable.collect();
         let pools = nodes.iter().map(|_| Pool::default()).collect();
         let cluster = Cluster { nodes, pools, book: book.clone() };
-        StoreDriver { cluster, timeout, run, accounts }
+        StoreDriver { cluster, timeout, run, accounts, has_channels: false }
+    }
+
+    /// Makes the clients publish their messages to channels, instead of appending them to logs.
+    #[must_use]
+    pub fn with_channels(self, has_channels: bool) -> StoreDriver {
+        StoreDriver { has_channels, ..self }
     }
 
     fn connect(&self, process: Process) -> Result<StoreClient, ClientError> {
@@ -88,6 +97,7 @@ impl StoreDriver {
             id: u64::from(self.run) << 32 | u64::from(process),
             seq: 0,
             routes: [index, index],
+            has_channels: self.has_channels,
         })
     }
 
@@ -136,6 +146,13 @@ fn client_error(error: impl Into<Error>) -> ClientError {
 impl Driver for StoreDriver {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.connect(process)?))
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let (route, client) =
+            (Route::new(&self.cluster.book, None, number), u64::from(self.run) << 32);
+        let subscription = Subscription { key, from: None };
+        Ok(Box::new(subscriber::Listener { route, client, subscription }))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -265,6 +282,7 @@ struct StoreClient {
     seq: u64,
     /// The indexes of the nodes to use first, for writes and for reads.
     routes: [usize; 2],
+    has_channels: bool,
 }
 
 /// The result of one attempt.
@@ -280,8 +298,11 @@ impl Client for StoreClient {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         let call = call.clone();
         let read = call.is_read();
-        let request =
-            |client, seq| Request::Operation { client, seq, call, local: false, timeout_ms: None };
+        let has_channels = self.has_channels;
+        let request = move |client, seq| match has_channels {
+            true => Request::Publish { client, seq, publish: call, timeout_ms: None },
+            false => Request::Operation { client, seq, call, local: false, timeout_ms: None },
+        };
         self.send(read, request).boxed()
     }
 

@@ -1,4 +1,4 @@
-//! Encrypts TCP connections of the database clients.
+//! Encrypts TCP connections of the clients of databases and brokers.
 
 use std::io;
 use std::sync::Arc;
@@ -47,14 +47,14 @@ impl Encryption {
 }
 
 /// Returns the host of `host:port`, without the brackets of an IPv6 address.
-#[cfg(feature = "redis")]
+#[cfg(any(feature = "mqtt", feature = "nats", feature = "redis"))]
 pub(super) fn host_of(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     host.trim_start_matches('[').trim_end_matches(']')
 }
 
 /// Whether a server expects TLS on this port. It must not wait for a message of another protocol first.
-#[cfg(feature = "redis")]
+#[cfg(any(feature = "mqtt", feature = "redis"))]
 pub(super) async fn is_tls_expected(address: &str) -> bool {
     let Ok(trusting_any) = Encryption::new(&Tls::default(), Trust::Anything) else { return false };
     let Ok(stream) = TcpStream::connect(address).await else { return false };

@@ -29,6 +29,8 @@ pub enum ExecError {
     UnexpectedId(u64),
     #[error("`{command}` chose version {version} of the protocol; expected 1 or 2")]
     UnknownVersion { command: String, version: u32 },
+    #[error("the model `messages` needs version 2 of the protocol, which `{0}` did not choose")]
+    NeedsVersion2(String),
     #[error("cannot read the response: {0}")]
     Read(String),
     #[error("the client exited with code {0}")]

@@ -6,6 +6,7 @@
 mod etcd;
 mod exec;
 mod http;
+mod messaging;
 mod mysql;
 mod postgres;
 mod redis;
@@ -20,8 +21,9 @@ use firedrill_check::inventory::NodeId;
 #[cfg(feature = "http")]
 pub(crate) use self::http::{AnswerError, MappingError};
 pub(crate) use self::{
-    etcd::EtcdError, exec::ExecError, http::HttpError, mysql::MysqlError, postgres::PostgresError,
-    redis::RedisClientError, sql::SqlError, store::StoreError,
+    etcd::EtcdError, exec::ExecError, http::HttpError, messaging::MessagingError,
+    mysql::MysqlError, postgres::PostgresError, redis::RedisClientError, sql::SqlError,
+    store::StoreError,
 };
 
 /// An error that prevents the creation of a client, as opposed to a failed operation.
@@ -128,6 +130,9 @@ pub enum Error {
     /// An error of the `http` client.
     #[error(transparent)]
     Http(#[from] HttpError),
+    /// An error of a publisher or a subscriber.
+    #[error(transparent)]
+    Messaging(#[from] MessagingError),
     /// An error of the `mysql` client.
     #[error(transparent)]
     Mysql(#[from] MysqlError),
@@ -148,6 +153,8 @@ pub enum Error {
 /// The state of a system that is not ready for the load.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 pub enum Unready {
+    #[error("the broker was not ready")]
+    Broker,
     #[error("etcd was not ready")]
     Etcd,
     #[error("no success")]
@@ -165,15 +172,17 @@ impl Error {
     }
 
     /// Adds the name of the server.
-    #[cfg(any(
-        feature = "etcd",
-        feature = "http",
-        feature = "mysql",
-        feature = "postgres",
-        feature = "redis"
-    ))]
     pub(crate) fn at_server(self, server: impl ToString) -> Error {
         Error::AtServer { server: server.to_string(), error: Box::new(self) }
+    }
+
+    /// Whether the cause is in a client program, or in the limits of the runner's machine.
+    pub(crate) fn is_local(&self) -> bool {
+        use rustix::io::Errno;
+        let has =
+            |errno: Errno| self.to_string().contains(&std::io::Error::from(errno).to_string());
+        matches!(self, Error::Exec(_))
+            || [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL].into_iter().any(has)
     }
 
     /// Explains why an HTTP request got no response.

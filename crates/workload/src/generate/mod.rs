@@ -15,6 +15,7 @@ mod bank;
 mod counter;
 mod list_append;
 mod log;
+mod messages;
 mod queue;
 mod register;
 mod requests;
@@ -123,6 +124,7 @@ impl Generator {
             Model::Log => Box::new(log::Logs::new(keys)),
             Model::Bank => Box::new(bank::Bank { keys }),
             Model::ListAppend => Box::new(list_append::Lists::new(keys)),
+            Model::Messages => Box::new(messages::Messages::new(keys)),
             Model::Requests => Box::new(requests::Requests { keys }),
         };
         Generator { random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix }, calls }

@@ -29,7 +29,9 @@ fn writes(call: &Call) -> Vec<(Key, i64)> {
 fn calls_depend_only_on_the_seed() {
     for &model in Model::all() {
         assert_eq!(calls(model, 5, 7, 500), calls(model, 5, 7, 500), "{model}");
-        assert_ne!(calls(model, 5, 7, 500), calls(model, 5, 8, 500), "{model}");
+        // Messages are random only after an acknowledgement, and these calls get none.
+        let differs = calls(model, 5, 7, 500) != calls(model, 5, 8, 500);
+        assert_eq!(differs, model != Model::Messages, "{model}");
     }
 }
 

@@ -34,6 +34,12 @@ impl Templates<'_> {
         Template::parse(path, &self.variables, [str::to_string, encode])
     }
 
+    /// A JSONPath, whose placeholders are in quotes.
+    pub(super) fn json_path(&self, path: &str) -> Template {
+        let encode = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
+        Template::parse(path, &self.variables, [str::to_string, encode])
+    }
+
     pub(super) fn header(&self, value: &Secret) -> Result<Template, Error> {
         self.field(value, str::to_string)
     }

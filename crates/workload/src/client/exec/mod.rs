@@ -11,6 +11,7 @@
 mod child;
 mod multiplexer;
 mod protocol;
+mod subscriber;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,11 +21,14 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
+use super::subscriber::{Route, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
-use firedrill_check::history::{Call, MemberStatus, Members, Membership, Outcome, Process, Reply};
+use firedrill_check::history::{
+    Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
+};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use multiplexer::Multiplexer;
@@ -73,6 +77,7 @@ pub struct Exec {
     prepared: OnceLock<Prepared>,
     /// The only child, if it has chosen version 2.
     multiplexer: OnceLock<Arc<Multiplexer>>,
+    texts: Texts,
 }
 
 impl Options {
@@ -113,6 +118,7 @@ impl Exec {
             lacks_status_support: AtomicBool::default(),
             prepared: OnceLock::new(),
             multiplexer: OnceLock::new(),
+            texts: Texts::random(),
         }
     }
 
@@ -171,11 +177,26 @@ impl Driver for Exec {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let limit = self.options.timeout + GRACE;
         Ok(match self.multiplexer.get().cloned() {
+            Some(multiplexer) if self.options.model == Model::Messages => {
+                Box::new(subscriber::Publisher { multiplexer, texts: self.texts.clone(), limit })
+            }
             Some(multiplexer) => Box::new(MultiplexedWorker { multiplexer, process, limit }),
             None => {
                 Box::new(Worker { child: self.start(Some(process)).map_err(client_error)?, limit })
             }
         })
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let needs_version = || ExecError::NeedsVersion2(self.options.command.join(" "));
+        Ok(Box::new(subscriber::Listener {
+            multiplexer: self.multiplexer.get().cloned().ok_or_else(needs_version)?,
+            texts: self.texts.clone(),
+            route: Route::new(&self.options.book, None, number),
+            number,
+            key,
+            cursor: serde_json::Value::Null,
+        }))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {

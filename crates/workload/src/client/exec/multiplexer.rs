@@ -19,14 +19,14 @@ use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::io::AsyncWriteExt;
 use tokio::process::{ChildStdin, ChildStdout};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::GRACE;
 use super::child::{AddressUpdates, Child, NoResponse};
-use super::protocol::{Context, Envelope, Request, Response};
+use super::protocol::{Context, Envelope, Event, Request, Response};
 use crate::error::ExecError;
 use firedrill_check::history::Process;
 use firedrill_core::runtime;
@@ -63,6 +63,10 @@ struct State {
     queued: BTreeMap<u64, (String, Caller)>,
     /// The requests that the child has not answered, including those whose callers have given up.
     sent: HashMap<u64, Caller>,
+    /// The receivers of the events of open requests.
+    streams: HashMap<u64, mpsc::UnboundedSender<Event>>,
+    /// The open requests that the child has to end.
+    cancelled: Vec<u64>,
     /// When the unanswered ping was queued.
     pinged_at: Option<Instant>,
     /// The longest delay of a ping since the last report.
@@ -87,6 +91,8 @@ impl State {
         {
             let _ = caller.send(Err(NoResponse { error: error.clone(), was_sent }));
         }
+        self.streams.clear();
+        self.cancelled.clear();
         (self.pinged_at, self.is_down, self.has_failed) = (None, true, true);
     }
 }
@@ -106,6 +112,34 @@ struct Requests {
 pub(super) struct Multiplexer {
     requests: Arc<Requests>,
     task: JoinHandle<Infallible>,
+}
+
+/// A request that has events until its answer. Dropping this value cancels it.
+pub(super) struct Stream {
+    requests: Arc<Requests>,
+    id: u64,
+    /// Closed when the request has its answer, or the child has failed.
+    pub(super) events: mpsc::UnboundedReceiver<Event>,
+    answer: oneshot::Receiver<Result<Envelope, NoResponse>>,
+}
+
+impl Stream {
+    /// Returns the answer, after the last event.
+    pub(super) async fn end(&mut self, request: &Request<'_>) -> Result<Response, ExecError> {
+        let answer = (&mut self.answer).await.map_err(|_| ExecError::Ended)?;
+        answer.map_err(|failure| failure.error)?.into_response(request)
+    }
+}
+
+impl Drop for Stream {
+    fn drop(&mut self) {
+        let mut state = self.requests.state.lock();
+        state.streams.remove(&self.id);
+        if state.sent.contains_key(&self.id) {
+            state.cancelled.push(self.id);
+            self.requests.has_queued.notify_one();
+        }
+    }
 }
 
 impl Multiplexer {
@@ -133,6 +167,17 @@ impl Multiplexer {
         let deadline_ms = deadline_ms.map(|since_epoch| since_epoch.as_millis() as u64);
         let context = Context { process, deadline_ms, endpoints: None };
         self.requests.send(request, context, limit).await
+    }
+
+    /// Sends a request that has events.
+    pub(super) fn open(&self, request: &Request<'_>) -> Stream {
+        let ((caller, answer), (sender, events)) = (oneshot::channel(), mpsc::unbounded_channel());
+        let mut state = self.requests.state.lock();
+        let id = state.next_id();
+        state.queued.insert(id, (request.line(id, None), caller));
+        state.streams.insert(id, sender);
+        self.requests.has_queued.notify_one();
+        Stream { requests: Arc::clone(&self.requests), id, events, answer }
     }
 
     /// Returns the delay that the child may have added to calls since the last call of this method.
@@ -172,7 +217,8 @@ impl Requests {
             return Err(NoResponse { error, was_sent });
         };
         answer?.into_response(request).map_err(|error| {
-            self.state.lock().has_failed |= matches!(request, Request::Call { .. });
+            self.state.lock().has_failed |=
+                matches!(request, Request::Call { .. } | Request::Publish { .. });
             NoResponse { error, was_sent: true }
         })
     }
@@ -217,16 +263,29 @@ impl Requests {
     async fn read(&self, output: &mut FramedRead<ChildStdout, LinesCodec>) -> Option<ExecError> {
         loop {
             let line = output.next().await?.map_err(|e| ExecError::Read(e.to_string()));
-            let answer = match line.and_then(|line| Envelope::parse(&line)) {
-                Ok(answer) => answer,
-                Err(error) => return Some(error),
-            };
-            let Some(caller) = self.state.lock().sent.remove(&answer.id()) else {
-                return Some(ExecError::UnexpectedId(answer.id()));
-            };
-            // The answer is late if the caller has given up.
-            let _ = caller.send(Ok(answer));
+            if let Err(error) = line.and_then(|line| self.dispatch(&line)) {
+                return Some(error);
+            }
         }
+    }
+
+    /// Passes a line to its caller. It is late if the caller has given up.
+    fn dispatch(&self, line: &str) -> Result<(), ExecError> {
+        let answer = match Envelope::parse(line) {
+            Ok(answer) => answer,
+            Err(error) => {
+                let (id, event) = Event::parse(line).ok_or(error)??;
+                let state = self.state.lock();
+                state.sent.get(&id).ok_or(ExecError::UnexpectedId(id))?;
+                let _ = state.streams.get(&id).map(|stream| stream.send(event));
+                return Ok(());
+            }
+        };
+        let mut state = self.state.lock();
+        let caller = state.sent.remove(&answer.id()).ok_or(ExecError::UnexpectedId(answer.id()))?;
+        state.streams.remove(&answer.id());
+        let _ = caller.send(Ok(answer));
+        Ok(())
     }
 
     /// Writes the queued requests in order. Returns when the child has closed its input.
@@ -247,6 +306,11 @@ impl Requests {
         if updates.book.edition() != updates.sent_edition {
             let id = state.next_id();
             batch = updates.encode(&PING, id);
+            state.sent.insert(id, oneshot::channel().0);
+        }
+        while let Some(cancel) = state.cancelled.pop() {
+            let id = state.next_id();
+            batch += &Request::Cancel { cancel }.line(id, None);
             state.sent.insert(id, oneshot::channel().0);
         }
         while batch.len() < BATCH_SIZE

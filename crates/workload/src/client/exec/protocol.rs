@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
 use crate::Model;
 use crate::error::ExecError;
-use firedrill_check::history::{Call, MemberStatus, Outcome, Process, Reply, Step};
+use firedrill_check::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_check::inventory::{Endpoints, NodeId};
 
 /// The version of the protocol with one child for each worker. Each driver starts with it.
@@ -67,6 +68,68 @@ pub(super) enum Request<'a> {
     Cleanup { cleanup: bool },
     /// Answer at once, without asking the system. Only in version 2.
     Ping { ping: bool },
+    /// Publish a message. Only in version 2.
+    Publish { publish: Publication<'a> },
+    /// Subscribe, and send an [`Event`] for all that happens. The answer ends the subscription. Only in version 2.
+    Subscribe { subscribe: Subscription<'a> },
+    /// End the subscription whose request has this ID. Only in version 2.
+    Cancel { cancel: u64 },
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Publication<'a> {
+    pub(super) key: Key,
+    pub(super) value: &'a str,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Subscription<'a> {
+    pub(super) subscriber: u32,
+    pub(super) key: Key,
+    /// The cursor of the subscriber's last message, or `null`.
+    pub(super) cursor: &'a Value,
+    /// The node that a load balancer would choose.
+    pub(super) node: Option<&'a NodeId>,
+}
+
+/// What happens to a subscription.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+pub(super) enum Event {
+    Subscribed {
+        node: Option<String>,
+    },
+    Message {
+        value: String,
+        #[serde(default)]
+        cursor: Value,
+    },
+    Gap {
+        reason: String,
+    },
+}
+
+impl Event {
+    /// Parses a line, and returns the ID of its request, too. `None`: the line is no event.
+    pub(super) fn parse(line: &str) -> Option<Result<(u64, Event), ExecError>> {
+        #[derive(Deserialize)]
+        struct Line {
+            id: u64,
+            #[serde(flatten)]
+            event: Event,
+        }
+        line.find("\"event\"")?;
+        let invalid = |e: serde_json::Error| ExecError::InvalidResponse {
+            message: e.to_string(),
+            line: excerpt(line),
+        };
+        Some(serde_json::from_str(line).map(|Line { id, event }| (id, event)).map_err(invalid))
+    }
+}
+
+/// The start of a line, for errors.
+fn excerpt(line: &str) -> String {
+    line.chars().take(200).collect()
 }
 
 /// The optional fields of each request.
@@ -169,8 +232,7 @@ pub(super) struct Envelope {
 impl Envelope {
     /// Parses a line. The error describes the problem with it.
     pub(super) fn parse(line: &str) -> Result<Envelope, ExecError> {
-        let end = line.char_indices().nth(200).map_or(line.len(), |(at, _)| at);
-        let excerpt = line[..end].to_string();
+        let excerpt = excerpt(line);
         match serde_json::from_str(line) {
             Ok(fields) => Ok(Envelope { fields, excerpt }),
             Err(e) => Err(ExecError::InvalidResponse { message: e.to_string(), line: excerpt }),
@@ -234,10 +296,15 @@ impl Response {
                 !matches!(response, Response::Outcome(Outcome::Ok(_)))
             }
             (_, Response::Leader(_)) => false,
-            (Request::Call { .. }, Response::Unsupported) => false,
-            (Request::Prepare { .. }, Response::Outcome(Outcome::Ok(reply))) => {
-                *reply == Reply::Done
-            }
+            (Request::Call { .. } | Request::Publish { .. }, Response::Unsupported) => false,
+            (
+                Request::Subscribe { .. },
+                Response::Unsupported | Response::Outcome(Outcome::Ok(_)),
+            ) => false,
+            (
+                Request::Prepare { .. } | Request::Publish { .. },
+                Response::Outcome(Outcome::Ok(reply)),
+            ) => *reply == Reply::Done,
             (
                 Request::Call { call } | Request::Replica { call, .. },
                 Response::Outcome(Outcome::Ok(reply)),
@@ -298,6 +365,18 @@ mod tests {
             READ.line(5, Some(&moved)),
             STATUSES.line(6, None),
             Request::Cleanup { cleanup: true }.line(7, None),
+            Request::Publish { publish: Publication { key: 2, value: "fd3a9c41e07bm2-17-4" } }
+                .line_with(10, Context { process: Some(17), deadline_ms, endpoints: None }),
+            Request::Subscribe {
+                subscribe: Subscription {
+                    subscriber: 5,
+                    key: 2,
+                    cursor: &Value::Null,
+                    node: Some(&n1),
+                },
+            }
+            .line(11, None),
+            Request::Cancel { cancel: 11 }.line(12, None),
         ];
         let documented = include_str!("../../../../../docs/exec-client.md");
         for line in lines {

@@ -68,19 +68,24 @@ impl Answer {
 
     /// The start of the body for an error, without secrets. `has_credentials`: it may have some that are not known yet.
     pub(super) fn excerpt(&self, has_credentials: bool) -> String {
-        let text = match self.json().cloned() {
-            Some(mut json) => {
-                redact(&mut json, has_credentials);
-                json.to_string()
-            }
-            None if has_credentials => hide_long_words(&String::from_utf8_lossy(&self.body)),
-            None => String::from_utf8_lossy(&self.body).into_owned(),
-        };
-        let text = scrub(&text);
-        let mut all = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
-        let start: String = all.by_ref().take(EXCERPT_LENGTH).collect();
-        if all.next().is_some() { start + "..." } else { start }
+        excerpt(&self.body, has_credentials)
     }
+}
+
+/// Like [`Answer::excerpt`], for any text of a server.
+pub(super) fn excerpt(body: &[u8], has_credentials: bool) -> String {
+    let text = match serde_json::from_slice(body) {
+        Ok(mut json) => {
+            redact(&mut json, has_credentials);
+            json.to_string()
+        }
+        Err(_) if has_credentials => hide_long_words(&String::from_utf8_lossy(body)),
+        Err(_) => String::from_utf8_lossy(body).into_owned(),
+    };
+    let text = scrub(&text);
+    let mut all = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
+    let start: String = all.by_ref().take(EXCERPT_LENGTH).collect();
+    if all.next().is_some() { start + "..." } else { start }
 }
 
 fn decompress(body: &[u8], limit: usize) -> Result<Vec<u8>, AnswerError> {
@@ -237,7 +242,7 @@ fn is_set(value: &Value) -> bool {
     }
 }
 
-fn query_json<'a>(query: &JpQuery, json: &'a Value) -> Vec<&'a Value> {
+pub(super) fn query_json<'a>(query: &JpQuery, json: &'a Value) -> Vec<&'a Value> {
     js_path_process(query, json).unwrap_or_default().into_iter().map(|found| found.val).collect()
 }
 

@@ -3,12 +3,13 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use memchr::memmem;
 use parking_lot::Mutex;
-use reqwest::Url;
 use reqwest::header::LOCATION;
 use reqwest::redirect::Policy;
+use reqwest::{Response, Url};
 
 use super::alias::Alias;
 use super::answer::Answer;
@@ -39,6 +40,8 @@ pub(super) struct Connection {
     pub(super) is_logging_in: bool,
     /// Whether the server closed the connection with its last answer.
     pub(super) is_closed: bool,
+    /// The interval at which TCP tests an idle connection. `None`: the library's default.
+    keepalive: Option<Duration>,
 }
 
 /// Which redirects a request follows.
@@ -84,17 +87,36 @@ impl RequestError {
 impl Connection {
     pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Result<Connection, Error> {
         let redirects = Arc::new(Mutex::new(Redirects::All));
-        let http = client(service, &session, &redirects, None)?;
+        let http = client(service, &session, &redirects, None, None)?;
         let (service, alias) = (Arc::clone(service), None);
-        let (is_logging_in, is_closed) = (false, false);
-        Ok(Connection { http, alias, session, service, redirects, is_logging_in, is_closed })
+        let (is_logging_in, is_closed, keepalive) = (false, false, None);
+        Ok(Connection {
+            http,
+            alias,
+            session,
+            service,
+            redirects,
+            is_logging_in,
+            is_closed,
+            keepalive,
+        })
+    }
+
+    fn new_client(&self, alias: Option<Alias>) -> Result<reqwest::Client, Error> {
+        client(&self.service, &self.session, &self.redirects, alias, self.keepalive)
+    }
+
+    /// Closes the connection. The next ones are tested at this interval.
+    pub(super) fn restart_with_keepalive(&mut self, interval: Duration) {
+        // Linux counts in whole seconds.
+        self.keepalive = Some(interval.max(Duration::from_secs(1)));
+        self.close();
     }
 
     /// Closes the connection, so that the next request opens a new one.
     pub(super) fn close(&mut self) {
         // The same settings have worked before.
-        if let Ok(http) = client(&self.service, &self.session, &self.redirects, self.alias.clone())
-        {
+        if let Ok(http) = self.new_client(self.alias.clone()) {
             self.http = http;
         }
     }
@@ -108,7 +130,7 @@ impl Connection {
             return Ok(url);
         };
         if self.alias.as_ref() != Some(&alias) {
-            self.http = client(&self.service, &self.session, &self.redirects, Some(alias.clone()))?;
+            self.http = self.new_client(Some(alias.clone()))?;
             self.alias = Some(alias);
         }
         Ok(named)
@@ -154,14 +176,41 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends a request without a login.
-    pub(super) async fn send(
+    /// Sends a request with further headers, after a login if there is no session. Returns when an expected answer
+    /// begins. If the service rejects the session, the next request logs in again.
+    pub(super) async fn open_stream(
         &mut self,
         server: Option<&str>,
         request: &Request,
         placeholders: Placeholders<'_>,
         page: Option<&Page>,
-    ) -> Result<Answer, RequestError> {
+        headers: &[(&str, &str)],
+    ) -> Result<Response, RequestError> {
+        if !self.session.is_logged_in.load(Ordering::Relaxed) {
+            self.log_in(server, placeholders).await?;
+        }
+        let (response, url) = self.begin(server, request, placeholders, page, headers).await?;
+        let is_login_page = response.url().path() != url.path()
+            && self.service.is_login_page(response.url(), server, placeholders);
+        let status = if is_login_page { UNAUTHORIZED } else { response.status().as_u16() };
+        if request.accepts(status) {
+            return Ok(response);
+        }
+        // Servers often refuse a WebSocket with 403.
+        self.session.is_logged_in.store(!matches!(status, UNAUTHORIZED | 403), Ordering::Relaxed);
+        let answer = Answer::read(response, true).await.map_err(RequestError::lost)?;
+        Err(RequestError::rejected(answer, HttpError::Status(status)))
+    }
+
+    /// Sends a request, and returns the beginning of its answer, and the URL before redirects.
+    async fn begin(
+        &mut self,
+        server: Option<&str>,
+        request: &Request,
+        placeholders: Placeholders<'_>,
+        page: Option<&Page>,
+        headers: &[(&str, &str)],
+    ) -> Result<(Response, Url), RequestError> {
         self.is_logging_in =
             self.service.login.as_ref().is_some_and(|login| std::ptr::eq(login, request));
         *self.redirects.lock() = match request.purpose {
@@ -186,6 +235,9 @@ impl Connection {
         for (name, value) in request.headers.iter().filter(|h| h.1.is_complete(placeholders)) {
             builder = builder.header(name, value.fill(placeholders));
         }
+        for (name, value) in headers {
+            builder = builder.header(*name, *value);
+        }
         if let Some(body) = body {
             builder = builder.body(body);
         }
@@ -193,6 +245,18 @@ impl Connection {
             let is_lost = !(e.is_connect() || e.is_builder() || e.is_redirect());
             RequestError { is_lost, ..RequestError::unsent(Error::from_request(&e)) }
         })?;
+        Ok((response, url))
+    }
+
+    /// Sends a request without a login.
+    pub(super) async fn send(
+        &mut self,
+        server: Option<&str>,
+        request: &Request,
+        placeholders: Placeholders<'_>,
+        page: Option<&Page>,
+    ) -> Result<Answer, RequestError> {
+        let (response, url) = self.begin(server, request, placeholders, page, &[]).await?;
         self.is_closed = closes_connection(response.version(), response.headers());
         let keeps_body = request.purpose != Purpose::Page || request.contains.is_some();
         let mut answer = Answer::read(response, keeps_body).await.map_err(RequestError::lost)?;
@@ -242,6 +306,7 @@ fn client(
     session: &Arc<Session>,
     redirects: &Arc<Mutex<Redirects>>,
     alias: Option<Alias>,
+    keepalive: Option<Duration>,
 ) -> Result<reqwest::Client, Error> {
     let http = reqwest::Client::builder()
         .no_proxy() // a proxy from the environment could answer instead of the service
@@ -252,6 +317,12 @@ fn client(
         .connect_timeout(service.timeout)
         .tls_backend_preconfigured(service.tls.clone());
     let http = if service.is_always_http2 { http.http2_prior_knowledge() } else { http };
+    let http = match keepalive {
+        Some(time) => {
+            http.tcp_keepalive(time).tcp_keepalive_interval(time).tcp_user_timeout(time * 2)
+        }
+        None => http,
+    };
     let http = match alias {
         Some(alias) => http.dns_resolver(alias),
         None => http,

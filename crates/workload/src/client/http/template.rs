@@ -108,6 +108,11 @@ impl Template {
         self
     }
 
+    /// Whether it has this variable.
+    pub(super) fn uses(&self, variable: &str) -> bool {
+        self.0.iter().any(|part| matches!(part, Part::Variable(name, _) if name == variable))
+    }
+
     /// Whether all variables have a value.
     pub(super) fn is_complete(&self, placeholders: Placeholders) -> bool {
         self.0.iter().all(|part| match part {

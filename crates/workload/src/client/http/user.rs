@@ -109,6 +109,9 @@ impl Client for User {
             if let Some(data) = &service.data {
                 return self.operate(data, call).await;
             }
+            if let (Some(messaging), Call::Append { key, message }) = (&service.messaging, call) {
+                return self.publish(messaging.probe(), *key, *message).await;
+            }
             let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
             let (Call::Read { key }, Some(request)) = (call, service.requests.all().get(index))
             else {

@@ -1,0 +1,88 @@
+//! Converts how a scenario publishes and subscribes over HTTP and WebSocket.
+
+use std::time::Duration;
+
+use super::{Converter, default_header};
+use firedrill_scenario::fault::At;
+use firedrill_scenario::{self as scenario, HttpRequest, Json};
+use firedrill_workload::Error;
+use firedrill_workload::client::http::{
+    Condition, Frames, Messaging, Publish, Purpose, Receive, Request, Template,
+};
+
+const POLL_TIMEOUT: Duration = Duration::from_secs(60);
+/// The status with which a server opens a WebSocket.
+const SWITCHING_PROTOCOLS: u16 = 101;
+
+impl Converter<'_> {
+    pub(super) fn messaging(&self) -> Result<Option<Messaging>, Error> {
+        let client = self.client;
+        let Some(publish) = &client.publish else { return Ok(None) };
+        let publish = match (&publish.frame, &publish.ack) {
+            (Some(frame), Some(ack)) => Publish::Frame {
+                frame: self.frame(frame)?,
+                ack: self.condition(ack),
+                refused: publish.refused.as_ref().map(|refused| self.condition(refused)),
+            },
+            _ => Publish::Request(self.operation("publish", publish)?.request),
+        };
+        let receive = client.receive.as_deref().cloned().unwrap_or_default();
+        let receive = Receive {
+            value: receive.value.map(|path| self.templates.json_path(&path.0)),
+            cursor: receive.cursor.map(|path| self.templates.json_path(&path.0)),
+            query: receive.query,
+            gap: client.gap.as_ref().map(|gap| self.condition(gap)),
+        };
+        Ok(Some(Messaging {
+            publish,
+            subscribe: Request { purpose: Purpose::Read, ..self.subscribe()? },
+            receive,
+            poll_timeout: client.poll_timeout.map_or(POLL_TIMEOUT, |timeout| timeout.0),
+            frames: client.frames.as_ref().map(|frames| self.frames(frames)).transpose()?,
+        }))
+    }
+
+    fn subscribe(&self) -> Result<Request, Error> {
+        if let Some(subscribe) = &self.client.subscribe {
+            let mut request = self.request(subscribe)?;
+            default_header(&mut request.headers, "accept", "text/event-stream, */*");
+            return Ok(request);
+        }
+        Ok(Request {
+            path: self.templates.path(self.client.websocket_path().unwrap_or_default()),
+            headers: self.headers(&HttpRequest::default())?,
+            status: vec![SWITCHING_PROTOCOLS..=SWITCHING_PROTOCOLS],
+            ..Request::get("")
+        })
+    }
+
+    fn frames(&self, frames: &scenario::Frames) -> Result<Frames, Error> {
+        let pong = |pong: &scenario::Pong| Ok((self.condition(&pong.to), self.frame(&pong.send)?));
+        Ok(Frames {
+            send: frames.send.iter().map(|frame| self.frame(frame)).collect::<Result<_, _>>()?,
+            confirm: frames.confirm.as_ref().map(|confirm| self.condition(confirm)),
+            ping: frames.ping.as_ref().map(|ping| self.frame(ping)).transpose()?,
+            pong: frames.pong.as_ref().map::<Result<_, Error>, _>(pong).transpose()?,
+        })
+    }
+
+    /// A text is sent as it is, and any other value as JSON.
+    fn frame(&self, frame: &At<Json>) -> Result<Template, Error> {
+        match &frame.value {
+            Json::Text(text) => Ok(self.templates.plain(text)),
+            Json::Secret(secret) => self.templates.header(secret),
+            json => self.templates.json(json),
+        }
+    }
+
+    fn condition(&self, condition: &scenario::FrameCondition) -> Condition {
+        let fields = &condition.0;
+        Condition {
+            path: fields.path.as_ref().map(|path| self.templates.json_path(&path.0)),
+            equals: condition.expected().map(|text| self.templates.plain(&text)),
+            contains: fields.contains.as_ref().map(|text| self.templates.plain(text)),
+            event: fields.event.clone(),
+            description: condition.to_string(),
+        }
+    }
+}

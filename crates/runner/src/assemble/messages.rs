@@ -1,0 +1,68 @@
+//! Converts the parts of a scenario that belong to the model `messages`.
+
+use std::time::Duration;
+
+use crate::drill::subscribers::Messaging;
+use firedrill_check::check::delivery::{DeliveryCheck, MessageCheck};
+use firedrill_scenario::{self as scenario, Scenario, Target};
+use firedrill_workload::{Model, messages};
+
+/// The options of the subscribers. `None`: the model has none.
+pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
+    let workload = scenario.workload.as_ref().filter(|w| w.model == Model::Messages)?;
+    let reconnect = workload.reconnect.as_deref().cloned().unwrap_or_default();
+    let longest = |select: fn(&MessageCheck) -> bool| -> Option<Duration> {
+        scenario.message_checks().filter(|check| select(check)).map(MessageCheck::within).max()
+    };
+    let within = longest(|check| matches!(check, MessageCheck::Delivery(_)));
+    let subscribers = messages::Options {
+        keys: workload.keys.value,
+        each: workload.subscribers(),
+        backoff: reconnect.backoff.0,
+        max_backoff: reconnect.max_backoff().0,
+        jitter: reconnect.jitter,
+        timeout: reconnect.timeout.0,
+        heartbeat: reconnect.heartbeat.0,
+        seed,
+    };
+    let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
+        || workload.http().is_some_and(|client| client.node_access().is_none());
+    Some(Messaging {
+        within: within.unwrap_or(DeliveryCheck::default().within.0),
+        // An explicit `duration` is not extended.
+        extension: longest(|_| true).filter(|_| scenario.duration.is_none()),
+        is_proxied: matches!(scenario.target.value, Target::Local(_)) && !is_direct,
+        subscribers,
+    })
+}
+
+#[cfg(feature = "mqtt")]
+pub(super) fn mqtt(client: scenario::MqttClient) -> firedrill_workload::client::mqtt::Options {
+    firedrill_workload::client::mqtt::Options {
+        is_version_5: client.version == "5",
+        qos: client.qos as u8,
+        topic: client.topic.value,
+        keeps_session: client.persistent,
+        announces_gaps: client.gap.is_some(),
+        login: client.username.map(|user| (user, client.password.map(|password| password.value))),
+        tls: client.tls.map(super::tls_config),
+    }
+}
+
+#[cfg(feature = "nats")]
+pub(super) fn nats(client: scenario::NatsClient) -> firedrill_workload::client::nats::Options {
+    use firedrill_workload::client::nats::{JetStream, Login, Options};
+    let [password, token, credentials] =
+        [client.password, client.token, client.credentials].map(|secret| Some(secret?.value));
+    Options {
+        subject: client.subject.value,
+        jetstream: client.jetstream.map(|at| at.value).map(|jetstream| JetStream {
+            stream: jetstream.stream.map(|name| name.value),
+            replicas: jetstream.replicas,
+            is_in_memory: jetstream.storage == Some(scenario::Storage::Memory),
+            ack_wait: jetstream.durable.map(|durable| durable.ack_wait.0),
+        }),
+        login: Login { username: client.username, password, token, credentials },
+        tls: client.tls.map(super::tls_config),
+    }
+}

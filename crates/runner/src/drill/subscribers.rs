@@ -1,0 +1,99 @@
+//! The subscribers' part in a drill: they connect before the load, must all receive before the first fault, can keep
+//! the load running until they are back, and are drained after it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::Drill;
+use crate::error::Abort;
+use firedrill_check::history::run::Stage;
+use firedrill_core::event::EventKind;
+use firedrill_workload::client::Driver;
+use firedrill_workload::messages::{self, Subscribers};
+
+/// The files that a drill needs in addition to those of its clients.
+const OTHER_FILES: u64 = 256;
+/// The limit of open files if the system sets none. It is the default of Linux's `fs.nr_open`.
+const MAX_FILES: u64 = 1 << 20;
+
+/// The options for the model `messages`.
+#[derive(Debug, Clone)]
+pub struct Messaging {
+    /// How the subscribers behave.
+    pub subscribers: messages::Options,
+    /// The minimum duration of the drain.
+    pub within: Duration,
+    /// The longest limit of a check, for which the load may continue after the last heal. `None`: it does not.
+    pub extension: Option<Duration>,
+    /// Whether the connections pass through a proxy in this process, which needs two more files for each.
+    pub is_proxied: bool,
+}
+
+impl Drill {
+    /// Raises the limit of open files if the clients may come close to it. Nodes that start afterwards inherit it.
+    pub(super) fn reserve_files(&self) -> Result<(), Abort> {
+        let Some(Messaging { subscribers, is_proxied, .. }) = &self.options.messaging else {
+            return Ok(());
+        };
+        let publishers = self.options.header.workload.workers.max(subscribers.keys * 3);
+        let connections = u64::from(subscribers.subscribers() + publishers);
+        let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
+        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+        let limit = maximum.unwrap_or(MAX_FILES).min(MAX_FILES);
+        let raise =
+            |limit, maximum| setrlimit(Resource::Nofile, Rlimit { current: Some(limit), maximum });
+        if needed > limit {
+            // Only a privileged process may raise the hard limit.
+            let subscribers = subscribers.subscribers();
+            raise(needed * 2, Some(needed * 2)).map_err(|_| Abort::TooFewFiles {
+                subscribers,
+                needed,
+                limit,
+            })?;
+        } else if current.is_some_and(|current| current < limit.min(needed * 4)) {
+            raise(limit, maximum).map_err(Abort::failed)?;
+        }
+        Ok(())
+    }
+
+    /// Starts the subscribers, if the model has some, and returns the driver for the workers.
+    pub(super) async fn subscribe(
+        &self,
+        driver: &Arc<dyn Driver>,
+    ) -> Result<Arc<dyn Driver>, Abort> {
+        let Some(messaging) = &self.options.messaging else { return Ok(Arc::clone(driver)) };
+        let started =
+            Subscribers::start(&messaging.subscribers, driver, self.monitor.clone(), self.clock);
+        let subscribers = started.map_err(Abort::failed)?;
+        self.unless_stopped(subscribers.wait_until_subscribed()).await?;
+        Ok(self.subscribers.lock().insert(subscribers).publishers())
+    }
+
+    /// Describes the subscribers that have received nothing yet.
+    pub(super) fn subscribers_without_messages(&self) -> Option<firedrill_workload::Error> {
+        self.subscribers.lock().as_ref()?.without_messages()
+    }
+
+    /// Returns how much longer the load may have to continue, because a subscriber is not back after the last heal.
+    pub(super) fn time_to_reconnect(&self) -> Option<Duration> {
+        let (messaging, healed) = (self.options.messaging.as_ref()?, (*self.healed.lock())?);
+        let limit = healed + messaging.extension? + messaging.subscribers.longest_reconnection();
+        let left = limit.since(self.clock.now());
+        (!left.is_zero() && !self.subscribers.lock().as_ref()?.are_back(healed)).then_some(left)
+    }
+
+    /// Disconnects the subscribers. After a complete load, they first receive the last messages.
+    pub(super) async fn drain(&self, is_complete: bool) -> Result<(), Abort> {
+        let subscribers = self.subscribers.lock().take().filter(|_| is_complete);
+        let Some((subscribers, messaging)) = subscribers.zip(self.options.messaging.as_ref())
+        else {
+            return Ok(());
+        };
+        let within = messaging.within;
+        self.emit(EventKind::Stage(Stage::Drain));
+        self.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
+        self.unless_stopped(subscribers.drain(within)).await
+    }
+}

@@ -1,0 +1,126 @@
+//! Rules for the model `messages`, its checks, and the clients of brokers.
+
+use super::Rules;
+use crate::error::{MessageError, OperationError, RuleError};
+use crate::fault::{At, Place};
+use crate::{CheckSpec, ClientSpec, Workload};
+use firedrill_check::check::delivery::{MessageCheck, Order};
+use firedrill_check::check::{Scope, Spec};
+use firedrill_check::history::deliveries::MAX_SUBSCRIBERS;
+use firedrill_core::model::Model;
+
+impl Rules<'_> {
+    fn refuse_message(&mut self, place: Place, error: MessageError) {
+        self.refuse(place, error.into());
+    }
+
+    pub(super) fn messages(&mut self) {
+        let scenario = self.scenario;
+        let workload = scenario.workload.as_ref().filter(|w| w.model == Model::Messages);
+        for At { value, place } in &scenario.checks {
+            let error = match (value, workload) {
+                (CheckSpec::Messages(check), None) => MessageError::CheckWithoutModel(check.name()),
+                (CheckSpec::Messages(check), _) if check.within().is_zero() => {
+                    MessageError::ZeroLimit
+                }
+                (CheckSpec::Messages(MessageCheck::Delivery(check)), Some(workload))
+                    if check.order == Order::Total && workload.subscribers() == 1 =>
+                {
+                    MessageError::TotalOrderOfOne
+                }
+                (CheckSpec::Record(spec @ Spec::Redundancy(_), scope), Some(workload))
+                    if scope.value == Scope::All && workload.client.is_only_for_messages() =>
+                {
+                    MessageError::NoMembers { client: workload.client.name(), check: spec.name() }
+                }
+                _ => continue,
+            };
+            self.refuse_message(*place, error);
+        }
+        let clients = scenario.groups.values().filter_map(|group| group.client.as_ref());
+        for client in clients.filter(|client| client.is_only_for_messages()) {
+            self.refuse_message(client.place, MessageError::GroupClient(client.name()));
+        }
+        if let Some(workload) = &scenario.workload {
+            self.subscribers(workload);
+            self.broker(workload);
+        }
+    }
+
+    fn subscribers(&mut self, workload: &Workload) {
+        let places = [
+            ("subscribers", workload.subscribers.map(|at| at.place)),
+            ("reconnect", workload.reconnect.as_ref().map(|at| at.place)),
+        ];
+        if workload.model != Model::Messages {
+            for (field, place) in places.into_iter().filter_map(|(f, place)| Some((f, place?))) {
+                self.refuse_message(
+                    place,
+                    MessageError::OtherModel { field, model: workload.model },
+                );
+            }
+            return;
+        }
+        let found = u64::from(workload.keys.value) * u64::from(workload.subscribers());
+        if found > u64::from(MAX_SUBSCRIBERS) {
+            let error = MessageError::TooManySubscribers { found, max: MAX_SUBSCRIBERS };
+            self.refuse_message(places[0].1.unwrap_or(workload.keys.place), error);
+        }
+        if let Some(reconnect) = workload.reconnect.as_ref().filter(|r| r.backoff > r.max_backoff())
+        {
+            self.refuse_message(reconnect.place, MessageError::BackoffAboveMaximum);
+        }
+    }
+
+    fn broker(&mut self, workload: &Workload) {
+        let keys = workload.keys.value;
+        let (username, password) = match &workload.client.value {
+            ClientSpec::Mqtt(mqtt) => {
+                self.channel("topic", &mqtt.topic, &['+', '#'], keys);
+                (&mqtt.username, &mqtt.password)
+            }
+            ClientSpec::Nats(nats) => {
+                self.channel("subject", &nats.subject, &['*', '>', ' '], keys);
+                let existing =
+                    nats.jetstream.iter().filter_map(|js| Some((js, js.stream.as_ref()?)));
+                for (jetstream, stream) in existing {
+                    self.name("stream", stream, &['*', '>', ' ', '.']);
+                    if jetstream.replicas.is_some() || jetstream.storage.is_some() {
+                        self.refuse_message(stream.place, MessageError::ExistingStream);
+                    }
+                }
+                (&nats.username, &nats.password)
+            }
+            _ => return,
+        };
+        if let Some(password) = password.as_ref().filter(|_| username.is_none()) {
+            self.refuse_message(password.place, MessageError::PasswordWithoutUser);
+        }
+    }
+
+    fn name(&mut self, field: &'static str, name: &At<String>, forbidden: &[char]) {
+        if name.is_empty() || name.contains(|c: char| c.is_control() || forbidden.contains(&c)) {
+            self.refuse_message(name.place, MessageError::InvalidName(field));
+        }
+    }
+
+    fn channel(
+        &mut self,
+        field: &'static str,
+        pattern: &At<String>,
+        forbidden: &[char],
+        keys: u32,
+    ) {
+        self.name(field, pattern, forbidden);
+        let mut names = pattern.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
+        if let Some(name) = names.find(|name| !["key", "run"].contains(name)) {
+            let (name, known) = (name.into(), vec!["key".into(), "run".into()]);
+            self.refuse(
+                pattern.place,
+                RuleError::from(OperationError::UnknownPlaceholder { name, known }),
+            );
+        } else if keys > 1 && !pattern.contains("{key}") {
+            self.refuse_message(pattern.place, MessageError::SameChannel { field, keys });
+        }
+    }
+}

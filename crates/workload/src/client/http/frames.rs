@@ -1,0 +1,165 @@
+//! Finds messages, cursors and signals in what a server sends: a frame, an event, or the answer to a poll.
+
+use jsonpath_rust::parser::model::JpQuery;
+use jsonpath_rust::parser::parse_json_path;
+use serde_json::Value;
+
+use super::answer::{excerpt, query_json};
+use super::template::{Placeholders, Template, text_of};
+use crate::Error;
+use crate::client::subscriber::{Inbox, Texts};
+
+/// Describes some of the frames. A frame must match all parts.
+#[derive(Debug, Clone, Default)]
+pub struct Condition {
+    /// A JSONPath. Without `equals`, a match must be neither `false` nor `null`.
+    pub path: Option<Template>,
+    /// The value of a match, or without `path`, the whole text.
+    pub equals: Option<Template>,
+    /// A part of the text.
+    pub contains: Option<Template>,
+    /// The type of a server-sent event.
+    pub event: Option<String>,
+    /// The condition as reports show it.
+    pub description: String,
+}
+
+/// Where a frame has messages.
+#[derive(Debug, Clone, Default)]
+pub struct Receive {
+    /// The JSONPath of their texts. `None`: anywhere in the frame.
+    pub value: Option<Template>,
+    /// The JSONPath of the cursor. Its last match counts.
+    pub cursor: Option<Template>,
+    /// The parameter of the query in which to send the cursor, if there is one.
+    pub query: Option<String>,
+    /// The frames that announce a gap.
+    pub gap: Option<Condition>,
+}
+
+/// A text from the server.
+pub(super) struct Frame<'a> {
+    pub text: &'a str,
+    event: Option<&'a str>,
+    /// Its JSON values. Some protocols put a number before the JSON, or several values into one frame.
+    documents: Vec<Value>,
+}
+
+impl<'a> Frame<'a> {
+    pub fn new(text: &'a str, event: Option<&'a str>) -> Frame<'a> {
+        let json = &text[text.find(['{', '[']).unwrap_or(0)..];
+        let documents = serde_json::Deserializer::from_str(json).into_iter().map_while(Result::ok);
+        Frame { text, event, documents: documents.collect() }
+    }
+
+    /// The matches of a path, with arrays replaced by their items.
+    fn find(&self, path: &JpQuery) -> impl Iterator<Item = &Value> {
+        let found = self.documents.iter().flat_map(|document| query_json(path, document));
+        found.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
+    }
+}
+
+fn compile(path: Option<&Template>, placeholders: Placeholders) -> Result<Option<JpQuery>, Error> {
+    path.map(|path| parse_json_path(&path.fill(placeholders)).map_err(Error::external)).transpose()
+}
+
+/// A condition whose placeholders are replaced.
+pub(super) struct Matcher {
+    path: Option<JpQuery>,
+    equals: Option<String>,
+    contains: Option<String>,
+    event: Option<String>,
+}
+
+impl Matcher {
+    pub fn new(condition: &Condition, placeholders: Placeholders) -> Result<Matcher, Error> {
+        let fill = |text: &Option<Template>| text.as_ref().map(|text| text.fill(placeholders));
+        Ok(Matcher {
+            path: compile(condition.path.as_ref(), placeholders)?,
+            equals: fill(&condition.equals),
+            contains: fill(&condition.contains),
+            event: condition.event.clone(),
+        })
+    }
+
+    pub fn optional(
+        condition: Option<&Condition>,
+        placeholders: Placeholders,
+    ) -> Result<Option<Matcher>, Error> {
+        condition.map(|condition| Matcher::new(condition, placeholders)).transpose()
+    }
+
+    pub fn matches(&self, frame: &Frame) -> bool {
+        let has_value = match (&self.path, &self.equals) {
+            (Some(path), Some(text)) => frame.find(path).any(|value| text_of(value) == *text),
+            (Some(path), None) => frame.find(path).any(|value| !value.is_null() && *value != false),
+            (None, Some(text)) => frame.text.trim() == text,
+            (None, None) => true,
+        };
+        has_value
+            && self.contains.as_ref().is_none_or(|text| frame.text.contains(text))
+            && self.event.as_deref().is_none_or(|event| frame.event == Some(event))
+    }
+}
+
+/// Reads the frames of one subscriber.
+pub(super) struct Reader {
+    value: Option<JpQuery>,
+    cursor_path: Option<JpQuery>,
+    gap: Option<(Matcher, String)>,
+    /// The cursor of the last message.
+    pub cursor: Option<Value>,
+}
+
+impl Reader {
+    pub fn new(receive: &Receive, placeholders: Placeholders) -> Result<Reader, Error> {
+        let gap = Matcher::optional(receive.gap.as_ref(), placeholders)?;
+        Ok(Reader {
+            value: compile(receive.value.as_ref(), placeholders)?,
+            cursor_path: compile(receive.cursor.as_ref(), placeholders)?,
+            gap: gap.zip(receive.gap.as_ref().map(|gap| gap.description.clone())),
+            cursor: None,
+        })
+    }
+
+    /// Passes the gap and the messages of a frame to the inbox, and keeps the cursor if the frame has a message.
+    pub fn read(&mut self, frame: &Frame, texts: &Texts, inbox: &mut Inbox) {
+        if let Some((_, signal)) = self.gap.as_ref().filter(|(gap, _)| gap.matches(frame)) {
+            inbox.announce_gap(signal);
+        }
+        let (mut has_own, mut has_any) = (false, false);
+        let mut deliver = |text: &str| {
+            for (key, message) in texts.find(text) {
+                inbox.deliver(key, message);
+                has_own = true;
+            }
+        };
+        match &self.value {
+            None => deliver(frame.text),
+            Some(path) => frame.find(path).filter(|value| !value.is_null()).for_each(|value| {
+                has_any = true;
+                deliver(&text_of(value));
+            }),
+        }
+        if has_own || has_any {
+            self.keep_cursor(frame);
+        }
+        if !has_own && !frame.text.is_empty() {
+            inbox.ignore(|| excerpt(frame.text.as_bytes(), false));
+        }
+    }
+
+    pub fn keep_cursor(&mut self, frame: &Frame) {
+        let found = self.cursor_path.iter().flat_map(|path| frame.find(path));
+        if let Some(cursor) = found.filter(|cursor| !cursor.is_null()).last() {
+            self.cursor = Some(cursor.clone());
+        }
+    }
+
+    /// Keeps the ID of a server-sent event as the cursor, unless a path selects that.
+    pub fn keep_event_id(&mut self, id: &str) {
+        if self.cursor_path.is_none() {
+            self.cursor = Some(id.into());
+        }
+    }
+}

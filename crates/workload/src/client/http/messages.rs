@@ -1,0 +1,189 @@
+//! The model `messages` over HTTP and WebSocket: the options, publications by request, and what subscribers share.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use reqwest::Response;
+use serde_json::Value;
+
+use super::connection::{Connection, RequestError};
+use super::frames::{Condition, Reader, Receive};
+use super::pages::Page;
+use super::request::Request;
+use super::session::Session;
+use super::template::{Placeholders, Template, text_of};
+use super::{Routing, Service, User};
+use crate::client::subscriber::{Inbox, Route};
+use crate::error::{Error, HttpError, MessagingError};
+use firedrill_check::history::{Key, Message, Outcome, Reply};
+
+/// How to publish and to subscribe.
+#[derive(Debug, Clone)]
+pub struct Messaging {
+    /// How to publish.
+    pub publish: Publish,
+    /// The request that subscribes, polls, or opens a WebSocket.
+    pub subscribe: Request,
+    /// How to read what arrives.
+    pub receive: Receive,
+    /// How long the answer to a poll may take.
+    pub poll_timeout: Duration,
+    /// The frames of a WebSocket. `None`: the subscription is a stream of events, or a sequence of polls.
+    pub frames: Option<Frames>,
+}
+
+/// How to publish.
+#[derive(Debug, Clone)]
+pub enum Publish {
+    /// With a request.
+    Request(Request),
+    /// With a frame, on a WebSocket like that of a subscriber.
+    Frame {
+        /// The frame.
+        frame: Template,
+        /// The answers that acknowledge it.
+        ack: Condition,
+        /// The answers after which the message is certainly not delivered.
+        refused: Option<Condition>,
+    },
+}
+
+/// The frames of a WebSocket that are no messages.
+#[derive(Debug, Clone, Default)]
+pub struct Frames {
+    /// The frames to send after connecting.
+    pub send: Vec<Template>,
+    /// The frames that confirm the subscription. `None`: it is confirmed when the frames are sent.
+    pub confirm: Option<Condition>,
+    /// A frame to send with each ping.
+    pub ping: Option<Template>,
+    /// The frames that need an answer, and that answer.
+    pub pong: Option<(Condition, Template)>,
+}
+
+impl Messaging {
+    /// The request whose path a health check can use.
+    pub(super) fn probe(&self) -> &Request {
+        match &self.publish {
+            Publish::Request(request) => request,
+            Publish::Frame { .. } => &self.subscribe,
+        }
+    }
+}
+
+impl Service {
+    /// The route of a publisher or a subscriber. `None`: all use the common URL.
+    pub(super) fn route(&self, number: u32) -> Option<Route> {
+        let Routing::Nodes { port, .. } = &self.routing else { return None };
+        Some(Route::new(&self.book, port.clone(), number))
+    }
+}
+
+impl User {
+    pub(super) async fn send_message(
+        &mut self,
+        request: &Request,
+        (key, text): (Key, String),
+        limit: Duration,
+    ) -> Result<(), RequestError> {
+        let (service, arguments) = (Arc::clone(&self.service), &[("value", text.into())]);
+        let placeholders = Placeholders { arguments, ..service.placeholders(key) };
+        self.send(request, placeholders, None, limit).await.map(drop)
+    }
+
+    pub(super) async fn publish(
+        &mut self,
+        request: &Request,
+        key: Key,
+        message: Message,
+    ) -> Outcome {
+        let (text, limit) = (self.service.texts.text(key, message), self.service.timeout);
+        match self.send_message(request, (key, text), limit).await {
+            Ok(()) => Outcome::Ok(Reply::Done),
+            Err(failure) => self.outcome(request, failure),
+        }
+    }
+}
+
+/// The client of one channel, with its own cookies and its own login.
+pub(super) struct Member {
+    pub service: Arc<Service>,
+    pub messaging: Arc<Messaging>,
+    pub connection: Connection,
+    pub reader: Reader,
+    key: Key,
+    /// The text of `{subscriber}`.
+    name: String,
+}
+
+impl Member {
+    pub fn new(
+        service: &Arc<Service>,
+        messaging: &Arc<Messaging>,
+        key: Key,
+        name: String,
+    ) -> Result<Member, Error> {
+        let arguments = &[("subscriber", name.as_str().into())];
+        let placeholders = Placeholders { arguments, ..service.placeholders(key) };
+        Ok(Member {
+            connection: Connection::new(service, Arc::new(Session::default()))?,
+            reader: Reader::new(&messaging.receive, placeholders)?,
+            service: Arc::clone(service),
+            messaging: Arc::clone(messaging),
+            key,
+            name,
+        })
+    }
+
+    fn arguments(&self, value: String) -> [(&'static str, Value); 3] {
+        let cursor = self.reader.cursor.clone().unwrap_or_else(|| "".into());
+        [("cursor", cursor), ("subscriber", self.name.as_str().into()), ("value", value.into())]
+    }
+
+    /// Calls a function with the placeholders of a new frame. `value` is the text of a message, if it has one.
+    #[cfg(feature = "websocket")]
+    pub fn with_placeholders<T>(&self, value: String, f: impl FnOnce(Placeholders) -> T) -> T {
+        f(Placeholders { arguments: &self.arguments(value), ..self.service.placeholders(self.key) })
+    }
+
+    /// Chooses the server of a new connection, and returns its address.
+    pub fn choose_server(
+        &mut self,
+        route: Option<&mut Route>,
+        inbox: &mut Inbox,
+    ) -> Result<Option<String>, Error> {
+        self.connection.restart_with_keepalive(inbox.heartbeat());
+        let server = route.map(Route::advance).transpose()?;
+        server.iter().for_each(|server| inbox.connect_to(&server.name));
+        Ok(server.map(|server| server.address))
+    }
+
+    /// Sends the request `subscribe` with further headers, and returns as soon as the answer begins.
+    pub async fn subscribe(
+        &mut self,
+        server: Option<&str>,
+        headers: &[(&str, &str)],
+    ) -> Result<Response, RequestError> {
+        let (service, messaging) = (Arc::clone(&self.service), Arc::clone(&self.messaging));
+        let arguments = &self.arguments(String::new());
+        let placeholders = Placeholders { arguments, ..service.placeholders(self.key) };
+        let query = messaging.receive.query.clone().zip(self.reader.cursor.as_ref());
+        let page = query.map(|(name, cursor)| Page::Query(name, text_of(cursor)));
+        let request = &messaging.subscribe;
+        self.connection.open_stream(server, request, placeholders, page.as_ref(), headers).await
+    }
+
+    /// Adds the server's answer and a remedy to the error of a subscription.
+    pub fn explain(&self, failure: RequestError) -> Error {
+        let answer = failure.answer.as_ref().map(|answer| (answer.status, answer.excerpt(false)));
+        if answer.is_none() {
+            return failure.error;
+        }
+        let may_need_cursor = failure.status() == Some(400)
+            && self.reader.cursor.is_none()
+            && self.messaging.subscribe.path.uses("cursor");
+        let (place, error) = ("subscribe".into(), failure.error.into());
+        let error = Error::from(HttpError::InMapping { place, error, answer });
+        if may_need_cursor { MessagingError::EmptyCursor(error.into()).into() } else { error }
+    }
+}

@@ -1,0 +1,282 @@
+//! Subscribers and publishers on a WebSocket. An HTTP request opens it, with the client's headers, cookies and TLS.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use futures::{FutureExt, SinkExt, StreamExt};
+use reqwest::Upgraded;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
+use tokio_tungstenite::tungstenite::handshake::client::generate_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{self, Bytes, Utf8Bytes};
+
+use super::answer::excerpt;
+use super::connection::RequestError;
+use super::frames::{Frame, Matcher};
+use super::messages::{Member, Messaging, Publish};
+use super::template::Template;
+use super::{Service, balancer, root_cause};
+use crate::client::Client;
+use crate::client::subscriber::publisher::{Protocol, Publisher};
+use crate::client::subscriber::{Inbox, Route, Server, Subscriber};
+use crate::error::{Error, MessagingError};
+use firedrill_check::history::{Key, Message, Outcome, Process, Reply};
+
+/// The library's default of 128 KiB is too much for thousands of connections.
+const READ_BUFFER: usize = 2048;
+/// How long each step of the test before the load may take.
+const TEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Socket {
+    stream: WebSocketStream<Upgraded>,
+    confirm: Option<Matcher>,
+    /// The frames that need an answer, and that answer.
+    pong: Option<(Matcher, Template)>,
+}
+
+fn describe(error: tungstenite::Error) -> Error {
+    match error {
+        tungstenite::Error::Protocol(ProtocolError::ResetWithoutClosingHandshake) => {
+            MessagingError::Closed.into()
+        }
+        other => Error::External(root_cause(&other)),
+    }
+}
+
+impl Socket {
+    /// Connects, and sends the first frames.
+    async fn open(member: &mut Member, server: Option<&str>) -> Result<Socket, RequestError> {
+        let key = generate_key();
+        let headers = [
+            ("connection", "Upgrade"),
+            ("upgrade", "websocket"),
+            ("sec-websocket-version", "13"),
+            ("sec-websocket-key", &key),
+        ];
+        let response = member.subscribe(server, &headers).await.map_err(|failure| {
+            let error = failure.status().map(|status| MessagingError::NoUpgrade(status).into());
+            RequestError { error: error.unwrap_or(failure.error), ..failure }
+        })?;
+        let open = async {
+            let upgraded = response.upgrade().await.map_err(|error| Error::from_request(&error))?;
+            let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER);
+            let stream =
+                WebSocketStream::from_raw_socket(upgraded, Role::Client, Some(config)).await;
+            let frames = member.messaging.frames.as_ref().ok_or(MessagingError::Unsupported)?;
+            let (first, confirm, ping) = member.with_placeholders(String::new(), |values| {
+                let first: Vec<_> = frames.send.iter().map(|frame| frame.fill(values)).collect();
+                let ping = Matcher::optional(frames.pong.as_ref().map(|(to, _)| to), values);
+                (first, Matcher::optional(frames.confirm.as_ref(), values), ping)
+            });
+            let pong = ping?.zip(frames.pong.as_ref().map(|(_, answer)| answer.clone()));
+            let mut socket = Socket { stream, confirm: confirm?, pong };
+            for frame in first {
+                socket.send(frame).await?;
+            }
+            Ok::<_, Error>(socket)
+        };
+        open.await.map_err(RequestError::unsent)
+    }
+
+    async fn send(&mut self, text: String) -> Result<(), Error> {
+        self.stream.send(tungstenite::Message::text(text)).await.map_err(describe)
+    }
+
+    /// Returns the text of the next frame, which is empty for pings and pongs. Cancel-safe.
+    async fn next(&mut self) -> Result<Utf8Bytes, Error> {
+        match self.stream.next().await.ok_or(MessagingError::Closed)?.map_err(describe)? {
+            tungstenite::Message::Text(text) => Ok(text),
+            tungstenite::Message::Binary(bytes) => {
+                Ok(String::from_utf8_lossy(&bytes).as_ref().into())
+            }
+            tungstenite::Message::Close(None) => Err(MessagingError::Closed.into()),
+            tungstenite::Message::Close(Some(frame)) => {
+                let reason = format!("code {} {}", frame.code, frame.reason);
+                Err(MessagingError::ClosedWith(reason.trim_end().into()).into())
+            }
+            _ => Ok(Utf8Bytes::default()),
+        }
+    }
+
+    /// Answers a frame if it is a ping of the application.
+    async fn answer(&mut self, frame: &Frame<'_>, member: &mut Member) -> Result<(), Error> {
+        let Some((_, answer)) = self.pong.as_ref().filter(|(ping, _)| ping.matches(frame)) else {
+            return Ok(());
+        };
+        self.send(member.with_placeholders(String::new(), |values| answer.fill(values))).await
+    }
+}
+
+pub(super) struct Listener {
+    pub member: Member,
+    pub route: Option<Route>,
+}
+
+impl Listener {
+    async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
+        let member = &mut self.member;
+        let server = member.choose_server(self.route.as_mut(), inbox)?;
+        let opened = Socket::open(member, server.as_deref()).await;
+        let mut socket = opened.map_err(|failure| member.explain(failure))?;
+        if socket.confirm.is_none() {
+            inbox.confirm();
+        }
+        loop {
+            let Some(text) = inbox.next(socket.next()).await? else {
+                socket
+                    .stream
+                    .send(tungstenite::Message::Ping(Bytes::new()))
+                    .await
+                    .map_err(describe)?;
+                if let Some(ping) = member.messaging.frames.as_ref().and_then(|f| f.ping.as_ref()) {
+                    socket.send(member.with_placeholders(String::new(), |v| ping.fill(v))).await?;
+                }
+                continue;
+            };
+            let frame = Frame::new(&text, None);
+            member.reader.read(&frame, &member.service.texts, inbox);
+            if socket.confirm.take_if(|confirm| confirm.matches(&frame)).is_some() {
+                inbox.confirm();
+            }
+            socket.answer(&frame, member).await?;
+        }
+    }
+}
+
+impl Subscriber for Listener {
+    fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
+        Box::pin(self.run(inbox))
+    }
+}
+
+/// Publishes with frames.
+pub(super) struct Sender {
+    service: Arc<Service>,
+    messaging: Arc<Messaging>,
+    process: Process,
+}
+
+/// A publisher's connection.
+pub(super) struct Link {
+    member: Member,
+    socket: Socket,
+    /// The last frame that was no answer to the message.
+    ignored: Utf8Bytes,
+}
+
+impl Sender {
+    /// Returns the client of a publisher, if the service takes messages in frames.
+    pub(super) fn client(service: &Arc<Service>, process: Process) -> Option<Box<dyn Client>> {
+        let messaging =
+            service.messaging.clone().filter(|m| matches!(m.publish, Publish::Frame { .. }))?;
+        let sender = Sender { service: Arc::clone(service), messaging, process };
+        Some(Box::new(Publisher::new(sender, service.route(process), service.timeout)))
+    }
+
+    async fn open(&self, server: Option<&str>, key: Key) -> Result<Link, RequestError> {
+        let member = Member::new(&self.service, &self.messaging, key, format!("p{}", self.process));
+        let mut member = member.map_err(RequestError::unsent)?;
+        let socket = Socket::open(&mut member, server).await?;
+        let mut link = Link { member, socket, ignored: Utf8Bytes::default() };
+        if let Some(confirm) = link.socket.confirm.take() {
+            link.wait_for(&[&confirm]).await.map_err(RequestError::unsent)?;
+        }
+        Ok(link)
+    }
+}
+
+impl Link {
+    /// Waits for a frame that one of the conditions matches. Returns the index of the first one, and the frame.
+    async fn wait_for(&mut self, conditions: &[&Matcher]) -> Result<(usize, Utf8Bytes), Error> {
+        loop {
+            let text = self.socket.next().await?;
+            let frame = Frame::new(&text, None);
+            if let Some(index) = conditions.iter().position(|condition| condition.matches(&frame)) {
+                return Ok((index, text));
+            }
+            self.socket.answer(&frame, &mut self.member).await?;
+            self.ignored = text;
+        }
+    }
+
+    async fn publish(&mut self, text: String) -> Result<Outcome, Error> {
+        let Publish::Frame { frame, ack, refused } = &self.member.messaging.publish else {
+            return Err(MessagingError::Unsupported.into());
+        };
+        let (frame, ack, refused) = self.member.with_placeholders(text, |values| {
+            (
+                frame.fill(values),
+                Matcher::new(ack, values),
+                Matcher::optional(refused.as_ref(), values),
+            )
+        });
+        // A refusal may repeat the ID that `ack` looks for.
+        let (ack, refused) = (ack?, refused?);
+        let conditions: Vec<&Matcher> = refused.iter().chain([&ack]).collect();
+        self.socket.send(frame).await?;
+        let (index, answer) = self.wait_for(&conditions).await?;
+        if index + 1 == conditions.len() {
+            return Ok(Outcome::Ok(Reply::Done));
+        }
+        let (what, reason) = ("the message", excerpt(answer.as_bytes(), false));
+        Ok(Outcome::Fail(Error::from(MessagingError::Refused { what, reason }).into()))
+    }
+}
+
+impl Protocol for Sender {
+    type Connection = Link;
+
+    async fn connect(&mut self, server: Option<&Server>, key: Key) -> Result<Link, Error> {
+        let opened = self.open(server.map(|server| server.address.as_str()), key).await;
+        opened.map_err(|failure| failure.error)
+    }
+
+    async fn refresh(&mut self, link: &mut Link) -> Result<(), Error> {
+        // Without the runtime's budget, which would end the loop early. An old frame might pass as an acknowledgement.
+        while let Some(text) = tokio::task::unconstrained(link.socket.next()).now_or_never() {
+            link.socket.answer(&Frame::new(&text?, None), &mut link.member).await?;
+        }
+        Ok(())
+    }
+
+    async fn publish(
+        &mut self,
+        link: &mut Link,
+        key: Key,
+        message: Message,
+    ) -> Result<Outcome, Error> {
+        link.publish(self.service.texts.text(key, message)).await
+    }
+}
+
+/// Publishes one text before the load. The inner error is one that another attempt cannot fix.
+pub(super) async fn test_frame(
+    service: &Arc<Service>,
+    messaging: &Arc<Messaging>,
+    server: &balancer::Server,
+    (key, text): (Key, String),
+) -> Result<Result<(), Error>, RequestError> {
+    let sender =
+        Sender { service: Arc::clone(service), messaging: Arc::clone(messaging), process: 0 };
+    let Ok(link) =
+        tokio::time::timeout(TEST_TIMEOUT, sender.open(server.address.as_deref(), key)).await
+    else {
+        return Ok(Err(MessagingError::NotConfirmed(TEST_TIMEOUT).into()));
+    };
+    let mut link = link?;
+    match tokio::time::timeout(TEST_TIMEOUT, link.publish(text)).await {
+        Ok(Ok(Outcome::Ok(_))) => Ok(Ok(())),
+        Ok(Ok(Outcome::Fail(reason) | Outcome::Unknown(reason))) => {
+            Err(RequestError::unsent(Error::external(reason)))
+        }
+        Ok(Err(error)) => Err(RequestError::lost(error)),
+        Err(_) => {
+            Ok(Err(
+                MessagingError::NoAcknowledgement(excerpt(link.ignored.as_bytes(), false)).into()
+            ))
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Collects what subscribers observe, until it is written to the record.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+use super::Texts;
+use crate::error::MessagingError;
+use crate::{Clock, Error};
+use firedrill_check::history::deliveries::{Row, SubscriberEvent};
+use firedrill_check::history::{Key, Message, Time};
+
+/// The number of characters that an error shows of a text without a message.
+const EXCERPT_LENGTH: usize = 200;
+
+/// The state of one subscriber.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Status {
+    /// The start of its subscription. `None`: it has none now.
+    pub subscribed_at: Option<Time>,
+    /// The last message of its channel that has arrived.
+    pub last_message: Option<Message>,
+    /// Why its last connection or attempt has ended.
+    pub last_error: Option<Error>,
+    /// The last text without a message, before its first message.
+    pub ignored: Option<String>,
+}
+
+/// The observations that are not in the record yet, and the state of each subscriber.
+#[derive(Debug, Default)]
+pub(crate) struct Observations {
+    pub events: Vec<(u32, Time, SubscriberEvent)>,
+    pub deliveries: Vec<Row>,
+    pub statuses: Vec<Status>,
+}
+
+/// Receives the observations of one subscriber.
+#[derive(Debug)]
+pub struct Inbox {
+    observations: Arc<Mutex<Observations>>,
+    clock: Clock,
+    number: u32,
+    key: Key,
+    /// The server of this connection.
+    server: Option<String>,
+    is_subscribed: bool,
+    was_subscribed: bool,
+    has_any_message: bool,
+    /// Whether a message has arrived on this connection.
+    has_received: bool,
+    /// A gap that lasts until the subscription is confirmed.
+    open_gap: Option<String>,
+    heartbeat: Duration,
+    next_ping: Instant,
+    awaits_pong: bool,
+}
+
+impl Inbox {
+    pub(crate) fn new(
+        observations: Arc<Mutex<Observations>>,
+        clock: Clock,
+        (number, key): (u32, Key),
+        heartbeat: Duration,
+    ) -> Inbox {
+        Inbox {
+            observations,
+            clock,
+            number,
+            key,
+            server: None,
+            is_subscribed: false,
+            was_subscribed: false,
+            has_any_message: false,
+            has_received: false,
+            open_gap: None,
+            heartbeat,
+            next_ping: Instant::now(),
+            awaits_pong: false,
+        }
+    }
+
+    fn record(&self, event: SubscriberEvent, update: impl FnOnce(&mut Status, Time)) {
+        let (now, mut all) = (self.clock.now(), self.observations.lock());
+        all.events.push((self.number, now, event));
+        update(&mut all.statuses[self.number as usize], now);
+    }
+
+    /// Records the start of an attempt.
+    pub(crate) fn begin(&mut self) {
+        (self.server, self.has_received, self.awaits_pong) = (None, false, false);
+        self.next_ping = Instant::now() + self.heartbeat;
+        self.record(SubscriberEvent::Connecting, |_, _| {});
+    }
+
+    /// Records the end of a connection or an attempt. Returns whether a message has arrived on it.
+    pub(crate) fn end(&mut self, error: Error) -> bool {
+        let is_local = error.is_local();
+        let error = match self.server.take() {
+            Some(server) => error.at_server(server),
+            None => error,
+        };
+        self.is_subscribed = false;
+        let event = SubscriberEvent::Disconnected { reason: error.to_string(), is_local };
+        self.record(event, |status, _| {
+            (status.subscribed_at, status.last_error) = (None, Some(error))
+        });
+        self.has_received
+    }
+
+    /// Names the server of this connection.
+    pub fn connect_to(&mut self, server: &str) {
+        self.server = Some(server.into());
+    }
+
+    /// Records that the server has confirmed the subscription. Can be repeated.
+    pub fn confirm(&mut self) {
+        if std::mem::replace(&mut self.is_subscribed, true) {
+            return;
+        }
+        let event = SubscriberEvent::Subscribed { node: self.server.clone() };
+        self.record(event, |status, now| status.subscribed_at = Some(now));
+        self.was_subscribed = true;
+        if let Some(signal) = self.open_gap.take() {
+            self.announce_gap(&signal);
+        }
+    }
+
+    /// Records that the server has announced a gap. Before the first subscription, there is nothing to miss.
+    pub fn announce_gap(&mut self, signal: &str) {
+        if self.is_subscribed {
+            self.record(SubscriberEvent::Gap(signal.into()), |_, _| {});
+        } else if self.was_subscribed {
+            self.open_gap = Some(signal.into());
+        }
+    }
+
+    /// Records the arrival of a message, which also confirms the subscription.
+    pub fn deliver(&mut self, key: Key, message: Message) {
+        self.confirm();
+        (self.has_received, self.has_any_message) = (true, true);
+        let (now, mut all) = (self.clock.now(), self.observations.lock());
+        all.deliveries.push((self.number, now, key, message.sender, message.sequence));
+        if key == self.key {
+            all.statuses[self.number as usize].last_message = Some(message);
+        }
+    }
+
+    /// Records the arrival of the run's messages in a text. Returns whether it has any.
+    pub(in crate::client) fn receive(&mut self, texts: &Texts, text: &str) -> bool {
+        let count = texts.find(text).map(|(key, message)| self.deliver(key, message)).count();
+        if count == 0 {
+            self.ignore(|| text.into());
+        }
+        count > 0
+    }
+
+    /// Keeps a text without a message, to explain why the subscriber receives nothing.
+    pub(in crate::client) fn ignore(&self, text: impl FnOnce() -> String) {
+        if !self.has_any_message {
+            let text = text();
+            let characters = text.chars().map(|c| if c.is_control() { ' ' } else { c });
+            let excerpt = characters.take(EXCERPT_LENGTH).collect();
+            self.observations.lock().statuses[self.number as usize].ignored = Some(excerpt);
+        }
+    }
+
+    /// The interval at which the subscriber tests its connection.
+    pub fn heartbeat(&self) -> Duration {
+        self.heartbeat
+    }
+
+    /// Waits for the next data of a connection. `read` must be cancel-safe. `None`: the caller has to send a ping.
+    /// Fails if nothing has arrived within a heartbeat after the last ping.
+    pub async fn next<T>(
+        &mut self,
+        read: impl Future<Output = Result<T, Error>>,
+    ) -> Result<Option<T>, Error> {
+        // A server may expect pings even while it sends.
+        if self.awaits_pong || Instant::now() < self.next_ping {
+            match timeout_at(self.next_ping, read).await {
+                Ok(data) => {
+                    self.awaits_pong = false;
+                    return data.map(Some);
+                }
+                Err(_) if self.awaits_pong => {
+                    return Err(MessagingError::NoPong(self.heartbeat).into());
+                }
+                Err(_) => {}
+            }
+        }
+        (self.next_ping, self.awaits_pong) = (Instant::now() + self.heartbeat, true);
+        Ok(None)
+    }
+}

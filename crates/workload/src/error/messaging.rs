@@ -1,0 +1,56 @@
+//! The errors of publishers and subscribers.
+
+use std::time::Duration;
+
+use super::Error;
+use firedrill_check::history::Key;
+use firedrill_check::quantity::Span;
+
+/// An error of a client of the model `messages`.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum MessagingError {
+    #[error("this client has no subscribers")]
+    Unsupported,
+    #[error("the server closed the connection")]
+    Closed,
+    #[error("the server closed the connection: {0}")]
+    ClosedWith(String),
+    #[error("no answer to a ping within {}", Span(*.0))]
+    NoPong(Duration),
+    #[error("the subscription was not confirmed within {}", Span(*.0))]
+    NotConfirmed(Duration),
+    #[error("the server refused {what}: {reason}")]
+    Refused { what: &'static str, reason: String },
+    #[error("the server sent more than {} MiB at once", .0 >> 20)]
+    TooLong(usize),
+    #[error(
+        "{count} of {total} subscribers received no message before the first fault, so the \
+         scenario seems to have a mistake; subscriber {number} of channel {key}: {cause}"
+    )]
+    Silent { count: usize, total: usize, number: u32, key: Key, cause: Box<Error> },
+    #[error("no message to the channel was acknowledged; raise `rate`, or use fewer `keys`")]
+    NothingSent,
+    #[error("it is subscribed, but {}", describe_ignored(.0.as_deref()))]
+    NothingFound(Option<String>),
+    #[error("the server answered with status {0} instead of opening a WebSocket")]
+    NoUpgrade(u16),
+    #[error("{0}; `{{cursor}}` was empty: to leave it out then, use `receive.query`")]
+    EmptyCursor(Box<Error>),
+    #[error("`ack` matched no frame; the last one was `{0}`")]
+    NoAcknowledgement(String),
+    #[error("the messages of {from} do not reach {to}; are the nodes one cluster?")]
+    NoRoute { from: String, to: String },
+    #[error("JetStream does not answer; is it enabled, and does the stream have the subject?")]
+    NoResponders,
+    #[error("the consumer {0}")]
+    Consumer(&'static str),
+    #[error("`credentials` is neither a seed of a user nor a credentials file of NATS")]
+    InvalidCredentials,
+}
+
+fn describe_ignored(text: Option<&str>) -> String {
+    match text {
+        Some(text) => format!("finds no message in what arrives, such as `{text}`"),
+        None => "nothing arrives; do publishers and subscribers name the same channel?".into(),
+    }
+}

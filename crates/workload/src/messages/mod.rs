@@ -1,0 +1,48 @@
+//! The model `messages`: the subscribers with their reconnections, and the connections of the publishers.
+//!
+//! The engine starts the publications like any other calls. Subscribers are no workers: each is a task that lives for
+//! the whole load, and for the drain after it.
+
+mod publishers;
+mod recording;
+mod subscribers;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use firedrill_check::quantity::Ratio;
+pub use subscribers::Subscribers;
+
+/// How subscribers behave.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Options {
+    /// The number of channels.
+    pub keys: u32,
+    /// The number of subscribers of each channel.
+    pub each: u32,
+    /// The delay before the first attempt to reconnect. It doubles until a message arrives again.
+    pub backoff: Duration,
+    /// The maximum delay.
+    pub max_backoff: Duration,
+    /// The share of a delay that is random.
+    pub jitter: Ratio,
+    /// How long an attempt may take until the subscription is confirmed.
+    pub timeout: Duration,
+    /// The interval at which subscribers test their connection.
+    pub heartbeat: Duration,
+    /// The seed of the jitter.
+    pub seed: u64,
+}
+
+impl Options {
+    /// The number of all subscribers.
+    pub fn subscribers(&self) -> u32 {
+        self.keys.saturating_mul(self.each)
+    }
+
+    /// How long a subscriber may need to notice a dead connection and to replace it, if the system works.
+    pub fn longest_reconnection(&self) -> Duration {
+        (self.heartbeat * 2).max(self.timeout) + self.max_backoff
+    }
+}

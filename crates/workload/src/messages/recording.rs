@@ -1,0 +1,90 @@
+//! Passes the subscribers' observations to the record in batches, and records when the runner is too busy for them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use crate::client::subscriber::Observations;
+use crate::{Clock, Sink};
+use firedrill_check::history::Time;
+use firedrill_check::history::deliveries::Entry;
+
+/// The time between two batches.
+const PERIOD: Duration = Duration::from_millis(50);
+/// A task that wakes this late shows that the runner has stalled.
+const STALL: Duration = Duration::from_millis(100);
+/// The length of the intervals in which the use of the runtime is judged.
+const WINDOW: Duration = Duration::from_millis(500);
+/// If all threads are busy for this share of an interval, messages may wait in the sockets.
+const BUSY: f64 = 0.9;
+
+pub(super) struct Recording {
+    pub observations: Arc<Mutex<Observations>>,
+    pub clock: Clock,
+    sink: Arc<dyn Sink>,
+    /// The number of entries so far. The lock keeps batches in order.
+    lines: Mutex<u64>,
+}
+
+impl Recording {
+    pub fn new(keys: u32, each: u32, sink: Arc<dyn Sink>, clock: Clock) -> Recording {
+        let statuses = vec![Default::default(); (keys * each) as usize];
+        let observations = Arc::new(Mutex::new(Observations { statuses, ..Default::default() }));
+        sink.observed(Entry::Subscribers { keys, each });
+        Recording { observations, clock, sink, lines: Mutex::new(1) }
+    }
+
+    /// Records the observations so far, and then `last`, which gets the number of entries before it.
+    pub fn flush(&self, last: impl FnOnce(u64) -> Option<Entry>) {
+        let mut lines = self.lines.lock();
+        let mut all = self.observations.lock();
+        let (events, rows) = (std::mem::take(&mut all.events), std::mem::take(&mut all.deliveries));
+        drop(all);
+        let events = (!events.is_empty()).then_some(Entry::Events(events));
+        let rows = (!rows.is_empty()).then_some(Entry::Deliveries(rows));
+        let mut entries: Vec<_> = events.into_iter().chain(rows).collect();
+        entries.extend(last(*lines + entries.len() as u64));
+        *lines += entries.len() as u64;
+        entries.into_iter().for_each(|entry| self.sink.observed(entry));
+    }
+
+    /// The number of subscribers that have a subscription now.
+    pub fn subscribed(&self) -> usize {
+        let all = self.observations.lock();
+        all.statuses.iter().filter(|status| status.subscribed_at.is_some()).count()
+    }
+
+    /// Records batches until it is cancelled.
+    pub async fn run(self: Arc<Self>) {
+        let (mut window, mut reported) = ((self.clock.now(), busy_time()), 0);
+        loop {
+            let due = self.clock.now() + PERIOD;
+            self.clock.sleep_until(due).await;
+            let now = self.clock.now();
+            let mut stalled_since: Option<Time> = (now.since(due) >= STALL).then_some(due);
+            let (start, busy_before) = window;
+            if now.since(start) >= WINDOW {
+                window = (now, busy_time());
+                if window.1.saturating_sub(busy_before) >= now.since(start).mul_f64(BUSY) {
+                    stalled_since = Some(start);
+                }
+                let subscribed = self.subscribed();
+                if std::mem::replace(&mut reported, subscribed) != subscribed {
+                    let all = self.observations.lock().statuses.len();
+                    self.sink.subscribed(subscribed, all);
+                }
+            }
+            self.flush(|_| stalled_since.map(|from| Entry::Stall(from, now)));
+        }
+    }
+}
+
+/// The average time for which the runtime's threads have been busy.
+fn busy_time() -> Duration {
+    let metrics = Handle::current().metrics();
+    let workers = 0..metrics.num_workers();
+    let total: Duration = workers.clone().map(|i| metrics.worker_total_busy_duration(i)).sum();
+    total / workers.len().max(1) as u32
+}

@@ -1,0 +1,161 @@
+//! Drills the model `messages` over WebSocket, server-sent events and long polling, against `fixtures/rooms.py`:
+//! correct, with planted faults, and with wrong mappings. `accuracy/delivery.rs` has the real servers.
+#![cfg(feature = "websocket")]
+
+use firedrill_testkit::parallel::map_parallel;
+use firedrill_testkit::{Home, RunOutput, certificates};
+use serde_json::Value;
+
+const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.py");
+
+const WEBSOCKET: &str = "websocket: {url: 'ws://{address}/socket', login: {post: /login}, \
+    send: [{join: '{key}', after: '{cursor}', as: '{subscriber}'}], confirm: $.joined, \
+    pong: {to: $.challenge, send: {proof: 1}}, gap: {path: $.recovered, equals: false}, \
+    publish: {frame: {say: '{value}', ref: '{id}'}, ack: {path: $.ack, equals: '{id}'}, \
+    refused: $.error}, receive: {value: $.text, cursor: $.id}}";
+const EVENTS: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
+    subscribe: {get: '/events/{key}'}, gap: {event: reset}}";
+const POLL: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
+    subscribe: {get: '/poll/{key}'}, gap: $.limited, \
+    receive: {value: \"$.rooms['{key}'][*].text\", cursor: $.next, query: since}}";
+
+/// A drill that restarts the server. Subscribers come back later than publishers, so they have to resume.
+fn scenario(behaviour: &str, client: &str, checks: &str) -> String {
+    format!(
+        "name: rooms\ntarget: {{local: {{nodes: {{a: dc1}}, command: [python3, '{SERVER}', \
+         '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}', {behaviour}]}}}}\n\
+         steady_state: {{window: 500ms, success: 10%, rate: 10%, wait: 5s}}\nrecover: 2s\n\
+         faults: [{{at: 1s, for: 100ms, inject: {{kill: {{nodes: a}}}}}}]\nchecks: [{checks}]\n\
+         workload: {{model: messages, rate: 50/s, keys: 2, subscribers: 3, timeout: 5s, \
+         reconnect: {{backoff: 2s, jitter: 0%}}, client: {{{client}}}}}\n"
+    )
+}
+
+/// Returns the output, and the first check of the report.
+fn drill(home: &Home, scenario: &str) -> (RunOutput, Value) {
+    home.write("s.yaml", scenario);
+    let output = home.run_until_conclusive(|| home.command("run s.yaml --json report.json"));
+    let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
+    let cases = report["runs"][0]["cases"].as_array().unwrap();
+    (output, cases.iter().find(|case| case["kind"] == "check").cloned().unwrap_or_default())
+}
+
+#[test]
+fn subscribers_resume_after_a_restart() {
+    map_parallel(3, &[WEBSOCKET, EVENTS, POLL], |client| {
+        let checks = "{delivery: {guarantee: exactly-once, announced_gaps: 0, within: 3s}}, \
+                      {reconnect: {within: 30s}}";
+        let home = Home::new();
+        let (output, delivery) = drill(&home, &scenario("correct", client, checks));
+        output.expect(0, &["delivered to 6 subscribers exactly once"]);
+        let figure = |name: &str| delivery["figures"][name].as_f64().unwrap();
+        assert!(figure("deliveries") >= 3.0 * figure("acknowledged_messages"), "{delivery}");
+        let again = home.run(&format!("check {}", home.run_folder().display()));
+        again.expect(0, &[delivery["summary"].as_str().unwrap()]);
+    });
+}
+
+#[test]
+fn gap_is_silent_unless_the_client_names_its_signal() {
+    let unnamed = POLL.replace("gap: $.limited,", "");
+    let rows = [
+        (WEBSOCKET, "announced_gaps: 0", "too-many-gaps"),
+        (EVENTS, "announced_gaps: 0", "too-many-gaps"),
+        (POLL, "order: total", "ok"),
+        (&unnamed, "order: total", "lost-message"),
+    ];
+    map_parallel(3, &rows, |(client, option, code)| {
+        let checks = format!("{{delivery: {{within: 3s, {option}}}}}");
+        let (output, delivery) = drill(&Home::new(), &scenario("trim", client, &checks));
+        assert_eq!(delivery["code"], *code, "{client}: {}", output.out);
+        let is_announced = delivery["figures"]["missing_in_gaps"].as_f64() > Some(0.0);
+        assert_eq!(is_announced, *code != "lost-message", "{delivery}");
+    });
+}
+
+#[test]
+fn planted_faults_fail_with_their_code() {
+    let rows = [
+        ("leak", EVENTS, "wrong-channel"),
+        ("refuse", WEBSOCKET, "aborted-read"),
+        ("refuse", POLL, "aborted-read"),
+        ("swap", WEBSOCKET, "out-of-order"),
+        ("late", WEBSOCKET, "late-message"),
+    ];
+    map_parallel(3, &rows, |(behaviour, client, code)| {
+        // A message that `swap` holds back is lost in the restart.
+        let checks = "{delivery: {guarantee: at-most-once, within: 2s}}";
+        let (output, delivery) = drill(&Home::new(), &scenario(behaviour, client, checks));
+        assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
+        output.expect(1, &["; publisher ", " sent it via a at ", "fault 1: kill a"]);
+    });
+}
+
+#[test]
+fn mistakes_in_the_mapping_end_the_drill_before_the_fault() {
+    let silent = "6 of 6 subscribers received no message before the first fault";
+    let rows: [(String, &[&str]); 5] = [
+        (POLL.replace("[*].text", "[*].body"), &[silent, "finds no message in what arrives"]),
+        (
+            EVENTS.replace("login: {post: /login},", ""),
+            &[silent, "(401) begins with", "log in first"],
+        ),
+        (
+            POLL.replace(", query: since", "").replace("/poll/{key}", "/poll/{key}?since={cursor}"),
+            &[silent, "use `receive.query`"],
+        ),
+        (EVENTS.replace("/say/", "/send/"), &["`publish`", "status 404"]),
+        (WEBSOCKET.replace("$.ack", "$.ok"), &["`ack` matched no frame"]),
+    ];
+    map_parallel(3, &rows, |(client, texts)| {
+        let home = Home::new();
+        home.write("s.yaml", &scenario("correct", client, "delivery"));
+        let output = home.run("run s.yaml").expect(3, texts);
+        assert!(!output.err.contains("injecting"), "{}", output.err);
+    });
+}
+
+#[test]
+fn websocket_uses_tls() {
+    let home = Home::new();
+    certificates::make(&home.path(""));
+    let [certificate, key] = ["server.pem", "server.key"].map(|name| home.path(name));
+    let server = format!("correct, '{}', '{}'", certificate.display(), key.display());
+    let client =
+        WEBSOCKET.replace("url: 'ws:", "tls: {ca: ca.pem, server_name: shop.example}, url: 'wss:");
+    let text = scenario(&server, &client, "{delivery: {within: 3s}}");
+    drill(&home, &text).0.expect(0, &["delivered to 6 subscribers"]);
+    home.write("s.yaml", &text.replace("ca: ca.pem,", ""));
+    home.run("run s.yaml").expect(3, &["certificate rejected"]);
+}
+
+#[test]
+fn too_many_subscribers_for_the_limit_of_files_are_refused() {
+    let home = Home::new();
+    let text = scenario("correct", EVENTS, "{delivery: {within: 3s}}");
+    home.write("s.yaml", &text.replace("subscribers: 3", "subscribers: 100"));
+    let run = |limits: &str| {
+        let firedrill = home.command("run s.yaml");
+        let mut command = std::process::Command::new("prlimit");
+        command.arg(format!("--nofile={limits}"));
+        if rustix::process::geteuid().is_root() {
+            command.args(["setpriv", "--bounding-set=-sys_resource"]);
+        }
+        command.arg(firedrill.get_program());
+        command.args(firedrill.get_args()).current_dir(home.path(""));
+        command.envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command
+    };
+    home.start_command(run("256:512")).end().expect(3, &["200 subscribers need about", "only 512"]);
+    home.run_until_conclusive(|| run("128:4096")).expect(0, &["delivered to 200 subscribers"]);
+}
+
+#[test]
+fn interrupted_drill_gives_no_verdict_on_delivery() {
+    let home = Home::new();
+    home.write("s.yaml", &scenario("correct", EVENTS, "{delivery: {within: 1h}}"));
+    let mut drill = home.start("run s.yaml");
+    drill.wait_for("waiting for the last messages");
+    drill.interrupt().expect(3, &["before the subscribers were drained"]);
+    home.assert_nothing_left();
+}
