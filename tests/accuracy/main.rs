@@ -9,6 +9,7 @@
 
 mod attribution;
 mod bugs;
+mod delivery;
 mod figures;
 mod matrix;
 mod witnesses;
