@@ -79,6 +79,7 @@ fn planted_faults_fail_with_their_code() {
         ("leak", EVENTS, "wrong-channel"),
         ("refuse", WEBSOCKET, "aborted-read"),
         ("refuse", POLL, "aborted-read"),
+        ("damage", POLL, "phantom"),
         ("swap", WEBSOCKET, "out-of-order"),
         ("late", WEBSOCKET, "late-message"),
     ];
@@ -87,14 +88,15 @@ fn planted_faults_fail_with_their_code() {
         let checks = "{delivery: {guarantee: at-most-once, within: 2s}}";
         let (output, delivery) = drill(&Home::new(), &scenario(behaviour, client, checks));
         assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
-        output.expect(1, &["; publisher ", " sent it via a at ", "fault 1: kill a"]);
+        let what = if *code == "phantom" { "a damaged text" } else { " sent it via a at " };
+        output.expect(1, &[what, "fault 1: kill a"]);
     });
 }
 
 #[test]
 fn mistakes_in_the_mapping_end_the_drill_before_the_fault() {
     let silent = "6 of 6 subscribers received no message before the first fault";
-    let rows: [(String, &[&str]); 5] = [
+    let rows: [(String, &[&str]); 7] = [
         (POLL.replace("[*].text", "[*].body"), &[silent, "finds no message in what arrives"]),
         (
             EVENTS.replace("login: {post: /login},", ""),
@@ -104,6 +106,8 @@ fn mistakes_in_the_mapping_end_the_drill_before_the_fault() {
             POLL.replace(", query: since", "").replace("/poll/{key}", "/poll/{key}?since={cursor}"),
             &[silent, "use `receive.query`"],
         ),
+        (WEBSOCKET.replace("$.id", "$.ID"), &["`receive.cursor` matches nothing"]),
+        (EVENTS.replace("gap:", "receive: {event: chat}, gap:"), &[silent, "`event: message`"]),
         (EVENTS.replace("/say/", "/send/"), &["`publish`", "status 404"]),
         (WEBSOCKET.replace("$.ack", "$.ok"), &["`ack` matched no frame"]),
     ];

@@ -17,7 +17,9 @@ use serde::de::{Deserializer, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use names::is_secret;
-pub use redaction::{Snapshot, exempt, has_known_secrets, remember, scrub, scrub_bytes, spans};
+pub use redaction::{
+    Snapshot, exempt, has_known_secrets, json_secrets, remember, scrub, scrub_bytes, spans,
+};
 pub use url::credentials;
 
 /// Replaces a secret value in output.

@@ -159,6 +159,7 @@ impl<'a> Search<'a> {
                     let name_parts = text.split(|c: char| !c.is_alphanumeric());
                     self.ordinary.extend(name_parts.map(String::from));
                 }
+                self.frame(parents, text);
                 let is_address = ADDRESSES.contains(&name)
                     || HTTP_PATHS.contains(&name) && is_in_http_client(parents);
                 let tokens = if is_address { Tokens::Likely } else { Tokens::Named };
@@ -171,8 +172,16 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// A frame that is a text may have JSON with a token.
+    fn frame(&mut self, parents: &str, text: &str) {
+        let tokens = secret::json_secrets(text).filter(|_| parents.contains("client.websocket"));
+        self.values
+            .extend(tokens.filter(|t| !crate::http::is_only_placeholder(t)).map(String::from));
+    }
+
     /// A list may be a command, in which a password follows `--password`.
     fn list(&mut self, path: &str, is_sensitive: bool, items: &'a [Node]) {
+        let parents = path;
         let mut expects_secret = false;
         for (i, item) in items.iter().enumerate() {
             let Value::Scalar { text, .. } = &item.value else {
@@ -189,6 +198,7 @@ impl<'a> Search<'a> {
                 expects_secret = false;
             } else {
                 self.url(item, text, Tokens::Named);
+                self.frame(parents, text);
                 expects_secret = self.arguments(item);
             }
         }

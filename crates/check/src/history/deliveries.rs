@@ -21,6 +21,9 @@ pub const DELIVERIES_FILE: &str = "deliveries.jsonl";
 /// The maximum number of subscribers of a drill.
 pub const MAX_SUBSCRIBERS: u32 = 100_000;
 
+/// The channel and the message of a text that is like those of the run, but that no publisher has sent.
+pub const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, sequence: u32::MAX });
+
 /// All that the subscribers of a drill have observed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]

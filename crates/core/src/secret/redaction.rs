@@ -77,7 +77,17 @@ pub fn remember(value: &str) {
         let token =
             ["Bearer ", "Basic ", "Token "].iter().find_map(|scheme| value.strip_prefix(scheme));
         registry.secrets.extend(token.map(String::from));
+        // A server may quote one field of a body or a frame.
+        registry.secrets.extend(json_secrets(value).map(String::from));
     });
+}
+
+/// The strings that have a secret's name in a text with JSON, such as `42["auth",{"token":"..."}]`.
+pub fn json_secrets(text: &str) -> impl Iterator<Item = &str> {
+    let parts: Vec<&str> = text.split('"').collect();
+    let found =
+        parts.windows(3).filter(|field| field[1].trim() == ":" && super::is_secret(field[0]));
+    found.map(|field| field[2]).filter(|value| !value.is_empty()).collect::<Vec<_>>().into_iter()
 }
 
 /// The known secrets, for another process. They must never be written to a file.

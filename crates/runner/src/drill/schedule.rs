@@ -248,7 +248,7 @@ impl Drill {
         let (now, wait) = (self.clock.now(), self.options.steady.wait);
         let mut steady = self.steady_load(now);
         let silent = self.subscribers_without_messages();
-        let waiting = silent.as_ref().map(|_| "some subscribers have received nothing".into());
+        let waiting = silent.as_ref().map(|_| "some subscribers are not ready".into());
         let missed = self.unsteady_probe(None, now).or(waiting);
         let load_held = steady.held;
         steady.held &= missed.is_none();

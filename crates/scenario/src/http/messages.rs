@@ -43,6 +43,8 @@ pub struct Receive {
     pub cursor: Option<JsonPath>,
     /// A parameter of the query in which to send the cursor, and which is left out while there is none.
     pub query: Option<String>,
+    /// The type of the server-sent events that have messages; `message` for events without one. Default: any.
+    pub event: Option<String>,
 }
 
 /// The parts of a condition. A frame must match all of them.

@@ -94,6 +94,17 @@ fn secrets_of_frames_and_brokers_are_found() {
 }
 
 #[test]
+fn token_in_the_text_of_a_frame_is_redacted() {
+    let frames = r#"send: ['42["auth",{"token": "t0k3n-in-frame", "key": "{key}"}]'], receive:"#;
+    let text = scenario(&WEBSOCKET.replace("receive:", frames));
+    Scenario::parse("s.yaml", &text, &[]).unwrap();
+    let copy = firedrill_core::secret::scrub(&text);
+    assert!(!copy.contains("t0k3n") && copy.contains(r#""key": "{key}""#), "{copy}");
+    firedrill_core::secret::remember(r#"42["auth",{"token":"t0k3n-in-variable"}]"#);
+    assert!(!firedrill_core::secret::scrub("invalid token t0k3n-in-variable").contains("t0k3n"));
+}
+
+#[test]
 fn every_check_can_be_named() {
     let names: Vec<_> = crate::checks().into_iter().map(|entry| entry.name).collect();
     assert_eq!(names, crate::check::NAMES);

@@ -36,6 +36,12 @@ pub enum MessagingError {
     NoUpgrade(u16),
     #[error("{0}; `{{cursor}}` was empty: to leave it out then, use `receive.query`")]
     EmptyCursor(Box<Error>),
+    #[error(
+        "`receive.cursor` matches nothing, so subscribers cannot resume; a message came in `{0}`"
+    )]
+    NoCursor(String),
+    #[error("expected server-sent events again, found status {0} with another type")]
+    NoEvents(u16),
     #[error("`ack` matched no frame; the last one was `{0}`")]
     NoAcknowledgement(String),
     #[error("the messages of {from} do not reach {to}; are the nodes one cluster?")]

@@ -18,7 +18,7 @@ use crate::{Clock, Error, Sink};
 use firedrill_check::history::deliveries::Entry;
 use firedrill_check::history::{Key, Time};
 
-/// The time between the first attempts of two subscribers, so that the start is no reconnect storm.
+/// The time between the first attempts of two subscribers, so that the start is not a reconnect storm.
 const START_INTERVAL: Duration = Duration::from_micros(500);
 /// The load starts without the remaining subscribers if no subscription is confirmed for this time. Some servers
 /// answer only with the first message.
@@ -90,12 +90,14 @@ impl Subscribers {
         (0..).zip(&all.statuses).all(|(number, status)| holds(number / self.options.each, status))
     }
 
-    /// Describes the subscribers that have not received any message of their channel, if there are some.
+    /// Describes why some subscribers cannot show how the system delivers: they have no message, or cannot resume.
     pub fn without_messages(&self) -> Option<Error> {
         let all = self.recording.observations.lock();
         let silent =
             || (0..).zip(&all.statuses).filter(|(_, status)| status.last_message.is_none());
-        let (number, status) = silent().next()?;
+        let Some((number, status)) = silent().next() else {
+            return all.statuses.iter().find_map(|status| status.mistake.clone());
+        };
         let key = number / self.options.each;
         let cause = match (status.subscribed_at, &status.last_error, &status.ignored) {
             (None, Some(error), _) => error.clone(),

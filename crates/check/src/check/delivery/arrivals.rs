@@ -7,6 +7,7 @@ use foldhash::HashMap;
 use super::connections::Connections;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
+use crate::check::describe;
 use crate::history::deliveries::{Delivery, Subscriber};
 use crate::history::{FaultSpan, Key, Message, Outcome, Time};
 
@@ -20,7 +21,7 @@ pub enum Kind {
     Refused,
     /// The subscriber has no subscription at the end.
     Disconnected,
-    /// The subscriber received none of the messages after the last fault.
+    /// The subscriber received none of the messages after the last fault, or none for `within` at the end.
     Silent,
     /// No subscriber received the message.
     Lost,
@@ -29,6 +30,8 @@ pub enum Kind {
     Duplicate,
     OutOfOrder,
     Late,
+    /// The message took longer than `within`, but only because the subscriber was disconnected.
+    AfterReconnection,
     /// The message is missing within an announced gap.
     InGap,
     /// The subscriber received nothing before the first fault.
@@ -117,21 +120,45 @@ impl Inspection<'_> {
             if is_overtaken && self.spec.order == Order::Publisher {
                 report(Problem { other: Some(newest.message), ..problem(Kind::OutOfOrder) });
             }
-            let start = self.start_of_limit(acknowledged, at);
-            if let Some(excess) = at.since(start).checked_sub(self.spec.within.0)
-                && !excess.is_zero()
-            {
-                let late = problem(Kind::Late);
-                let is_local = late.is_local || self.facts.stalled(start, at) >= excess;
+            let waited = self.waited(acknowledged, at);
+            if waited > self.spec.within.0 {
+                let (late, excess) = (problem(Kind::Late), waited - self.spec.within.0);
+                let is_local = late.is_local || self.facts.stalled(acknowledged, at) >= excess;
                 report(Problem { is_local, ..late });
+            } else if at.since(acknowledged) > self.spec.within.0 {
+                report(problem(Kind::AfterReconnection));
             }
         }
         arrivals
     }
 
-    /// When `within` starts for a message that arrives, or is still missing, at this time.
-    pub fn start_of_limit(&self, acknowledged: Time, at: Time) -> Time {
-        self.connections.latest(at).map_or(acknowledged, |latest| latest.from.max(acknowledged))
+    /// The time that counts against `within`, for a message that arrives, or is still missing, at `at`.
+    ///
+    /// It starts with the first reconnection after the acknowledgement, and pauses without a subscription, so further
+    /// reconnections do not reset it. The connection before that counts only if no fault can have broken it.
+    fn waited(&self, acknowledged: Time, at: Time) -> Duration {
+        let end = self.connections.latest(acknowledged).and_then(|connection| connection.end);
+        let start = match end {
+            Some((end, _)) if end < at && self.is_after_fault(acknowledged, end) => end,
+            None if self
+                .connections
+                .all
+                .first()
+                .is_some_and(|first| first.from <= acknowledged) =>
+            {
+                return at.since(acknowledged);
+            }
+            _ => acknowledged,
+        };
+        self.connections.subscribed_time(start.max(acknowledged), at)
+    }
+
+    /// Whether a fault was active between the last delivery before `since`, and `end`.
+    fn is_after_fault(&self, since: Time, end: Time) -> bool {
+        let last = self.subscriber.deliveries.partition_point(|delivery| delivery.at <= since);
+        let last =
+            self.subscriber.deliveries[..last].last().map_or(Time::ZERO, |delivery| delivery.at);
+        describe::overlapping(self.facts.record, last, end).is_some()
     }
 
     /// Reports the acknowledged messages that have not arrived. `is_received`: whether any subscriber has a message.
@@ -144,14 +171,15 @@ impl Inspection<'_> {
         let Some(first) = self.connections.all.first() else { return };
         let (channel, gaps) = (self.channel(), &self.connections.gaps);
         let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
-        let has_had_time = self.has_had_time();
         for (position, publication) in channel.iter().enumerate() {
             // A message that was already on its way may have been distributed before the subscription.
             let is_due = publication.sent >= first.from && arrivals.times[position].is_none();
             let Some(acknowledged) = publication.acknowledged.filter(|_| is_due) else { continue };
             let is_over = |end: Time| {
-                has_had_time
-                    || end.since(self.start_of_limit(acknowledged, end)) >= self.spec.within.0
+                let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
+                let waited =
+                    if is_gone { end.since(acknowledged) } else { self.waited(acknowledged, end) };
+                waited >= self.spec.within.0
             };
             let kind = match self.facts.subscriptions.drained {
                 _ if explained.as_ref().is_some_and(|all| all[position]) => Kind::InGap,
@@ -162,15 +190,6 @@ impl Inspection<'_> {
             let message = Some((publication.key, publication.message));
             report(self.problem(kind, message, publication.sent));
         }
-    }
-
-    /// Whether the subscriber was subscribed for `within` after the load, even if in several connections.
-    fn has_had_time(&self) -> bool {
-        let last_return = self.channel().iter().filter_map(|p| p.acknowledged).max();
-        let drain = last_return.zip(self.facts.subscriptions.drained);
-        drain.is_some_and(|(from, to)| {
-            self.connections.subscribed_time(from, to) >= self.spec.within.0
-        })
     }
 
     /// Reports a subscriber without evidence that it received messages both before and after the faults.
@@ -188,6 +207,12 @@ impl Inspection<'_> {
         {
             return problem(Kind::Disconnected, at);
         }
+        // Even `at-most-once` does not allow a subscription to stop for good.
+        let newest = arrivals.order.iter().max().map(|position| self.channel()[*position].sent)?;
+        let last_start = newest.max(self.connections.all.last()?.from);
+        if self.offered(last_start).is_some_and(|length| length >= within) {
+            return problem(Kind::Silent, last_start);
+        }
         // If the load ends with the last fault, the messages during that fault have to suffice.
         let healed = |fault: &FaultSpan| Some(fault.healed.as_ref()?.effective);
         let injected = |fault: &FaultSpan| Some(fault.injected.as_ref()?.effective);
@@ -198,12 +223,19 @@ impl Inspection<'_> {
             if arrivals.times[arrivals.times.len() - later.len()..].iter().any(Option::is_some) {
                 return None;
             }
-            let mut offered = later.iter().filter(|p| p.acknowledged.is_some()).map(|p| p.sent);
-            let Some(first) = offered.next() else { continue };
-            let length = offered.next_back().map_or(Duration::ZERO, |last| last.since(first));
+            let Some(length) = self.offered(start) else { continue };
             return problem(if length >= within { Kind::Silent } else { Kind::Untested }, start);
         }
         first_fault.and_then(|at| problem(Kind::Untested, at))
+    }
+
+    /// The time from the first to the last acknowledged message that was sent after `start`, if there is one.
+    fn offered(&self, start: Time) -> Option<Duration> {
+        let later = self.facts.publications.since(self.subscriber.key, start).iter();
+        let mut times =
+            later.filter(|p| p.acknowledged.is_some() && p.sent > start).map(|p| p.sent);
+        let first = times.next()?;
+        Some(times.next_back().unwrap_or(first).since(first))
     }
 }
 

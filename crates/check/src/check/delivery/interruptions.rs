@@ -1,7 +1,8 @@
 //! Measures how long each subscriber receives no new message after a fault.
 //!
 //! A subscriber receives again when a message arrives that was sent after the injection (or the heal), and after the
-//! subscriber's last disconnection during the fault. A later disconnection is an interruption of its own.
+//! subscriber came back from its last disconnection during the fault. A replay does not count, because new messages may
+//! still not arrive. A later disconnection is an interruption of its own, from when messages stopped arriving.
 
 use std::time::Duration;
 
@@ -10,6 +11,8 @@ use super::{Facts, ReconnectCheck};
 use crate::check::spec::Since;
 use crate::history::deliveries::Subscriber;
 use crate::history::{FaultSpan, Time};
+
+const NEVER: Time = Time(u64::MAX);
 
 /// The time in which a subscriber received no new message.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +32,8 @@ pub struct Interruption {
 /// The effect of one fault on all subscribers.
 pub struct Recovery<'a> {
     pub fault: &'a FaultSpan,
+    /// The injection or the heal.
+    pub origin: Time,
     pub disconnected: usize,
     /// The longest interruption of each subscriber.
     pub interruptions: Vec<Interruption>,
@@ -48,17 +53,19 @@ pub struct Measurement<'a> {
 }
 
 impl Measurement<'_> {
-    /// Measures from `from` to the first message that was sent after `from`, and that arrives after `after`.
+    /// Measures from `from` to the first new message. `lost`: when the subscriber was disconnected.
     fn interruption(
         &self,
         (number, subscriber, connections): (usize, &Subscriber, &Connections),
         from: Time,
-        after: Time,
+        lost: Option<Time>,
     ) -> Interruption {
         let publications = &self.facts.publications;
+        let back = |lost| connections.all.iter().find(|c| c.from >= lost).map_or(NEVER, |c| c.from);
+        let after = lost.map_or(from, back).max(from);
         let later =
             &subscriber.deliveries[subscriber.deliveries.partition_point(|d| d.at < after)..];
-        let is_new = |key, message| publications.get(key, message).is_some_and(|p| p.sent >= from);
+        let is_new = |key, message| publications.get(key, message).is_some_and(|p| p.sent >= after);
         let to = later.iter().find(|d| d.key == subscriber.key && is_new(d.key, d.message));
         let to = to.map(|delivery| delivery.at);
         let end = to.or(self.facts.subscriptions.drained).unwrap_or(self.load_end);
@@ -80,6 +87,15 @@ impl Measurement<'_> {
         Interruption { subscriber: number, from, to, length: end.since(from), least, is_local }
     }
 
+    /// When the first message was sent after the last delivery before `at`.
+    fn first_unanswered(&self, subscriber: &Subscriber, at: Time) -> Time {
+        let before =
+            &subscriber.deliveries[..subscriber.deliveries.partition_point(|d| d.at <= at)];
+        let later =
+            self.facts.publications.since(subscriber.key, before.last().map_or(at, |d| d.at));
+        later.iter().find(|p| p.acknowledged.is_some()).map_or(at, |publication| publication.sent)
+    }
+
     /// `None`: the fault was not injected, or not healed.
     pub fn recovery<'f>(&self, fault: &'f FaultSpan, all: &[Connections]) -> Option<Recovery<'f>> {
         let injected = fault.injected.as_ref()?;
@@ -91,17 +107,18 @@ impl Measurement<'_> {
             self.facts.record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued));
         let next = starts.filter(|at| *at > origin).min().unwrap_or(self.load_end);
         let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
-        let mut recovery = Recovery { fault, disconnected: 0, interruptions: vec![] };
+        let mut recovery = Recovery { fault, origin, disconnected: 0, interruptions: vec![] };
         let subscribers = self.facts.subscriptions.subscribers.iter().zip(all).enumerate();
         for (number, (subscriber, connections)) in subscribers {
             let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
             let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= healed);
             recovery.disconnected += usize::from(during.len() + later.len() > 0);
             let measure =
-                |from, after| self.interruption((number, subscriber, connections), from, after);
-            let first = measure(origin, during.last().map_or(origin, |at| origin.max(*at)));
+                |from, lost| self.interruption((number, subscriber, connections), from, lost);
+            let first = measure(origin, during.last().copied());
             // After a disconnection just before the end of the load, there may be no message to wait for.
-            let later = later.into_iter().map(|at| measure(at, at));
+            let silent_since = |at| self.first_unanswered(subscriber, at).clamp(healed, at);
+            let later = later.into_iter().map(|at| measure(silent_since(at), Some(at)));
             let later =
                 later.filter(|other| other.to.is_some() || other.least > self.spec.within.0);
             let longest = later.chain([first]).max_by_key(|i| (i.to.is_none(), i.length));

@@ -67,8 +67,7 @@ pub struct DeliveryCheck {
     pub guarantee: DeliveryGuarantee,
     /// The order in which messages arrive for the first time.
     pub order: Order,
-    /// The maximum time until a message arrives: from its acknowledgement, or from the subscriber's reconnection if
-    /// that is later.
+    /// The maximum time until a message arrives: from its acknowledgement, or from the subscriber's next reconnection.
     pub within: Span,
     /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
     #[serde(skip_serializing_if = "Option::is_none")]

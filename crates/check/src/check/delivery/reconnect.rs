@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::connections::Connections;
 use super::interruptions::Measurement;
 use super::{Facts, ReconnectCheck, text};
+use crate::check::spec::Since;
 use crate::check::{Code, Finding};
 use crate::history::Time;
 use crate::history::deliveries::{Subscriber, SubscriberEvent};
@@ -46,8 +47,14 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
     let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
     let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);
     let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
-    let is_felt = recoveries.iter().any(|recovery| recovery.disconnected > 0)
-        || interruptions().any(|(_, interruption)| interruption.least > UNINTERRUPTED);
+    let is_felt = || {
+        let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
+        let measurement = Measurement { facts, spec, load_end };
+        let mut effects =
+            record.faults.iter().filter_map(|fault| measurement.recovery(fault, &all));
+        effects
+            .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
+    };
     let finding = match too_slow {
         _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
             Finding::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
@@ -72,7 +79,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         None if longest.length > within => {
             Finding::new(Code::TooUncertain, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
         }
-        None if !is_felt => Finding::new(Code::NotInterrupted, text::NOT_INTERRUPTED),
+        None if !is_felt() => Finding::new(Code::NotInterrupted, text::NOT_INTERRUPTED),
         None => {
             Finding::pass(summary(recovery, longest) + &text::without_disconnections(&recoveries))
         }

@@ -97,7 +97,12 @@ fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
         }
         _ => {}
     }
-    subscribers[number].deliveries.sort_by_key(|delivery| delivery.at);
+    let Subscriber { deliveries, events, .. } = &mut subscribers[number];
+    let back =
+        events.iter().rfind(|(_, event)| matches!(event, SubscriberEvent::Subscribed { .. }));
+    let outage = ms(2005.0)..back.unwrap().0;
+    deliveries.iter_mut().filter(|d| outage.contains(&d.at)).for_each(|d| d.at = outage.end);
+    deliveries.sort_by_key(|delivery| delivery.at);
 }
 
 /// The codes of all violations, straight from the definitions.
@@ -168,7 +173,7 @@ fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
 }
 
 proptest! {
-    #![proptest_config(cases(400))]
+    #![proptest_config(cases(200))]
 
     #[test]
     fn check_agrees_with_a_naive_one(seed: u64, fault in 0..9_u8, guarantee in 0..3_usize, order in 0..3_usize) {

@@ -6,11 +6,12 @@ use super::arrivals::{Kind, Problem};
 use super::connections::Connections;
 use super::interruptions::{Interruption, Recovery};
 use super::total_order::Edge;
-use super::totals::{EXAMPLES, Tally, Totals};
+use super::totals::{EXAMPLES, PHASES, Tally, Totals};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectCheck};
 use crate::check::describe::{self, count};
 use crate::check::spec::{Since, When};
 use crate::check::timeline::phase_name;
+use crate::history::deliveries::DAMAGED;
 use crate::history::{FaultSpan, Key, Message, Outcome, Record, Time};
 
 pub const NO_SUBSCRIBERS: &str = "the record has no subscribers";
@@ -119,6 +120,9 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         }
         Kind::Disconnected => format!("never got back{last_error}"),
         Kind::Silent => format!("received none of the messages of {own} after {at}"),
+        Kind::Phantom if problem.message == Some(DAMAGED) => {
+            format!("received a damaged text at {at}; firedrill.log has the first one")
+        }
         Kind::Phantom => format!("received {name} at {at}, which was never sent"),
         Kind::WrongChannel => format!("of {own} received {name} of another channel at {at}"),
         Kind::Refused => format!("received the refused {name} at {at}"),
@@ -129,7 +133,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
             format!("had not received {name} at the end, but its {} were not over", spec.within)
         }
         Kind::Duplicate => format!("received {name} again at {at}"),
-        Kind::Late => format!("received {name} only at {at}"),
+        Kind::Late | Kind::AfterReconnection => format!("received {name} only at {at}"),
         Kind::OutOfOrder => {
             let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
             format!("received {name} at {at}, after the later {other}")
@@ -157,11 +161,11 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
     let messages = count(tally.messages.len(), "message");
     let subscribers = count(tally.subscribers, "subscriber");
     Some(match kind {
-        Kind::Phantom => format!("{messages} received but never sent"),
+        Kind::Phantom => format!("{} of a text that was never sent", deliveries(tally.count)),
         Kind::WrongChannel => format!("{messages} received on another channel"),
         Kind::Refused => format!("{messages} received although refused"),
         Kind::Disconnected => format!("{subscribers} never got back"),
-        Kind::Silent => format!("{subscribers} received nothing after the last fault"),
+        Kind::Silent => format!("{subscribers} stopped receiving"),
         Kind::Lost => format!("{messages} lost for all subscribers"),
         Kind::Missed => {
             format!("{messages} missed by some: {} to {subscribers}", deliveries(tally.count))
@@ -169,6 +173,7 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
         Kind::Duplicate => format!("{messages} received again by {subscribers}"),
         Kind::OutOfOrder => format!("{messages} out of the publisher's order at {subscribers}"),
         Kind::Late => format!("{messages} later than {} at {subscribers}", spec.within),
+        Kind::AfterReconnection => format!("{messages} delayed by reconnections"),
         Kind::InGap | Kind::NeverReceived | Kind::Pending | Kind::Untested => return None,
     })
 }
@@ -247,6 +252,25 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
     lines
 }
 
+pub fn highest_lags(totals: &Totals) -> String {
+    let phases = PHASES.iter().zip(&totals.lags).filter(|(_, lags)| !lags.is_empty());
+    let lags = phases.map(|(phase, lags)| {
+        format!(
+            "{} {}",
+            phase_name(*phase),
+            span(Duration::from_micros(lags.value_at_quantile(0.99)))
+        )
+    });
+    format!("; lag p99: {}", lags.collect::<Vec<_>>().join(", "))
+}
+
+/// Says if the drill has not tested how subscribers resume.
+pub fn undisturbed(facts: &Facts) -> &'static str {
+    let mut all = facts.subscriptions.subscribers.iter().map(Connections::of);
+    let is_tested = facts.record.faults.is_empty() || all.any(|all| all.ends().next().is_some());
+    if is_tested { "" } else { "; no subscriber was disconnected" }
+}
+
 pub fn lag(phase: When, percentiles: &[String]) -> String {
     format!("lag in the {} phase: {}", phase_name(phase), percentiles.join(", "))
 }
@@ -258,6 +282,7 @@ pub fn reconnection(
     attempts: usize,
 ) -> String {
     let origin = match spec.from {
+        _ if recovery.origin < longest.from => format!("an interruption at {}", longest.from),
         Since::Injection => format!("fault {}", recovery.fault.number()),
         Since::Heal => format!("the heal of fault {}", recovery.fault.number()),
     };

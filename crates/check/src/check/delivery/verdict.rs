@@ -38,7 +38,7 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
     } else if let Some(problem) = unsure(Kind::Untested) {
         Finding::new(Code::TooShort, text::problem(facts, spec, problem))
     } else {
-        Finding::pass(summary())
+        Finding::pass(summary() + &text::highest_lags(&totals) + text::undisturbed(facts))
     };
     with_figures(finding.with_evidence(text::evidence(facts, spec, &totals)), facts, &totals)
 }
@@ -60,7 +60,11 @@ fn code(kind: Kind) -> Code {
         Kind::Duplicate => Code::Duplicate,
         Kind::OutOfOrder => Code::OutOfOrder,
         Kind::Late => Code::LateMessage,
-        Kind::InGap | Kind::NeverReceived | Kind::Pending | Kind::Untested => Code::Other,
+        Kind::AfterReconnection
+        | Kind::InGap
+        | Kind::NeverReceived
+        | Kind::Pending
+        | Kind::Untested => Code::Other,
     }
 }
 

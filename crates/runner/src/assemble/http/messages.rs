@@ -31,6 +31,7 @@ impl Converter<'_> {
             value: receive.value.map(|path| self.templates.json_path(&path.0)),
             cursor: receive.cursor.map(|path| self.templates.json_path(&path.0)),
             query: receive.query,
+            event: receive.event,
             gap: client.gap.as_ref().map(|gap| self.condition(gap)),
         };
         Ok(Some(Messaging {

@@ -110,7 +110,7 @@ pub(super) enum Event {
 }
 
 impl Event {
-    /// Parses a line, and returns the ID of its request, too. `None`: the line is no event.
+    /// Parses a line, and returns the ID of its request, too. `None`: the line is not an event.
     pub(super) fn parse(line: &str) -> Option<Result<(u64, Event), ExecError>> {
         #[derive(Deserialize)]
         struct Line {

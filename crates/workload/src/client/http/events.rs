@@ -26,11 +26,13 @@ pub(super) struct Listener {
     member: Member,
     route: Option<Route>,
     last_event_id: Option<String>,
+    /// Whether the server has ever answered with a stream.
+    is_stream: bool,
 }
 
 impl Listener {
     pub(super) fn new(member: Member, route: Option<Route>) -> Listener {
-        Listener { member, route, last_event_id: None }
+        Listener { member, route, last_event_id: None, is_stream: false }
     }
 
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
@@ -45,7 +47,10 @@ impl Listener {
             let response = response.map_err(|failure| self.member.explain(failure))?;
             let kind = response.headers().get(CONTENT_TYPE);
             if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
+                self.is_stream = true;
                 return self.read_events(response, inbox).await;
+            } else if self.is_stream {
+                return Err(MessagingError::NoEvents(response.status().as_u16()).into());
             }
             let answer = timeout_at(deadline, Answer::read(response, true)).await;
             let answer = answer.map_err(|_| Error::Timeout)??;

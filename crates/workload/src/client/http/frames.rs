@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::answer::{excerpt, query_json};
 use super::template::{Placeholders, Template, text_of};
-use crate::Error;
 use crate::client::subscriber::{Inbox, Texts};
+use crate::error::{Error, MessagingError};
 
 /// Describes some of the frames. A frame must match all parts.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +33,8 @@ pub struct Receive {
     pub cursor: Option<Template>,
     /// The parameter of the query in which to send the cursor, if there is one.
     pub query: Option<String>,
+    /// The type of the server-sent events that have messages. `None`: any.
+    pub event: Option<String>,
     /// The frames that announce a gap.
     pub gap: Option<Condition>,
 }
@@ -106,6 +108,7 @@ impl Matcher {
 pub(super) struct Reader {
     value: Option<JpQuery>,
     cursor_path: Option<JpQuery>,
+    event: Option<String>,
     gap: Option<(Matcher, String)>,
     /// The cursor of the last message.
     pub cursor: Option<Value>,
@@ -118,6 +121,7 @@ impl Reader {
             value: compile(receive.value.as_ref(), placeholders)?,
             cursor_path: compile(receive.cursor.as_ref(), placeholders)?,
             gap: gap.zip(receive.gap.as_ref().map(|gap| gap.description.clone())),
+            event: receive.event.clone(),
             cursor: None,
         })
     }
@@ -127,22 +131,24 @@ impl Reader {
         if let Some((_, signal)) = self.gap.as_ref().filter(|(gap, _)| gap.matches(frame)) {
             inbox.announce_gap(signal);
         }
+        if self.event.as_deref().is_some_and(|event| frame.event != Some(event)) {
+            return inbox.ignore(|| format!("event: {}", frame.event.unwrap_or_default()));
+        }
         let (mut has_own, mut has_any) = (false, false);
-        let mut deliver = |text: &str| {
-            for (key, message) in texts.find(text) {
-                inbox.deliver(key, message);
-                has_own = true;
-            }
-        };
         match &self.value {
-            None => deliver(frame.text),
+            None => has_own = inbox.search(texts, frame.text),
             Some(path) => frame.find(path).filter(|value| !value.is_null()).for_each(|value| {
                 has_any = true;
-                deliver(&text_of(value));
+                has_own |= inbox.receive(texts, &text_of(value));
             }),
         }
+        let lacked_cursor = self.cursor.is_none() && self.cursor_path.is_some();
         if has_own || has_any {
             self.keep_cursor(frame);
+        }
+        if has_own && lacked_cursor {
+            let mistake = || MessagingError::NoCursor(excerpt(frame.text.as_bytes(), false)).into();
+            inbox.set_mistake(self.cursor.is_none().then(mistake));
         }
         if !has_own && !frame.text.is_empty() {
             inbox.ignore(|| excerpt(frame.text.as_bytes(), false));

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use super::Texts;
 use crate::error::MessagingError;
 use crate::{Clock, Error};
-use firedrill_check::history::deliveries::{Row, SubscriberEvent};
+use firedrill_check::history::deliveries::{DAMAGED, Row, SubscriberEvent};
 use firedrill_check::history::{Key, Message, Time};
 
 /// The number of characters that an error shows of a text without a message.
@@ -26,6 +26,8 @@ pub(crate) struct Status {
     pub last_error: Option<Error>,
     /// The last text without a message, before its first message.
     pub ignored: Option<String>,
+    /// A mistake in the scenario that would keep it from resuming.
+    pub mistake: Option<Error>,
 }
 
 /// The observations that are not in the record yet, and the state of each subscriber.
@@ -34,6 +36,8 @@ pub(crate) struct Observations {
     pub events: Vec<(u32, Time, SubscriberEvent)>,
     pub deliveries: Vec<Row>,
     pub statuses: Vec<Status>,
+    /// Whether a damaged text has been logged.
+    pub has_damage: bool,
 }
 
 /// Receives the observations of one subscriber.
@@ -46,7 +50,10 @@ pub struct Inbox {
     /// The server of this connection.
     server: Option<String>,
     is_subscribed: bool,
-    was_subscribed: bool,
+    /// Whether it can have missed a message: one has arrived, or a subscription has ended.
+    can_have_gap: bool,
+    /// Whether its first message had no other text around it.
+    expects_plain: Option<bool>,
     has_any_message: bool,
     /// Whether a message has arrived on this connection.
     has_received: bool,
@@ -71,7 +78,8 @@ impl Inbox {
             key,
             server: None,
             is_subscribed: false,
-            was_subscribed: false,
+            can_have_gap: false,
+            expects_plain: None,
             has_any_message: false,
             has_received: false,
             open_gap: None,
@@ -101,7 +109,7 @@ impl Inbox {
             Some(server) => error.at_server(server),
             None => error,
         };
-        self.is_subscribed = false;
+        self.can_have_gap |= std::mem::take(&mut self.is_subscribed);
         let event = SubscriberEvent::Disconnected { reason: error.to_string(), is_local };
         self.record(event, |status, _| {
             (status.subscribed_at, status.last_error) = (None, Some(error))
@@ -121,25 +129,24 @@ impl Inbox {
         }
         let event = SubscriberEvent::Subscribed { node: self.server.clone() };
         self.record(event, |status, now| status.subscribed_at = Some(now));
-        self.was_subscribed = true;
         if let Some(signal) = self.open_gap.take() {
             self.announce_gap(&signal);
         }
     }
 
-    /// Records that the server has announced a gap. Before the first subscription, there is nothing to miss.
+    /// Records that the server has announced a gap. At the start of the first subscription, nothing can be missing.
     pub fn announce_gap(&mut self, signal: &str) {
-        if self.is_subscribed {
-            self.record(SubscriberEvent::Gap(signal.into()), |_, _| {});
-        } else if self.was_subscribed {
-            self.open_gap = Some(signal.into());
+        match (self.can_have_gap, self.is_subscribed) {
+            (false, _) => {}
+            (true, true) => self.record(SubscriberEvent::Gap(signal.into()), |_, _| {}),
+            (true, false) => self.open_gap = Some(signal.into()),
         }
     }
 
     /// Records the arrival of a message, which also confirms the subscription.
     pub fn deliver(&mut self, key: Key, message: Message) {
         self.confirm();
-        (self.has_received, self.has_any_message) = (true, true);
+        (self.has_received, self.has_any_message, self.can_have_gap) = (true, true, true);
         let (now, mut all) = (self.clock.now(), self.observations.lock());
         all.deliveries.push((self.number, now, key, message.sender, message.sequence));
         if key == self.key {
@@ -148,20 +155,43 @@ impl Inbox {
     }
 
     /// Records the arrival of the run's messages in a text. Returns whether it has any.
+    pub(in crate::client) fn search(&mut self, texts: &Texts, text: &str) -> bool {
+        texts.find(text).map(|(key, message)| self.deliver(key, message)).count() > 0
+    }
+
+    /// Like [`Inbox::search`], for the text of one message. If the first one had nothing around it, any other text is
+    /// damaged.
     pub(in crate::client) fn receive(&mut self, texts: &Texts, text: &str) -> bool {
-        let count = texts.find(text).map(|(key, message)| self.deliver(key, message)).count();
-        if count == 0 {
+        if texts.find(text).next().is_none() {
             self.ignore(|| text.into());
+            return false;
         }
-        count > 0
+        let is_plain = texts.is_plain(text);
+        if is_plain || !*self.expects_plain.get_or_insert(false) {
+            self.expects_plain.get_or_insert(true);
+            return self.search(texts, text);
+        }
+        if !std::mem::replace(&mut self.observations.lock().has_damage, true) {
+            tracing::warn!(
+                "subscriber {} received the damaged text {:?}",
+                self.number,
+                excerpt(text)
+            );
+        }
+        self.deliver(DAMAGED.0, DAMAGED.1);
+        true
+    }
+
+    /// Sets or clears a mistake in the scenario that the subscriber has noticed.
+    #[cfg(feature = "http")]
+    pub(in crate::client) fn set_mistake(&self, mistake: Option<Error>) {
+        self.observations.lock().statuses[self.number as usize].mistake = mistake;
     }
 
     /// Keeps a text without a message, to explain why the subscriber receives nothing.
     pub(in crate::client) fn ignore(&self, text: impl FnOnce() -> String) {
         if !self.has_any_message {
-            let text = text();
-            let characters = text.chars().map(|c| if c.is_control() { ' ' } else { c });
-            let excerpt = characters.take(EXCERPT_LENGTH).collect();
+            let excerpt = excerpt(&text());
             self.observations.lock().statuses[self.number as usize].ignored = Some(excerpt);
         }
     }
@@ -193,4 +223,8 @@ impl Inbox {
         (self.next_ping, self.awaits_pong) = (Instant::now() + self.heartbeat, true);
         Ok(None)
     }
+}
+
+fn excerpt(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(EXCERPT_LENGTH).collect()
 }

@@ -23,7 +23,7 @@ pub trait Protocol: Send + 'static {
         server: Option<&Server>,
         key: Key,
     ) -> impl Future<Output = Result<Self::Connection, Error>> + Send;
-    /// Handles what has arrived since the last message, without waiting. Fails if the connection has ended.
+    /// Handles the input since the last message, without waiting. Fails if the connection has ended.
     fn refresh(
         &mut self,
         connection: &mut Self::Connection,

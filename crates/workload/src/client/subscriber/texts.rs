@@ -2,10 +2,8 @@
 //!
 //! The start is random, so that messages of users and of other runs are ignored.
 
+use firedrill_check::history::deliveries::DAMAGED;
 use firedrill_check::history::{Key, Message};
-
-/// Stands for a text that starts like those of the run, but that no publisher can have sent.
-const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, sequence: u32::MAX });
 
 /// Writes and recognizes the texts of one run.
 #[derive(Debug, Clone)]
@@ -34,6 +32,12 @@ impl Texts {
     /// The text of a message.
     pub fn text(&self, key: Key, Message { sender, sequence }: Message) -> String {
         format!("{}{key}-{sender}-{sequence}", self.prefix)
+    }
+
+    /// Whether a text that has a message consists of nothing else.
+    pub fn is_plain(&self, text: &str) -> bool {
+        let rest = text.strip_prefix(self.prefix.as_str());
+        rest.is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-'))
     }
 
     /// Finds the run's messages in a text, in order.
