@@ -10,7 +10,7 @@ const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.
 
 const WEBSOCKET: &str = "websocket: {url: 'ws://{address}/socket', login: {post: /login}, \
     send: [{join: '{key}', after: '{cursor}', as: '{subscriber}'}], confirm: $.joined, \
-    pong: {to: $.challenge, send: {proof: 1}}, gap: {path: $.recovered, equals: false}, \
+    replies: [{to: $.challenge, send: {proof: 1}}], gap: {path: $.recovered, equals: false}, \
     publish: {frame: {say: '{value}', ref: '{id}'}, ack: {path: $.ack, equals: '{id}'}, \
     refused: $.error}, receive: {value: $.text, cursor: $.id}}";
 const EVENTS: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
@@ -81,6 +81,7 @@ fn planted_faults_fail_with_their_code() {
         ("refuse", POLL, "aborted-read"),
         ("damage", POLL, "phantom"),
         ("swap", WEBSOCKET, "out-of-order"),
+        ("hold", POLL, "late-message"),
         ("late", WEBSOCKET, "late-message"),
     ];
     map_parallel(3, &rows, |(behaviour, client, code)| {

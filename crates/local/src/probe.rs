@@ -23,6 +23,8 @@ use firedrill_core::condition::{Delivery, Link, Peer};
 const SILENCE: Duration = Duration::from_millis(60);
 /// How much later than requested a byte may arrive, because the machine may be busy.
 const TOLERANCE: Duration = Duration::from_millis(1_000);
+/// How long the probe's connection may take. It proves nothing, and a reconnect storm after a heal can delay it.
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The duration of a bandwidth measurement.
 const BURST: Duration = Duration::from_millis(150);
 
@@ -56,22 +58,22 @@ pub(super) async fn measure(
     };
     let Dialing { socket, claimed: _claimed } = dialing;
     let started_at = Instant::now();
-    let near = match timeout(TOLERANCE, socket.connect(front)).await {
+    let near = match timeout(CONNECT_LIMIT, socket.connect(front)).await {
         Ok(Ok(near)) => near,
         Ok(Err(e)) if resets => return vec![reset_finding(forward, reverse, &e, started_at)],
         Ok(Err(e)) => return broken(e),
         Err(_) => {
-            return vec![forward.finding(false, format!("no connection within {TOLERANCE:?}"))];
+            return vec![forward.finding(false, format!("no connection within {CONNECT_LIMIT:?}"))];
         }
     };
     if resets {
         return vec![await_reset(near, forward, reverse, started_at).await];
     }
-    let far = match timeout(TOLERANCE, listener.accept()).await {
+    let far = match timeout(CONNECT_LIMIT, listener.accept()).await {
         Ok(Ok((far, _))) => far,
         Ok(Err(e)) => return broken(e),
         Err(_) => {
-            return vec![forward.finding(false, format!("no connection within {TOLERANCE:?}"))];
+            return vec![forward.finding(false, format!("no connection within {CONNECT_LIMIT:?}"))];
         }
     };
     for end in [&near, &far] {

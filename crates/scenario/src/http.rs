@@ -18,7 +18,7 @@ use crate::fault::{At, Place};
 use firedrill_check::quantity::Span;
 use firedrill_core::secret::Secret;
 
-pub use messages::{Condition, Frames, JsonPath, Pong, Receive, WebsocketClient};
+pub use messages::{Condition, Frames, JsonPath, Receive, Reply, WebsocketClient};
 pub(crate) use operations::is_only_placeholder;
 pub use operations::operation_names;
 pub use results::{NextPage, Selector};

@@ -69,7 +69,9 @@ pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
 pub use group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
-pub use http::{Condition as FrameCondition, Frames, JsonPath, Pong, Receive, WebsocketClient};
+pub use http::{
+    Condition as FrameCondition, Frames, JsonPath, Receive, Reply as FrameReply, WebsocketClient,
+};
 pub use http::{Connections, ForEach, HttpClient, HttpRequest, NodeAccess, split_url};
 pub use http::{NextPage, Selector as AnswerSelector, operation_names};
 pub use initialize::{Initialize, NodeReference, ReferencedNode};

@@ -175,11 +175,12 @@ fn collect_http<'a>(client: &'a mut HttpClient, path: &str, found: &mut NamedSec
     for (name, request) in [("login", login), ("publish", publish), ("subscribe", subscribe)] {
         request.iter_mut().for_each(|r| collect_request(r, &format!("{path}.{name}"), found));
     }
-    if let Some(Frames { send, ping, pong, .. }) = &mut client.frames {
+    if let Some(Frames { send, ping, replies, .. }) = &mut client.frames {
         let send = send.iter_mut().enumerate().map(|(i, frame)| (format!("send.{i}"), frame));
         let ping = ping.as_mut().map(|frame| ("ping".into(), frame));
-        let pong = pong.as_mut().map(|pong| ("pong.send".into(), &mut pong.send));
-        for (name, frame) in send.chain(ping).chain(pong) {
+        let replies = replies.iter_mut().enumerate();
+        let replies = replies.map(|(i, reply)| (format!("replies.{i}.send"), &mut reply.send));
+        for (name, frame) in send.chain(ping).chain(replies) {
             frame.value.secrets(format!("{path}.{name}"), found);
         }
     }

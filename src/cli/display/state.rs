@@ -140,7 +140,6 @@ impl State {
 
     fn start(&mut self, Start { header, load, faults, groups, .. }: &Start) {
         let groups = groups.iter().filter(|group| group.nodes.len() > 1);
-        self.groups = groups.map(|group| group.nodes.clone()).collect();
         *self = State {
             scenario: one_line(&header.scenario),
             target: one_line(&header.target),
@@ -148,6 +147,7 @@ impl State {
             load: *load,
             phase: "starting",
             now: self.now,
+            groups: groups.map(|group| group.nodes.clone()).collect(),
             observed: (!header.workload.has_clients()).then(|| samples(&[])),
             ..State::default()
         };

@@ -252,11 +252,20 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         redundancy: groups::redundancy(scenario, None),
         recovery: recovery(scenario),
         live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
-        // The data behind a URL may outlive any target.
         cleanup: workload
-            .map_or(prepared.keeps_data, |w| (prepared.keeps_data || w.http().is_some()) && !w.keep)
+            .map_or(prepared.keeps_data, |w| {
+                (prepared.keeps_data || has_outside_data(w)) && !w.keep
+            })
             .then(|| checks(scenario)),
     })
+}
+
+/// Whether the data may outlive any target: that behind a URL, or in a stream that the run did not create.
+fn has_outside_data(workload: &scenario::Workload) -> bool {
+    match &workload.client.value {
+        ClientSpec::Nats(nats) => nats.jetstream.as_ref().is_some_and(|js| js.stream.is_some()),
+        client => client.http().is_some(),
+    }
 }
 
 fn mix(workload: &scenario::Workload) -> Mix {

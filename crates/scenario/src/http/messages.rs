@@ -113,10 +113,10 @@ impl fmt::Display for Condition {
     }
 }
 
-/// The answer to an application's pings.
+/// The answer to some frames of the server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Pong {
+pub struct Reply {
     /// The frames that need an answer.
     pub to: At<Condition>,
     /// The answer.
@@ -132,8 +132,8 @@ pub struct Frames {
     pub confirm: Option<At<Condition>>,
     /// See [`WebsocketFields::ping`].
     pub ping: Option<At<Json>>,
-    /// See [`WebsocketFields::pong`].
-    pub pong: Option<Pong>,
+    /// See [`WebsocketFields::replies`].
+    pub replies: Vec<Reply>,
 }
 
 /// A service whose subscribers use a WebSocket.
@@ -157,8 +157,9 @@ pub struct WebsocketFields {
     pub confirm: Option<At<Condition>>,
     /// A frame to send at each heartbeat, in addition to WebSocket's own ping.
     pub ping: Option<At<Json>>,
-    /// How to answer the pings of the application.
-    pub pong: Option<Pong>,
+    /// How to answer frames of the server, such as the steps of a handshake, or pings of the application.
+    #[serde(default)]
+    pub replies: Vec<Reply>,
     /// The headers of all requests, including the one that opens the WebSocket.
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
@@ -181,7 +182,7 @@ pub struct WebsocketClient(pub HttpClient);
 
 impl From<WebsocketFields> for WebsocketClient {
     fn from(fields: WebsocketFields) -> WebsocketClient {
-        let WebsocketFields { send, confirm, ping, pong, .. } = fields;
+        let WebsocketFields { send, confirm, ping, replies, .. } = fields;
         WebsocketClient(HttpClient {
             url: Some(fields.url),
             headers: fields.headers,
@@ -191,7 +192,7 @@ impl From<WebsocketFields> for WebsocketClient {
             publish: Some(fields.publish),
             receive: fields.receive,
             gap: fields.gap,
-            frames: Some(Frames { send, confirm, ping, pong }),
+            frames: Some(Frames { send, confirm, ping, replies }),
             // A WebSocket starts as a request of HTTP/1.1.
             http2: Some(false),
             tls: fields.tls,
@@ -217,7 +218,7 @@ impl HttpClient {
             self.websocket_path().iter().for_each(|path| add(path, url.place, true));
         }
         let frames = self.frames.iter().flat_map(|f| {
-            f.send.iter().chain(&f.ping).chain(f.pong.as_ref().map(|pong| &pong.send))
+            f.send.iter().chain(&f.ping).chain(f.replies.iter().map(|reply| &reply.send))
         });
         for frame in frames {
             let mut texts = vec![];
@@ -232,8 +233,10 @@ impl HttpClient {
                 .chain(&receive.cursor)
                 .for_each(|p| add(&p.0, receive.place, true));
         }
-        let of_frames =
-            self.frames.iter().flat_map(|f| f.confirm.iter().chain(f.pong.as_ref().map(|p| &p.to)));
+        let of_frames = self
+            .frames
+            .iter()
+            .flat_map(|f| f.confirm.iter().chain(f.replies.iter().map(|reply| &reply.to)));
         let of_publish =
             self.publish.iter().flat_map(|publish| publish.ack.iter().chain(&publish.refused));
         for condition in self.gap.iter().chain(of_frames).chain(of_publish) {

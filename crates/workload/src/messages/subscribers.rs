@@ -168,7 +168,8 @@ async fn stay_subscribed(
         inbox.begin();
         let unconfirmed = async {
             sleep(options.timeout).await;
-            if recording.observations.lock().statuses[number as usize].subscribed_at.is_some() {
+            let status = recording.observations.lock().statuses[number as usize].clone();
+            if status.subscribed_at.is_some() || status.awaits_message {
                 std::future::pending::<()>().await;
             }
             MessagingError::NotConfirmed(options.timeout).into()

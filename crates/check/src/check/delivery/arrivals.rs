@@ -7,7 +7,6 @@ use foldhash::HashMap;
 use super::connections::Connections;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
-use crate::check::describe;
 use crate::history::deliveries::{Delivery, Subscriber};
 use crate::history::{FaultSpan, Key, Message, Outcome, Time};
 
@@ -134,31 +133,29 @@ impl Inspection<'_> {
 
     /// The time that counts against `within`, for a message that arrives, or is still missing, at `at`.
     ///
-    /// It starts with the first reconnection after the acknowledgement, and pauses without a subscription, so further
-    /// reconnections do not reset it. The connection before that counts only if no fault can have broken it.
+    /// It pauses without a subscription, so further reconnections do not reset it. If the connection at the time of the
+    /// acknowledgement ends without the message, it counts only until a fault can have broken it.
     fn waited(&self, acknowledged: Time, at: Time) -> Duration {
-        let end = self.connections.latest(acknowledged).and_then(|connection| connection.end);
-        let start = match end {
-            Some((end, _)) if end < at && self.is_after_fault(acknowledged, end) => end,
-            None if self
-                .connections
-                .all
-                .first()
-                .is_some_and(|first| first.from <= acknowledged) =>
-            {
-                return at.since(acknowledged);
+        let subscribed = |from, to| self.connections.subscribed_time(from, to);
+        match self.connections.latest(acknowledged).map(|connection| connection.end) {
+            Some(None) => at.since(acknowledged),
+            Some(Some((end, _))) if (acknowledged..at).contains(&end) => {
+                self.first_disturbance(acknowledged).min(end).since(acknowledged)
+                    + subscribed(end, at)
             }
-            _ => acknowledged,
-        };
-        self.connections.subscribed_time(start.max(acknowledged), at)
+            _ => subscribed(acknowledged, at),
+        }
     }
 
-    /// Whether a fault was active between the last delivery before `since`, and `end`.
-    fn is_after_fault(&self, since: Time, end: Time) -> bool {
-        let last = self.subscriber.deliveries.partition_point(|delivery| delivery.at <= since);
-        let last =
-            self.subscriber.deliveries[..last].last().map_or(Time::ZERO, |delivery| delivery.at);
-        describe::overlapping(self.facts.record, last, end).is_some()
+    /// The start of the first fault that was active after the last delivery before this time.
+    fn first_disturbance(&self, at: Time) -> Time {
+        let deliveries = &self.subscriber.deliveries;
+        let last = deliveries[..deliveries.partition_point(|delivery| delivery.at <= at)].last();
+        let last = last.map_or(Time::ZERO, |delivery| delivery.at);
+        let faults = self.facts.record.faults.iter();
+        let faults =
+            faults.filter(|f| f.healed.as_ref().is_none_or(|healed| healed.effective >= last));
+        faults.filter_map(|f| Some(f.injected.as_ref()?.issued)).min().unwrap_or(Time(u64::MAX))
     }
 
     /// Reports the acknowledged messages that have not arrived. `is_received`: whether any subscriber has a message.

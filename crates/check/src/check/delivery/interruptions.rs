@@ -2,7 +2,8 @@
 //!
 //! A subscriber receives again when a message arrives that was sent after the injection (or the heal), and after the
 //! subscriber came back from its last disconnection during the fault. A replay does not count, because new messages may
-//! still not arrive. A later disconnection is an interruption of its own, from when messages stopped arriving.
+//! still not arrive. A later disconnection or silence is an interruption of its own, from when messages stopped
+//! arriving.
 
 use std::time::Duration;
 
@@ -11,6 +12,9 @@ use super::{Facts, ReconnectCheck};
 use crate::check::spec::Since;
 use crate::history::deliveries::Subscriber;
 use crate::history::{FaultSpan, Time};
+
+/// A subscriber that receives again this soon after the next message was sent has not been interrupted.
+pub const UNINTERRUPTED: Duration = Duration::from_millis(500);
 
 const NEVER: Time = Time(u64::MAX);
 
@@ -87,13 +91,35 @@ impl Measurement<'_> {
         Interruption { subscriber: number, from, to, length: end.since(from), least, is_local }
     }
 
-    /// When the first message was sent after the last delivery before `at`.
-    fn first_unanswered(&self, subscriber: &Subscriber, at: Time) -> Time {
+    /// When the first acknowledged message was sent after the last delivery before `at`.
+    fn first_unanswered(&self, subscriber: &Subscriber, at: Time) -> Option<Time> {
         let before =
             &subscriber.deliveries[..subscriber.deliveries.partition_point(|d| d.at <= at)];
         let later =
             self.facts.publications.since(subscriber.key, before.last().map_or(at, |d| d.at));
-        later.iter().find(|p| p.acknowledged.is_some()).map_or(at, |publication| publication.sent)
+        later.iter().find(|p| p.acknowledged.is_some()).map(|publication| publication.sent)
+    }
+
+    /// The starts of the times between `from` and `next` in which messages were acknowledged, but none arrived.
+    fn silences(
+        &self,
+        subscriber: &Subscriber,
+        from: Time,
+        next: Time,
+    ) -> impl Iterator<Item = Time> {
+        let later =
+            &subscriber.deliveries[subscriber.deliveries.partition_point(|d| d.at < from)..];
+        let ends = later.iter().skip(1).map(|delivery| delivery.at).chain([NEVER]);
+        let pauses = later.iter().map(|delivery| delivery.at).zip(ends);
+        let pauses = pauses.take_while(move |(start, _)| *start < next);
+        pauses.filter(|(start, end)| end.since(*start) > UNINTERRUPTED).filter_map(
+            move |(start, end)| {
+                let start = self.first_unanswered(subscriber, start)?;
+                // A pause that lasts into the next fault counts only if it is too long without that fault.
+                let least = if end <= next { UNINTERRUPTED } else { self.spec.within.0 };
+                (end.min(next).since(start) > least).then_some(start)
+            },
+        )
     }
 
     /// `None`: the fault was not injected, or not healed.
@@ -117,8 +143,11 @@ impl Measurement<'_> {
                 |from, lost| self.interruption((number, subscriber, connections), from, lost);
             let first = measure(origin, during.last().copied());
             // After a disconnection just before the end of the load, there may be no message to wait for.
-            let silent_since = |at| self.first_unanswered(subscriber, at).clamp(healed, at);
+            let silent_since =
+                |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(healed, at);
             let later = later.into_iter().map(|at| measure(silent_since(at), Some(at)));
+            let silences = self.silences(subscriber, first.to.unwrap_or(NEVER), next);
+            let later = later.chain(silences.map(|from| measure(from, None)));
             let later =
                 later.filter(|other| other.to.is_some() || other.least > self.spec.within.0);
             let longest = later.chain([first]).max_by_key(|i| (i.to.is_none(), i.length));

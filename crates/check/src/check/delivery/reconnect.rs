@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use super::connections::Connections;
-use super::interruptions::Measurement;
+use super::interruptions::{Measurement, UNINTERRUPTED};
 use super::{Facts, ReconnectCheck, text};
 use crate::check::spec::Since;
 use crate::check::{Code, Finding};
 use crate::history::Time;
 use crate::history::deliveries::{Subscriber, SubscriberEvent};
-
-/// A subscriber that receives again this soon after the next message was sent has not been interrupted.
-const UNINTERRUPTED: Duration = Duration::from_millis(500);
 
 /// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
 fn peak(facts: &Facts, from: Time) -> (usize, Time) {

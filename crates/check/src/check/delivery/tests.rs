@@ -158,7 +158,13 @@ fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
                 Some(at) => {
                     let starts = times(|e| matches!(e, SubscriberEvent::Subscribed { .. }));
                     let start = starts.filter(|start| *start <= at).fold(acknowledged, Time::max);
-                    found(Code::LateMessage, at.since(start) > spec.within.0);
+                    // The time before the fault counts, and so does that after the reconnection.
+                    let before_fault = if start > acknowledged {
+                        ms(2000.0).since(acknowledged)
+                    } else {
+                        Duration::ZERO
+                    };
+                    found(Code::LateMessage, before_fault + at.since(start) > spec.within.0);
                 }
                 None if times(|e| matches!(e, SubscriberEvent::Gap(_))).any(is_explained) => {}
                 None => {

@@ -22,8 +22,8 @@ pub const NO_FAULT: &str = "no fault was injected and healed";
 pub const NOTHING_BEFORE_FAULT: &str = "a subscriber received nothing before the first fault";
 pub const TOO_FEW_MESSAGES: &str =
     "; too few messages were sent to tell: raise `rate`, or use fewer `keys`";
-pub const NOT_INTERRUPTED: &str = "no fault disconnected or interrupted a subscriber, so nothing \
-     shows that they can reconnect; inject a fault into the nodes that serve them";
+pub const NOT_INTERRUPTED: &str = "no fault disconnected a subscriber or stopped its messages, so \
+     nothing shows that they can reconnect; inject a fault into the nodes that serve them";
 
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
 const IN_FLIGHT: Duration = Duration::from_millis(250);

@@ -58,12 +58,12 @@ impl Converter<'_> {
     }
 
     fn frames(&self, frames: &scenario::Frames) -> Result<Frames, Error> {
-        let pong = |pong: &scenario::Pong| Ok((self.condition(&pong.to), self.frame(&pong.send)?));
+        let reply = |r: &scenario::FrameReply| Ok((self.condition(&r.to), self.frame(&r.send)?));
         Ok(Frames {
             send: frames.send.iter().map(|frame| self.frame(frame)).collect::<Result<_, _>>()?,
             confirm: frames.confirm.as_ref().map(|confirm| self.condition(confirm)),
             ping: frames.ping.as_ref().map(|ping| self.frame(ping)).transpose()?,
-            pong: frames.pong.as_ref().map::<Result<_, Error>, _>(pong).transpose()?,
+            replies: frames.replies.iter().map(reply).collect::<Result<_, Error>>()?,
         })
     }
 

@@ -26,17 +26,20 @@ pub(super) struct Listener {
     member: Member,
     route: Option<Route>,
     last_event_id: Option<String>,
-    /// Whether the server has ever answered with a stream.
-    is_stream: bool,
+    /// Whether the server answers with a stream. `None`: it has not answered yet.
+    is_stream: Option<bool>,
 }
 
 impl Listener {
     pub(super) fn new(member: Member, route: Option<Route>) -> Listener {
-        Listener { member, route, last_event_id: None, is_stream: false }
+        Listener { member, route, last_event_id: None, is_stream: None }
     }
 
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
         let server = self.member.choose_server(self.route.as_mut(), inbox)?;
+        if self.is_stream == Some(false) {
+            inbox.await_message();
+        }
         loop {
             let started_at = Instant::now();
             let deadline = started_at + self.member.messaging.poll_timeout;
@@ -47,9 +50,9 @@ impl Listener {
             let response = response.map_err(|failure| self.member.explain(failure))?;
             let kind = response.headers().get(CONTENT_TYPE);
             if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream")) {
-                self.is_stream = true;
+                self.is_stream = Some(true);
                 return self.read_events(response, inbox).await;
-            } else if self.is_stream {
+            } else if *self.is_stream.get_or_insert(false) {
                 return Err(MessagingError::NoEvents(response.status().as_u16()).into());
             }
             let answer = timeout_at(deadline, Answer::read(response, true)).await;

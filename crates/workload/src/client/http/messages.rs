@@ -57,8 +57,8 @@ pub struct Frames {
     pub confirm: Option<Condition>,
     /// A frame to send with each ping.
     pub ping: Option<Template>,
-    /// The frames that need an answer, and that answer.
-    pub pong: Option<(Condition, Template)>,
+    /// The frames that need an answer, each with that answer.
+    pub replies: Vec<(Condition, Template)>,
 }
 
 impl Messaging {

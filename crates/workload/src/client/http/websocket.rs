@@ -33,8 +33,8 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Socket {
     stream: WebSocketStream<Upgraded>,
     confirm: Option<Matcher>,
-    /// The frames that need an answer, and that answer.
-    pong: Option<(Matcher, Template)>,
+    /// The frames that need an answer, each with that answer.
+    replies: Vec<(Matcher, Template)>,
 }
 
 fn describe(error: tungstenite::Error) -> Error {
@@ -66,13 +66,14 @@ impl Socket {
             let stream =
                 WebSocketStream::from_raw_socket(upgraded, Role::Client, Some(config)).await;
             let frames = member.messaging.frames.as_ref().ok_or(MessagingError::Unsupported)?;
-            let (first, confirm, ping) = member.with_placeholders(String::new(), |values| {
+            let (first, confirm, replies) = member.with_placeholders(String::new(), |values| {
                 let first: Vec<_> = frames.send.iter().map(|frame| frame.fill(values)).collect();
-                let ping = Matcher::optional(frames.pong.as_ref().map(|(to, _)| to), values);
-                (first, Matcher::optional(frames.confirm.as_ref(), values), ping)
+                let reply =
+                    |(to, answer): &(_, Template)| Ok((Matcher::new(to, values)?, answer.clone()));
+                let replies: Result<_, Error> = frames.replies.iter().map(reply).collect();
+                (first, Matcher::optional(frames.confirm.as_ref(), values), replies)
             });
-            let pong = ping?.zip(frames.pong.as_ref().map(|(_, answer)| answer.clone()));
-            let mut socket = Socket { stream, confirm: confirm?, pong };
+            let mut socket = Socket { stream, confirm: confirm?, replies: replies? };
             for frame in first {
                 socket.send(frame).await?;
             }
@@ -101,9 +102,9 @@ impl Socket {
         }
     }
 
-    /// Answers a frame if it is a ping of the application.
+    /// Sends the first reply that fits a frame, if there is one.
     async fn answer(&mut self, frame: &Frame<'_>, member: &mut Member) -> Result<(), Error> {
-        let Some((_, answer)) = self.pong.as_ref().filter(|(ping, _)| ping.matches(frame)) else {
+        let Some((_, answer)) = self.replies.iter().find(|(to, _)| to.matches(frame)) else {
             return Ok(());
         };
         self.send(member.with_placeholders(String::new(), |values| answer.fill(values))).await

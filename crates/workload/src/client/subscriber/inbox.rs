@@ -20,6 +20,8 @@ const EXCERPT_LENGTH: usize = 200;
 pub(crate) struct Status {
     /// The start of its subscription. `None`: it has none now.
     pub subscribed_at: Option<Time>,
+    /// Whether the server may take any time to confirm this attempt.
+    pub awaits_message: bool,
     /// The last message of its channel that has arrived.
     pub last_message: Option<Message>,
     /// Why its last connection or attempt has ended.
@@ -57,6 +59,8 @@ pub struct Inbox {
     has_any_message: bool,
     /// Whether a message has arrived on this connection.
     has_received: bool,
+    /// When the subscription counts as begun, if it is confirmed at all.
+    requested_at: Option<Time>,
     /// A gap that lasts until the subscription is confirmed.
     open_gap: Option<String>,
     heartbeat: Duration,
@@ -82,6 +86,7 @@ impl Inbox {
             expects_plain: None,
             has_any_message: false,
             has_received: false,
+            requested_at: None,
             open_gap: None,
             heartbeat,
             next_ping: Instant::now(),
@@ -90,7 +95,9 @@ impl Inbox {
     }
 
     fn record(&self, event: SubscriberEvent, update: impl FnOnce(&mut Status, Time)) {
-        let (now, mut all) = (self.clock.now(), self.observations.lock());
+        let is_start = matches!(event, SubscriberEvent::Subscribed { .. });
+        let now = self.requested_at.filter(|_| is_start).unwrap_or_else(|| self.clock.now());
+        let mut all = self.observations.lock();
         all.events.push((self.number, now, event));
         update(&mut all.statuses[self.number as usize], now);
     }
@@ -99,7 +106,8 @@ impl Inbox {
     pub(crate) fn begin(&mut self) {
         (self.server, self.has_received, self.awaits_pong) = (None, false, false);
         self.next_ping = Instant::now() + self.heartbeat;
-        self.record(SubscriberEvent::Connecting, |_, _| {});
+        self.requested_at = None;
+        self.record(SubscriberEvent::Connecting, |status, _| status.awaits_message = false);
     }
 
     /// Records the end of a connection or an attempt. Returns whether a message has arrived on it.
@@ -120,6 +128,13 @@ impl Inbox {
     /// Names the server of this connection.
     pub fn connect_to(&mut self, server: &str) {
         self.server = Some(server.into());
+    }
+
+    /// Declares that the server answers only when it has a message. Its answer confirms the subscription as of now.
+    #[cfg(feature = "http")]
+    pub(in crate::client) fn await_message(&mut self) {
+        self.requested_at = Some(self.clock.now());
+        self.observations.lock().statuses[self.number as usize].awaits_message = true;
     }
 
     /// Records that the server has confirmed the subscription. Can be repeated.
