@@ -1,5 +1,6 @@
 //! The errors of the subcommands, and their exit codes.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -33,6 +34,16 @@ pub enum CliError {
     PodEnded,
     #[error("interrupted before the drill's record was copied")]
     NotCopied,
+    #[error("interrupted")]
+    Interrupted,
+    #[error("{0}; write the page elsewhere with -o FILE")]
+    PageNotSaved(firedrill_runner::Error),
+    #[error(
+        "cannot start {browser}: {source}; name a browser in BROWSER, or open the page yourself"
+    )]
+    NoBrowser { browser: String, source: io::Error },
+    #[error("cannot read claim {0}: {1}; if its image has an older firedrill, give --image")]
+    ClaimNotRead(String, Cause),
     /// Another crate failed to work on this subject.
     #[error("{subject}: {source}")]
     Of { subject: String, source: Cause },
@@ -74,6 +85,33 @@ pub enum UsageError {
         out.display()
     )]
     NoRun { run: PathBuf, out: PathBuf },
+    #[error("{}: not a folder of runs; name the folder that contains them: --out DIR", .0.display())]
+    NoRunsFolder(PathBuf),
+    #[error("no run of scenario `{scenario}`; {}", list_scenarios(known))]
+    NoRunsOf { scenario: String, known: BTreeSet<String> },
+    #[error("--json and --csv print to standard output; to write a file, add `> {0}`")]
+    ExportToFile(String),
+    #[error("{}: expected a run, a folder of runs, a JSON report or a baseline", .0.display())]
+    NotRuns(PathBuf),
+    #[error("{0}: no run has figures to compare, because each drill is inconclusive or missing")]
+    NoComparableRun(String),
+    #[error(
+        "the runs of a set must be alike, but {} has {} `{}` and {} has `{}`; select with \
+         --scenario, or give each set its own folder: firedrill run --out DIR",
+        runs[0], difference[0], difference[1], runs[1], difference[2]
+    )]
+    MixedRuns { runs: [String; 2], difference: Box<[String; 3]> },
+    #[error("{0} did not recover, so it sets no standard; leave it out")]
+    BaselineNotRecovered(String),
+    #[error(
+        "no CronJob of firedrill in namespace {0} has such a claim; give --namespace, or for a \
+         claim without a CronJob, --claim and --image"
+    )]
+    NoClaim(String),
+    #[error("the cluster has no run or scenario `{0}`; `firedrill history --cluster` lists them")]
+    NotInCluster(String),
+    #[error("no receiver to test: name a scenario or a configuration (--config) that has `notify`")]
+    NoReceivers,
     #[error("{}: the file exists, and is not overwritten; choose another name", .0.display())]
     FileExists(PathBuf),
     #[error("{}: cannot read the binary: {source}", path.display())]
@@ -83,6 +121,13 @@ pub enum UsageError {
     /// Another crate has rejected the input.
     #[error(transparent)]
     Rejected(Cause),
+}
+
+fn list_scenarios(known: &BTreeSet<String>) -> String {
+    match known.iter().take(20).map(String::as_str).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => "there are no runs".into(),
+        names => format!("there are runs of: {names}"),
+    }
 }
 
 impl CliError {

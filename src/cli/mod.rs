@@ -16,7 +16,8 @@ pub use self::args::internal as inner_args;
 use self::args::{Cli, Command};
 pub use self::commands::check::subprocess as limited;
 use self::commands::{
-    check, completions, guard, heal, list, new, new_from, plan, run, schema, store, watchdog,
+    check, compare, completions, guard, heal, history, list, new, new_from, notify, plan, prune,
+    report, run, schema, store, watchdog,
 };
 pub use self::display::{live, logs, terminal};
 pub use self::error::{CliError, UsageError};
@@ -47,6 +48,14 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Check(args) => {
             check::subprocess::in_child().unwrap_or_else(|| check::check(args, cli.verbosity))
         }
+        Command::Report(args) => report::report(args),
+        Command::History(args) => history::history(args),
+        Command::Compare(args) => compare::compare(args),
+        Command::Baseline(args) => compare::baseline(args),
+        Command::Prune(args) => prune::prune(args),
+        #[cfg(feature = "kubernetes")]
+        Command::Fetch(args) => history::cluster::fetch(args),
+        Command::Notify(args) => notify::notify(args),
         Command::Heal(args) => heal::heal(args),
         Command::Schema(args) => schema::schema(&args),
         Command::List(args) => list::list(args),
@@ -67,7 +76,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         #[cfg(feature = "kubernetes")]
         Command::InPod(command) => commands::in_pod::run(command),
         #[cfg(not(feature = "kubernetes"))]
-        Command::Manifests(_) => Err(not_built(TargetKind::Kubernetes)),
+        Command::Manifests(_) | Command::Fetch(_) => Err(not_built(TargetKind::Kubernetes)),
         Command::Run(_) => Err(not_built(TargetKind::Kubernetes)),
     }
 }

@@ -109,6 +109,11 @@ pub enum EventKind {
         /// What it requests for each node. `None`: its nodes could not be selected, so nothing was changed.
         conditions: Option<BTreeMap<NodeId, Condition>>,
     },
+    /// The heal of a fault starts.
+    Healing {
+        /// The fault's position in the plan.
+        id: u32,
+    },
     /// A fault was healed, and its absence measured.
     Healed(Box<FaultSpan>),
     /// The state of a node has changed.

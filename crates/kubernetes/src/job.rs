@@ -9,6 +9,8 @@
 //! over exec, which firedrill itself writes because the image has no shell. Rejected: the record in the log (logs are
 //! rotated), and a volume (needs a claim).
 
+pub mod claims;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 

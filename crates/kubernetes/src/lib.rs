@@ -104,6 +104,7 @@ pub use entry_point::EntryPoint;
 pub use error::{JobError, RestoreError};
 pub use forward::ClientAccess;
 pub use heartbeat::{MONITOR_LEASE, is_api_server_up};
+pub use job::claims::{Claim, ClaimReader, claims};
 pub use job::{JOB_RETENTION, Job};
 pub use kubeconfig::{describe_cluster, login_program};
 pub use machines::{CommandPair, Commands};

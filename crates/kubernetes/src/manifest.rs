@@ -38,6 +38,8 @@ pub struct DrillManifest {
     pub scenario: String,
     /// The text of the configuration file, if there is one.
     pub config: Option<String>,
+    /// Further files next to the scenario, each with its name and its text.
+    pub files: Vec<(String, String)>,
     /// Arguments before `run`, for a drill that is monitored from outside the cluster.
     pub monitor_arguments: Vec<String>,
     /// Further arguments of `firedrill run`.
@@ -111,6 +113,7 @@ pub fn cron_job(drill: &DrillManifest) -> String {
         let key = quoted(&key.name);
         format!("{{name: {key}, valueFrom: {{secretKeyRef: {{name: {name}, key: {key}}}}}}}")
     }));
+    let files = drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text)));
     let evicting = drill.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);
     let tolerations = evicting.map(|Taint { key, value, .. }| {
         format!("{{key: {}, value: {}, effect: NoExecute}}", quoted(key), quoted(value))
@@ -121,7 +124,7 @@ kind: ConfigMap
 metadata: {{name: {name}, namespace: {namespace}}}
 data:
   scenario.yaml: {scenario}
-{config}---
+{config}{files}---
 apiVersion: batch/v1
 kind: CronJob
 metadata: {{name: {name}, namespace: {namespace}}}
@@ -174,6 +177,7 @@ spec:
         config = config
             .map(|text| format!("  firedrill.yaml: {}\n", yaml_block(text)))
             .unwrap_or_default(),
+        files = files.collect::<String>(),
         schedule = quoted(schedule),
         image = quoted(image),
         command = command.join(", "),
@@ -230,6 +234,7 @@ mod tests {
             pull_policy: "IfNotPresent".into(),
             scenario: scenario.into(),
             config: None,
+            files: vec![],
             monitor_arguments: vec![],
             arguments: vec!["--set".into(), "workload.rate=\"9\"/s".into()],
             claim: None,

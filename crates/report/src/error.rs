@@ -11,6 +11,9 @@ pub enum ReportError {
     /// The JSON writer failed.
     #[error("JSON report: {0}")]
     Json(#[from] serde_json::Error),
+    /// A template failed.
+    #[error("HTML page: {0}")]
+    Html(#[from] minijinja::Error),
 }
 
 /// A notification that was not delivered. The message follows the name of the receiver.
@@ -37,6 +40,18 @@ pub(crate) enum DeliveryError {
     PauseTooLong { pause: Duration, limit: Duration },
     #[error("not all notifications were delivered in time")]
     DeadlineExceeded,
+    #[error("cannot {step}: {cause}{}", remedy.map(|text| format!("; {text}")).unwrap_or_default())]
+    Step { step: String, cause: Box<DeliveryError>, remedy: Option<&'static str> },
+    #[error("the answer is not that of its API; check `url`")]
+    UnexpectedAnswer,
+    #[error("no space `{0}`, or the account may not see it; check `space`, `user` and `token`")]
+    NoSpace(String),
+    #[error("the space has no page `{0}`; create it, or change `parent`")]
+    NoParent(String),
+    #[error(
+        "the page `{0}` is not firedrill's, and is not replaced; rename it, or set `environment`"
+    )]
+    ForeignPage(String),
 }
 
 impl DeliveryError {
@@ -48,6 +63,15 @@ impl DeliveryError {
                 | Self::Connection(_)
                 | Self::Status { status: 408 | 429 | 500..=599, .. }
         )
+    }
+
+    /// The status of the receiver's answer, if it refused the request.
+    pub(crate) fn status(&self) -> Option<u16> {
+        match self {
+            Self::Status { status, .. } | Self::Redirect { status, .. } => Some(*status),
+            Self::Step { cause, .. } => cause.status(),
+            _ => None,
+        }
     }
 
     /// The pause that the receiver requires before any further request.

@@ -69,8 +69,8 @@ impl RunReport {
                 Some(end) => end.aborted.clone(),
                 None => Some("the runner ended before the drill did".into()),
             },
-            undelivered: vec![],
             left_behind: record.end.as_ref().map(|end| end.left_behind.clone()).unwrap_or_default(),
+            ..RunReport::aborted("", "", "")
         }
     }
 
@@ -209,7 +209,7 @@ fn request(error: &str) -> Option<&str> {
 
 /// A reason without the node and the details, so that equal reasons are counted together: `n1: status 502; ...`
 /// becomes `status 502`.
-fn generalize_reason<'a>(record: &Record, error: &'a str) -> &'a str {
+pub(super) fn generalize_reason<'a>(record: &Record, error: &'a str) -> &'a str {
     let reason = match error.split_once(": ") {
         Some((node, reason)) if record.header.inventory.get(node).is_some() => reason,
         _ => error,

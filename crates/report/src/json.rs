@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ReportError;
 use super::run::{RunReport, Status};
+use super::runs::repetitions::{self, Repetitions};
 
 /// The version of the document's format. It increases when a field is removed or changes its meaning, but not when a
 /// field is added, so readers must ignore unknown fields.
@@ -22,6 +23,9 @@ pub struct Document {
     pub exit_code: u8,
     /// The runs, in the order of the report.
     pub runs: Vec<RunReport>,
+    /// The key figures of each scenario that ran several times.
+    #[serde(default, skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub repetitions: Vec<Repetitions>,
 }
 
 /// Renders the runs as formatted JSON with a final line break. `exit_code` is the program's exit code.
@@ -32,6 +36,7 @@ pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> 
         verdict: Status::worst(runs.iter().map(|run| run.verdict)),
         exit_code,
         runs: runs.to_vec(),
+        repetitions: repetitions::summarize(runs),
     };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }

@@ -105,6 +105,24 @@ pub(super) fn number(x: f64) -> String {
     rounded.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
+/// Aligns rows in columns, without trailing spaces.
+pub(super) fn table(rows: &[Vec<String>]) -> String {
+    let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
+    for row in rows {
+        widths.iter_mut().zip(row).for_each(|(max, cell)| *max = cell.chars().count().max(*max));
+    }
+    let line = |row: &Vec<String>| {
+        let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}  "));
+        cells.collect::<String>().trim_end().to_string() + "\n"
+    };
+    rows.iter().map(line).collect()
+}
+
+/// An RFC 3339 time to the second: `2026-11-23 12:00:00`.
+pub(super) fn date(time: &str) -> String {
+    super::plain::one_line(time).replacen('T', " ", 1).chars().take(19).collect()
+}
+
 /// `1 node`, `2 nodes`.
 pub fn plural(n: usize, noun: &str) -> String {
     format!("{} {noun}{}", count(n as u64), if n == 1 { "" } else { "s" })

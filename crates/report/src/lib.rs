@@ -6,17 +6,24 @@
 //!
 //! | modules | purpose |
 //! |---|---|
-//! | `run`, `from_record`, `detection_times` | the [`RunReport`], and how a judged record becomes one |
-//! | [`junit`], [`json`], [`text`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
+//! | `run`, `context`, `from_record`, `headlines`, `detection_times` | the [`RunReport`], and how a judged record becomes one |
+//! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
+//! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
-//! | `layout`, `operations`, `plain` | wrap text, format figures, sanitise external text |
+//! | `layout`, `operations`, `commands`, [`changes`] | wrap text; describe figures, next steps and conditions |
+//! | `plain`, `redaction` | sanitise external text |
 //! | [`notify`] | turns notifications into requests for webhooks, Grafana and others, and delivers them |
 
 pub mod annotations;
 pub mod ask_text;
+pub mod changes;
+mod commands;
+mod context;
 mod detection_times;
 mod error;
 mod from_record;
+mod headlines;
+pub mod html;
 pub mod json;
 pub mod junit;
 mod layout;
@@ -26,12 +33,15 @@ pub mod notify;
 mod operations;
 mod plain;
 pub mod plan_text;
+mod redaction;
 mod run;
+pub mod runs;
 pub mod text;
 
 #[cfg(test)]
 mod fixtures;
 
+pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;
 pub use layout::plural;
 pub use plain::plain;

@@ -3,14 +3,14 @@
 //!
 //! The operations are not included; they are in the run's folder.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::context::{Headline, Link, Origin};
 use firedrill_check::check::explanation::Explanation;
+use firedrill_check::check::key_figures::{KeyFigures, RecoveryTime};
 use firedrill_check::check::{CaseKind, Code, Verdict};
-use firedrill_core::secret::scrub;
 
 /// The result of a case or a run, from best to worst. The worst one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -130,6 +130,27 @@ pub struct RunReport {
     /// Notifications that could not be delivered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undelivered: Vec<String>,
+    /// The scenario's description.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub description: String,
+    /// Who ran the drill, and where.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+    /// Outage, data loss and availability with their limits, worded for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headlines: Vec<Headline>,
+    /// The figures by which runs are compared.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_figures: Option<KeyFigures>,
+    /// The recovery times behind the key figure.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recoveries: Vec<RecoveryTime>,
+    /// The run's HTML page, as a path that the reader can open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    /// The issues and pages to which the result was sent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub published: Vec<Link>,
 }
 
 /// A node.
@@ -400,6 +421,13 @@ impl RunReport {
             aborted: None,
             left_behind: vec![],
             undelivered: vec![],
+            description: String::new(),
+            origin: None,
+            headlines: vec![],
+            key_figures: None,
+            recoveries: vec![],
+            page: None,
+            published: vec![],
         }
     }
 
@@ -424,37 +452,6 @@ impl RunReport {
         self
     }
 
-    /// Redacts all known secrets, because external error messages may quote them.
-    #[must_use]
-    pub fn scrubbed(mut self) -> RunReport {
-        let clean = |text: &mut String| {
-            if let Cow::Owned(clean) = scrub(text) {
-                *text = clean;
-            }
-        };
-        self.labels.values_mut().chain(&mut self.set).for_each(clean);
-        self.aborted.iter_mut().chain(&mut self.left_behind).for_each(clean);
-        self.undelivered.iter_mut().for_each(clean);
-        self.events.iter_mut().for_each(|event| clean(&mut event.what));
-        for fault in &mut self.faults {
-            clean(&mut fault.what);
-            fault.noticed.iter_mut().for_each(clean);
-            for applied in fault.injected.iter_mut().chain(&mut fault.healed) {
-                applied.proof.iter_mut().chain(&mut applied.unproven).for_each(clean);
-            }
-        }
-        self.operations
-            .iter_mut()
-            .flat_map(|o| &mut o.reasons)
-            .for_each(|(reason, _)| clean(reason));
-        for case in &mut self.cases {
-            clean(&mut case.summary);
-            case.object.iter_mut().for_each(clean);
-            case.evidence.iter_mut().for_each(clean);
-        }
-        self
-    }
-
     /// Sets the file to attach to failures.
     #[must_use]
     pub fn with_attachment(mut self, path: impl Into<String>) -> RunReport {
@@ -467,6 +464,14 @@ impl RunReport {
     pub fn with_target(mut self, target: impl Into<String>) -> RunReport {
         self.target = Some(target.into());
         self
+    }
+
+    /// The first case that caused the verdict. `None`: the run passed, or nothing was checked.
+    pub fn deciding_case(&self) -> Option<&CaseReport> {
+        // These cases only follow from an abort or from the remaining changes.
+        let consequences = [Code::SteadyStateNotMeasured, Code::NotRestored];
+        let mut cases = self.cases.iter().filter(|case| !consequences.contains(&case.code));
+        cases.find(|case| case.status == self.verdict && case.status != Status::Pass)
     }
 
     /// Adds a case and updates the verdict.

@@ -1,15 +1,15 @@
-//! The result of a run as text: the timeline, the results, the operations, the verdict, and the commands to continue
-//! with. The summaries contain the most relevant measurements; [`Detail::Figures`] adds the others. The verdict comes
-//! last, because readers look at the end of the output first.
+//! The result of a run as text: the problems, the figures, the other results, the timeline, the verdict, and the
+//! commands to continue with. The verdict comes last, because readers look at the end of the output first.
 
 use anstyle::Style;
 
 use firedrill_check::check::CaseKind;
-use firedrill_core::secret::{REDACTED, variable};
 
+use super::commands::{next_steps, shell_quote};
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status, WorkloadReport};
+use super::runs::repetitions;
 use super::{operations, plain, suite_names};
 
 pub use super::layout::Colour;
@@ -19,9 +19,9 @@ pub use super::layout::Colour;
 pub enum Detail {
     /// Only the checks that did not pass, and the result.
     Problems,
-    /// The summary of each check.
+    /// The summary of each check, and one line for the passed cases about the drill itself.
     Summary,
-    /// Also all measurements of every check.
+    /// Each case, and all measurements.
     Figures,
 }
 
@@ -52,35 +52,40 @@ pub fn tally(runs: &[RunReport], colour: Colour) -> String {
         let mark = colour.paint(style, &format!("{mark:<4}"));
         out.push_str(&format!("{mark}  {}{seed}  {}\n", one_line(&name), describe_verdict(run)));
     }
-    out
+    out + &repetitions::text(runs)
 }
 
 /// Renders one run with this title.
 fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> String {
-    let mut lines = head(run, name, colour);
-    let timeline = match detail {
-        Detail::Figures => timeline(run),
-        _ => limited_timeline(run, MEASUREMENTS_MAX),
+    let is_full = detail == Detail::Figures;
+    let (mut problems, passed): (Vec<_>, Vec<_>) =
+        run.cases.iter().partition(|case| case.status != Status::Pass);
+    problems.sort_by_key(|case| std::cmp::Reverse(case.status));
+    let (listed, counted): (Vec<_>, Vec<_>) =
+        passed.into_iter().partition(|case| is_full || case.kind == CaseKind::Check);
+    let render = |cases: Vec<&CaseReport>| -> Vec<String> {
+        cases.into_iter().flat_map(|case| case_lines(case, colour)).collect()
     };
-    if !timeline.is_empty() {
-        lines.push(String::new());
-        lines.extend(timeline.lines().map(String::from));
+    let mut passed = render(listed);
+    if !counted.is_empty() {
+        let text =
+            format!("{} about the drill itself (-v lists all)", plural(counted.len(), "case"));
+        passed.push(format!("{}  {text}", colour.paint(GOOD, "ok  ")));
     }
-    lines.push(String::new());
-    for case in &run.cases {
-        lines.extend(case_lines(case, colour));
-    }
-    if let Some(operations) = &run.operations {
-        lines.push(String::new());
-        lines.extend(operations::lines(operations));
-    }
-    if detail == Detail::Figures {
-        lines.extend(figures(run));
-    }
-    lines.push(String::new());
-    lines.extend(verdict(run, name, colour));
-    lines.extend(next_steps(run));
-    lines.join("\n") + "\n"
+    let mut measured = headlines(run);
+    measured.extend(run.operations.iter().flat_map(operations::lines));
+    measured.extend(if is_full { figures(run) } else { vec![] });
+    let timeline = timeline_with(run, is_full).lines().map(String::from).collect();
+    let end = [verdict(run, name, colour), next_steps(run)].concat();
+    let parts = [head(run, name, colour), render(problems), measured, passed, timeline, end];
+    let parts = parts.iter().filter(|lines| !lines.is_empty());
+    parts.map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n")
+}
+
+fn headlines(run: &RunReport) -> Vec<String> {
+    let all = run.headlines.iter().map(|h| format!("{} {}", h.label.to_lowercase(), h.value));
+    let text = all.collect::<Vec<_>>().join("; ");
+    if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) }
 }
 
 /// Renders what went wrong in a run, and its result.
@@ -115,7 +120,7 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     lines
 }
 
-fn describe_workload(w: &WorkloadReport) -> String {
+pub(super) fn describe_workload(w: &WorkloadReport) -> String {
     format!(
         "client {}, model {}: {} operations/s by {} on {}, time-out {}",
         one_line(&w.client),
@@ -127,21 +132,18 @@ fn describe_workload(w: &WorkloadReport) -> String {
     )
 }
 
-/// How many measurements a summary shows per injection or heal.
-const MEASUREMENTS_MAX: usize = 4;
-
 /// The faults and other events in chronological order, one per line, without colour.
 pub fn timeline(run: &RunReport) -> String {
-    limited_timeline(run, usize::MAX)
+    timeline_with(run, true)
 }
 
-/// The timeline with at most `most` measurements per injection or heal. A partition of many nodes has very many.
-fn limited_timeline(run: &RunReport, limit: usize) -> String {
+/// `all_proofs`: also show the measurements of proven changes.
+fn timeline_with(run: &RunReport, all_proofs: bool) -> String {
     let mut rows: Vec<(f64, String, Vec<String>)> = vec![];
     let begins = if run.workload.is_some() { "load begins" } else { "observation begins" };
     rows.extend(run.load_began_s.map(|at| (at, begins.into(), vec![])));
     for fault in &run.faults {
-        rows.extend(fault_rows(fault, limit));
+        rows.extend(fault_rows(fault, all_proofs));
     }
     rows.extend(run.events.iter().map(|e| (e.at_s, one_line(&e.what), vec![])));
     if let Some(reason) = &run.aborted {
@@ -162,18 +164,14 @@ fn limited_timeline(run: &RunReport, limit: usize) -> String {
     out
 }
 
-fn fault_rows(fault: &FaultReport, limit: usize) -> Vec<(f64, String, Vec<String>)> {
+fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<String>)> {
     let name = format!("fault {}: {}", u64::from(fault.id) + 1, one_line(&fault.what));
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
         let Some(change) = change else { continue };
         let took = layout::millis((change.effective_s - change.issued_s) * 1e3);
-        let proofs = change.proof.iter().take(limit);
+        let proofs = change.proof.iter().filter(|_| all_proofs);
         let mut details: Vec<String> = proofs.map(|line| one_line(line)).collect();
-        if change.proof.len() > limit {
-            let more = plural(change.proof.len() - limit, "more measurement");
-            details.push(format!("and {more} (shown by -v)"));
-        }
         let what = match &change.unproven {
             None => format!("{name}: {verb} (took {took})"),
             Some(reason) => {
@@ -195,7 +193,7 @@ fn fault_rows(fault: &FaultReport, limit: usize) -> Vec<(f64, String, Vec<String
     rows
 }
 
-fn mark(status: Status) -> (&'static str, Style) {
+pub(super) fn mark(status: Status) -> (&'static str, Style) {
     match status {
         Status::Pass => ("ok", GOOD),
         Status::Fail => ("FAIL", BAD),
@@ -262,59 +260,8 @@ fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     lines
 }
 
-/// The run's folder, and the commands to check and repeat the run.
-fn next_steps(run: &RunReport) -> Vec<String> {
-    let mut lines = vec![];
-    if let Some(folder) = &run.folder {
-        let folder = one_line(folder);
-        lines.push(format!("  record  {folder}"));
-        lines.push(format!("  judge   firedrill check {folder}"));
-    }
-    if let Some(seed) = run.seed {
-        let file = one_line(&run.file);
-        let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
-        let config = config.map(|config| format!(" --config {config}")).collect::<String>();
-        let (set, missing) = repeat_options(&run.set);
-        lines.push(format!("  repeat  firedrill run {file}{config} --seed {seed}{set}"));
-        lines.extend(missing.iter().map(|what| format!("          {what}")));
-    }
-    lines
-}
-
-/// The overrides as command-line options, and the secrets that the user has to provide again, because the record does
-/// not contain them.
-fn repeat_options(set: &[String]) -> (String, Vec<String>) {
-    let (mut options, mut missing) = (String::new(), vec![]);
-    for set in set {
-        let set = one_line(set);
-        let (path, value) = set.split_once('=').unwrap_or((&set, ""));
-        let option = match value {
-            REDACTED => {
-                let name = variable(path);
-                missing.push(format!("with the secret in the environment variable {name}"));
-                format!("{path}={{env: {name}}}")
-            }
-            _ if value.contains(REDACTED) => {
-                missing.push(format!("and with --set {path}=..., which contained a secret"));
-                continue;
-            }
-            _ => set,
-        };
-        options += &format!(" --set {}", shell_quote(&option));
-    }
-    (options, missing)
-}
-
-/// Quotes a word for a shell if necessary.
-fn shell_quote(word: &str) -> String {
-    match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c)) {
-        true => word.to_string(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
-}
-
 /// For example: `2 of 9 failed (recovery, linearizable)`.
-fn describe_verdict(run: &RunReport) -> String {
+pub(super) fn describe_verdict(run: &RunReport) -> String {
     let names_with = |status: Status| -> Vec<String> {
         let cases = run.cases.iter().filter(|c| c.status == status);
         cases.map(|c| one_line(&c.name)).collect()
@@ -388,14 +335,6 @@ mod tests {
           judge   firedrill check reports/r1
           repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
         "#);
-    }
-
-    #[test]
-    fn repeat_command_reads_secrets_from_environment() {
-        let set = ["a.rate=9/s", "a.redis.password=<redacted>", "a={b: <redacted>}"];
-        let (options, missing) = repeat_options(&set.map(String::from));
-        assert_eq!(options, " --set a.rate=9/s --set 'a.redis.password={env: REDIS_PASSWORD}'");
-        assert_eq!(missing.len(), 2, "{missing:?}");
     }
 
     #[test]

@@ -46,6 +46,8 @@ pub enum Error {
     #[error("alert {name}: {source}")]
     Alert { name: String, source: Cause },
     #[error(transparent)]
+    Report(#[from] firedrill_report::ReportError),
+    #[error(transparent)]
     Target(#[from] TargetError),
     #[error(transparent)]
     History(#[from] HistoryError),
@@ -57,6 +59,18 @@ impl Error {
     pub(crate) fn write(path: &Path) -> impl FnOnce(io::Error) -> Error {
         move |source| Error::Write { path: path.to_path_buf(), source }
     }
+}
+
+/// Why the baseline in this file cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum BaselineError {
+    #[error("cannot read the baseline {}: {}", .0.display(), .1)]
+    Unreadable(PathBuf, Cause),
+    #[error("{} is not a baseline: {}", .0.display(), .1)]
+    Malformed(PathBuf, serde_json::Error),
+    #[error("the baseline {} has no run, or is of a later version of firedrill", .0.display())]
+    Unsupported(PathBuf),
 }
 
 /// A scenario or a recorded run that cannot be used, with all errors found.

@@ -5,7 +5,9 @@ use std::io::Write;
 use std::path::Path;
 
 use crate::error::Error;
+use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
+use firedrill_report::Origin;
 use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The copy of the scenario.
@@ -14,13 +16,16 @@ pub const SCENARIO_FILE: &str = "scenario.yaml";
 pub const CONFIG_FILE: &str = "firedrill.yaml";
 /// The overrides of the scenario's values.
 pub const OVERRIDES_FILE: &str = "overrides.json";
-const PLAN_FILE: &str = "plan.json";
+pub(crate) const PLAN_FILE: &str = "plan.json";
+const ORIGIN_FILE: &str = "origin.json";
+/// The time in the name of a run.
+const STAMP: &str = "%Y%m%d-%H%M%S";
 /// How many symbolic links in a row are followed, as in Linux.
 const LINKS_MAX: usize = 40;
 
 /// Creates a run's folder in `out`, and writes the scenario, the overrides and the plan to it.
 pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<RunPaths, Error> {
-    let stamp = jiff::Timestamp::now().strftime("%Y%m%d-%H%M%S");
+    let stamp = jiff::Timestamp::now().strftime(STAMP);
     let run = format!("{}-{stamp}-{:04x}", prepared.scenario.name, rand::random::<u16>());
     let folder = out.join(&run);
     fs::create_dir_all(out).map_err(Error::write(out))?;
@@ -36,6 +41,14 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
         write(CONFIG_FILE, &config.text)?;
     }
     write(OVERRIDES_FILE, &serde_json::to_string_pretty(&prepared.set).map_err(not_json)?)?;
+    let origin = operator::origin(prepared);
+    write(ORIGIN_FILE, &serde_json::to_string_pretty(&origin).map_err(not_json)?)?;
+    let baselines = baseline::copies(&prepared.scenario);
+    if !baselines.is_empty() {
+        // Not redacted, because a short secret could match a number.
+        let (path, text) = (folder.join(baseline::FILE), serde_json::to_string(&baselines));
+        files::write(&path, text.map_err(not_json)?).map_err(Error::write(&path))?;
+    }
     write(PLAN_FILE, &serde_json::to_string_pretty(&prepared.plan).map_err(not_json)?)?;
     let data = std::env::temp_dir().join(format!("firedrill-{run}"));
     Ok(RunPaths { run, folder, data, binary: binary.to_path_buf() })
@@ -45,6 +58,20 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
 pub(crate) fn overrides(folder: &Path) -> Vec<(String, String)> {
     let text = fs::read_to_string(folder.join(OVERRIDES_FILE)).unwrap_or_default();
     serde_json::from_str(&text).unwrap_or_default()
+}
+
+/// Who ran the drill in this folder. Earlier releases have only the machine, in the journal.
+pub(crate) fn origin(folder: &Path) -> Option<Origin> {
+    let stored = serde_json::from_slice(&fs::read(folder.join(ORIGIN_FILE)).unwrap_or_default());
+    let host = || crate::journal::find(folder).ok()?.host;
+    stored.ok().or_else(|| Some(Origin { host: host()?, ..Origin::default() }))
+}
+
+/// The time in the name of a run.
+pub(crate) fn started_at(run: &str) -> Option<jiff::Timestamp> {
+    let [_, time, day] = run.rsplit('-').take(3).collect::<Vec<_>>()[..] else { return None };
+    let time = jiff::civil::DateTime::strptime(STAMP, format!("{day}-{time}")).ok()?;
+    jiff::tz::Offset::UTC.to_timestamp(time).ok()
 }
 
 /// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{Error, InvalidScenario};
 use crate::folder::{self, SCENARIO_FILE};
-use crate::{assemble, config, consent};
+use crate::{assemble, baseline, config, consent};
 use firedrill_check::check::explanation::html::html;
 use firedrill_check::check::{self, Budget, Code, RunCheck, Spec};
 use firedrill_check::history::run::{Run, find_history};
@@ -15,19 +15,25 @@ use firedrill_scenario::Scenario;
 use firedrill_target::provider::{Prepared, RunPaths, display_path};
 
 /// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
-/// not.
-pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> RunReport {
+/// not. Also returns the record.
+pub(crate) fn after_drill(
+    prepared: &Prepared,
+    paths: &RunPaths,
+    end: &End,
+) -> (RunReport, Option<Run>) {
     let history = find_history(&paths.folder);
     let without_record = |reason: &str| {
         RunReport::aborted(&prepared.scenario.name, &prepared.file, reason)
             .with_seed(prepared.plan.seed)
             .with_config(prepared.config())
     };
-    let mut report = match history.as_deref().map(Run::read) {
+    let run = history.as_deref().map(Run::read);
+    let mut report = match &run {
         Some(Ok(run)) => {
             let checks = assemble::checks(&prepared.scenario);
-            let judgement = check::judge_all(&run, &checks, Budget::default(), &|_| None);
-            let report = RunReport::from_run(&run, &judgement, Some(display_path(&paths.folder)));
+            let judgement = check::judge_all(run, &checks, Budget::default(), &|_| None);
+            let report = RunReport::from_run(run, &judgement, Some(display_path(&paths.folder)))
+                .with_key_figures(&run.record, &checks, &judgement);
             // If the disk was full, the record does not say how the drill ended.
             match (&run.record.end, &end.aborted) {
                 (None, Some(reason)) => {
@@ -46,7 +52,7 @@ pub(crate) fn after_drill(prepared: &Prepared, paths: &RunPaths, end: &End) -> R
     report.notes = crate::traffic::notes(prepared);
     report.left_behind = end.left_behind.clone();
     report.attachment = history.map(|history| display_path(&history));
-    report
+    (report, run.and_then(Result::ok))
 }
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.
@@ -79,8 +85,16 @@ pub struct CheckOptions {
     pub scenario: Option<PathBuf>,
     /// Whether checks may run programs that no run of this user on this machine has run.
     pub allow_commands: bool,
+    /// Whether checks may run no program at all.
+    pub refuse_commands: bool,
     /// The limits of each search.
     pub budget: Budget,
+}
+
+impl CheckOptions {
+    pub(crate) fn without_commands() -> CheckOptions {
+        CheckOptions { refuse_commands: true, ..CheckOptions::default() }
+    }
 }
 
 /// Checks a recorded run again, without changing its folder. `path`: the folder, or the history in it.
@@ -100,21 +114,37 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
             if path.is_dir() { e.to_string() } else { format!("{e}; {hint}") },
         )
     })?;
-    let checks = assemble::checks(&scenario(path, options.scenario.as_deref(), folder)?);
+    let scenario = scenario(path, options.scenario.as_deref(), folder)?;
+    Ok(judge(&run, folder, Some(&scenario), options))
+}
+
+/// Applies the checks of a scenario to the run in this folder.
+pub(crate) fn judge(
+    run: &Run,
+    folder: &Path,
+    checked: Option<&Scenario>,
+    options: &CheckOptions,
+) -> RunReport {
+    let checks = checked.map(assemble::checks).unwrap_or_default();
     let recorded = || {
-        let checks = assemble::checks(&scenario(path, None, folder).ok()?);
+        let checks = assemble::checks(&scenario(folder, None, folder).ok()?);
         let checks = checks.iter().filter_map(RunCheck::as_record);
         Some(checks.map(|check| (check.spec.clone(), check.line)).collect())
     };
-    let refusal = consent::refusal(folder, recorded);
+    let refusal = consent::refusal(folder, || recorded().filter(|_| !options.refuse_commands));
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
-    let judgement = check::judge_all(&run, &checks, options.budget, &refuse);
-    let report = RunReport::from_run(&run, &judgement, Some(display_path(folder)));
-    Ok(RunReport { notes: run.notes, ..report }.with_set(&folder::overrides(folder)))
+    let judgement = check::judge_all(run, &checks, options.budget, &refuse);
+    let report = RunReport {
+        notes: run.notes.clone(),
+        description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
+        origin: folder::origin(folder),
+        ..RunReport::from_run(run, &judgement, Some(display_path(folder)))
+    };
+    report.with_key_figures(&run.record, &checks, &judgement).with_set(&folder::overrides(folder))
 }
 
 /// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.
-fn scenario(
+pub(crate) fn scenario(
     record: &Path,
     named: Option<&Path>,
     folder: &Path,
@@ -133,8 +163,14 @@ fn scenario(
         config => config,
     };
     let config = config.map_err(|e| InvalidScenario::new(record, e))?;
-    Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
-        .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))
+    let mut scenario =
+        Scenario::configured(&path.display().to_string(), &text, config.as_ref(), &set)
+            .map_err(|errors| InvalidScenario::from_diagnostics(record, &errors))?;
+    match named {
+        Some(file) => baseline::load(&mut scenario, file)?,
+        None => baseline::load_copies(&mut scenario, folder),
+    }
+    Ok(scenario)
 }
 
 #[cfg(test)]

@@ -9,6 +9,8 @@
 //! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | `assemble` | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
+//! | [`reports`], `log_excerpts`, `operator` | the page and the result in a run's folder |
+//! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
 //! | [`journal`], [`watchdog`], [`takeover`] | heal when the runner cannot |
@@ -26,6 +28,7 @@
 //! other builds, a client that panics is an unknown outcome.
 
 mod assemble;
+pub mod baseline;
 pub mod config;
 pub mod consent;
 mod control;
@@ -35,13 +38,17 @@ mod events;
 pub mod folder;
 pub mod journal;
 pub mod judge;
+mod log_excerpts;
 pub mod metrics;
 pub mod notify;
+mod operator;
 mod prepare;
 pub mod programs;
 mod providers;
 pub mod record;
+pub mod reports;
 mod run;
+pub mod runs;
 pub mod secrets;
 pub mod takeover;
 pub mod traffic;

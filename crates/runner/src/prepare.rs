@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::consent::Programs;
 use crate::error::{Error, InvalidScenario};
-use crate::{Runner, assemble, config, secrets};
+use crate::{Runner, assemble, baseline, config, secrets};
 use firedrill_agent::command::quote;
 use firedrill_check::check::{Scope, Spec};
 use firedrill_check::history::encoding;
@@ -99,6 +99,7 @@ impl Runner {
         if let Some(kind) = overrides.target {
             scenario.retarget(kind).map_err(invalid)?;
         }
+        baseline::load(&mut scenario, file)?;
         scenario
             .all_clients()
             .try_for_each(|(_, c)| check_client(&scenario, c))

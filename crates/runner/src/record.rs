@@ -7,6 +7,7 @@ use firedrill_check::history::file::{self, HistoryError};
 use firedrill_check::history::run::{self, Entry, HISTORY_FILE};
 use firedrill_core::event::{Event, EventKind, Start};
 use firedrill_core::secret::{scrub, scrub_bytes};
+use firedrill_report::changes;
 
 /// Writes the record of one drill, with secrets redacted.
 #[derive(Debug)]
@@ -50,9 +51,12 @@ impl Recorder {
             EventKind::Observed(entry) => self.observe(entry),
             EventKind::Sample(sample) => history.sample(&sample),
             EventKind::Steady(steady) => history.steady(steady),
-            EventKind::Admitted(fault)
-            | EventKind::Injected { fault, .. }
-            | EventKind::Healed(fault) => history.fault(&fault),
+            EventKind::Admitted(fault) | EventKind::Healed(fault) => history.fault(&fault),
+            EventKind::Injected { fault, conditions } => {
+                history.fault(&fault);
+                let changes = changes::of_fault(&fault, &conditions.unwrap_or_default());
+                self.append(Entry::Changes(changes));
+            }
             EventKind::Node(event) | EventKind::MemberState(event) => history.node(&event),
             EventKind::GroupMember { group, event, .. } => {
                 self.append(Entry::GroupMember { group, event });
@@ -65,6 +69,7 @@ impl Recorder {
             | EventKind::NotSteadyYet { .. }
             | EventKind::Postponed { .. }
             | EventKind::Injecting { .. }
+            | EventKind::Healing { .. }
             | EventKind::Progress(_)
             | EventKind::ProbeProgress { .. }
             | EventKind::NotRecoveredYet { .. }

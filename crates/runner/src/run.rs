@@ -11,12 +11,13 @@ use crate::events::Subscriber;
 use crate::journal::{Journal, Undo};
 use crate::notify::Notifier;
 use crate::watchdog::Watchdog;
-use crate::{Runner, assemble, folder, judge, secrets};
+use crate::{Runner, assemble, folder, judge, log_excerpts, reports, runs, secrets};
 use firedrill_check::history::deliveries::DELIVERIES_FILE;
-use firedrill_check::history::run::HISTORY_FILE;
+use firedrill_check::history::run::{HISTORY_FILE, Run};
 use firedrill_check::history::{End, file};
 use firedrill_core::event::Event;
 use firedrill_report::RunReport;
+use firedrill_scenario::TargetKind;
 use firedrill_target::provider::{Prepared, RunPaths};
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.
@@ -59,34 +60,53 @@ impl Runner {
         commands: &mut Commands,
     ) -> RunReport {
         let mut notifier = Notifier::for_scenario(prepared);
-        let drilled = self.drill(prepared, options, commands, &mut notifier).await;
-        commands.reject_waiting();
-        let report = match drilled {
-            Ok((paths, end)) => judge::after_drill(prepared, &paths, &end).with_set(&prepared.set),
-            Err(error) => not_run(prepared, &error.to_string()),
+        let paths = match notifier.unusable.first() {
+            Some(reason) => Err(Error::Receiver(reason.clone())),
+            None => folder::create(prepared, &options.out, &self.binary),
         };
-        notifier.finish(report.with_target(&prepared.plan.target), &commands.stop.hard).await
+        let paths = match paths {
+            Ok(paths) => paths,
+            Err(error) => {
+                commands.reject_waiting();
+                let report = not_run(prepared, &error.to_string());
+                return notifier.finish(report, &commands.stop.hard).await;
+            }
+        };
+        let out = options.out.clone();
+        let drilled = self.drill(prepared, &paths, options, commands, &mut notifier).await;
+        commands.reject_waiting();
+        let (report_of_run, run) = match drilled {
+            Ok(end) => judge::after_drill(prepared, &paths, &end),
+            Err(error) => (not_run(prepared, &error.to_string()), None),
+        };
+        let report;
+        (report, notifier.page) = save(prepared, &paths, report_of_run, run);
+        if notifier.publishes() {
+            notifier.recent = runs::recent_links(&out, &prepared.scenario.name);
+        }
+        let report = notifier.finish(report, &commands.stop.hard).await;
+        if !report.published.is_empty() || !report.undelivered.is_empty() {
+            reports::save_result(&paths.folder, &report).unwrap_or_else(|e| tracing::warn!("{e}"));
+        }
+        report
     }
 
     async fn drill(
         &self,
         prepared: &Prepared,
+        paths: &RunPaths,
         options: RunOptions<'_>,
         commands: &mut Commands,
         notifier: &mut Notifier,
-    ) -> Result<(RunPaths, End), Error> {
-        if let Some(reason) = notifier.unusable.first() {
-            return Err(Error::Receiver(reason.clone()));
-        }
-        let RunOptions { out, metrics, mut subscribers, on_folder } = options;
-        let paths = folder::create(prepared, &out, &self.binary)?;
+    ) -> Result<End, Error> {
+        let RunOptions { metrics, mut subscribers, on_folder, .. } = options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
-        let target = prepared.platform.create(prepared, &paths)?;
-        let safety = self.safety(prepared, &paths)?;
+        let target = prepared.platform.create(prepared, paths)?;
+        let safety = self.safety(prepared, paths)?;
         if let Some(watchdog) = &safety.watchdog {
             notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
         }
-        let options = assemble::options(prepared, &paths)?;
+        let options = assemble::options(prepared, paths)?;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
@@ -96,6 +116,9 @@ impl Runner {
             }
         }));
         subscribers.push(notifier.subscribe());
+        if prepared.scenario.target.kind() == TargetKind::Local {
+            subscribers.extend(log_excerpts::marker(&paths.folder).ok());
+        }
         let end = drill::run(options, target, driver, safety, commands, subscribers).await;
         secrets::scrub_node_logs(&paths.folder);
         let end = end?;
@@ -105,7 +128,7 @@ impl Runner {
         {
             tracing::warn!("cannot compress the record: {error}");
         }
-        Ok((paths, end))
+        Ok(end)
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.
@@ -120,6 +143,26 @@ impl Runner {
         let (guard, providers) = (Some(self.binary.clone()), self.providers.clone());
         Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })
     }
+}
+
+/// Completes a report, and writes it to the run's folder. Also returns its page. An error does not change the verdict.
+fn save(
+    prepared: &Prepared,
+    paths: &RunPaths,
+    report: RunReport,
+    run: Option<Run>,
+) -> (RunReport, Option<String>) {
+    let mut report = report.with_set(&prepared.set).with_target(&prepared.plan.target);
+    report.run = Some(paths.run.clone());
+    report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
+    report.description.clone_from(&prepared.scenario.description);
+    report.origin = folder::origin(&paths.folder);
+    let is_cut = run.as_ref().is_some_and(|run| run.record.end.is_none());
+    let warnings = Vec::from_iter(is_cut.then(|| reports::TRUNCATED.into()));
+    let scenario = Some(prepared.scenario.clone());
+    let mut contents = reports::Contents { report, run, scenario, warnings, is_final: true };
+    let page = contents.save(&paths.folder).inspect_err(|e| tracing::warn!("{e}"));
+    (contents.report, page.ok())
 }
 
 /// The inconclusive report of a drill that did not run.

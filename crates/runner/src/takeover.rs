@@ -10,17 +10,18 @@ use std::time::Duration;
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use crate::notify::{self, Note, Notifier, RunInfo};
+use crate::notify::{self, Endpoint, Note, Notifier, RunInfo};
 use crate::watchdog::{Runner, State};
-use crate::{Providers, journal, metrics, secrets};
+use crate::{Providers, journal, metrics, reports, runs, secrets};
 use firedrill_core::runtime::Runtime;
-use firedrill_report::notify::{Fault, Kind, Notice};
+use firedrill_report::notify::{Fault, Kind, Notice, Publication};
 use firedrill_report::{RunReport, Status};
 
 /// How long to retry a cluster that is unavailable. After that, the user has to heal.
 const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// A heal that takes longer than this is reported as incomplete, while it continues.
 const SLOW_HEAL: Duration = Duration::from_secs(60);
+const HEALER: &str = "the watchdog";
 
 /// Watches the runner on standard input until its run is over. Returns whether everything is restored. `log` gets
 /// messages for the user.
@@ -46,8 +47,12 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
             secrets::scrub_node_logs(folder);
             let left = if cause == State::Dismissed { &run.left_behind } else { &left };
             run.report_loss(state, left, healed_ms);
+            run.write_reports(folder, cause != State::Dismissed);
         }
-        (Some(run), _) if cause == State::HandedOver => run.report_retry(&left),
+        (Some(run), _) if cause == State::HandedOver => {
+            run.report_retry(&left);
+            reports::after_heal(folder, HEALER).map(drop).unwrap_or_else(|e| log(&e.to_string()));
+        }
         _ => {}
     }
     left.is_empty()
@@ -128,6 +133,26 @@ impl Run {
         self.send(notices);
     }
 
+    /// Writes the reports that the runner could not, and publishes them. This comes last, because judging needs time
+    /// and memory.
+    fn write_reports(&self, folder: &Path, has_healed: bool) {
+        let written = match has_healed {
+            true => reports::after_heal(folder, HEALER),
+            false => reports::complete(folder),
+        };
+        let (report, page) = match written {
+            Ok(written) => written,
+            Err(error) => return (self.log)(&error.to_string()),
+        };
+        let RunInfo { about, location, endpoints, .. } = &*self.info;
+        let recent = runs::recent_links(folder.parent().unwrap_or(folder), &about.scenario);
+        let notice = notify::finished(about, &report);
+        let (report, location) = (report.scrubbed(), location.clone());
+        let publication = Some(Publication { report, page: Some(page), location, recent }.into());
+        let endpoints = endpoints.iter().filter(|endpoint| endpoint.publishes()).cloned();
+        self.send_to(endpoints.collect(), vec![Notice { publication, ..notice }]);
+    }
+
     /// Reports the heal of the changes that the runner reported as not restored. Its verdict and metrics stay.
     fn report_retry(&self, left: &[String]) {
         let text = match left {
@@ -156,10 +181,13 @@ impl Run {
     }
 
     fn send(&self, notices: Vec<Notice>) {
-        let RunInfo { about, endpoints, .. } = &*self.info;
+        self.send_to(self.info.endpoints.clone(), notices);
+    }
+
+    fn send_to(&self, endpoints: Vec<Endpoint>, notices: Vec<Notice>) {
         let failed = match Runtime::current_thread() {
             Ok(runtime) => runtime.block_on(async {
-                let notifier = Notifier::start(about.clone(), endpoints.clone());
+                let notifier = Notifier::start(self.info.about.clone(), endpoints);
                 notifier.finish_with(notices, &CancellationToken::new()).await
             }),
             Err(e) => vec![e.to_string()],

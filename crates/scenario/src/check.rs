@@ -16,6 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::fault::At;
 use crate::tree::{Entry, Node, Value};
 use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::regression::RegressionCheck;
 use firedrill_check::check::{Scope, Spec};
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
@@ -39,6 +40,16 @@ pub enum CheckSpec {
     Record(Spec, At<Scope>),
     /// A check of the model `messages`.
     Messages(MessageCheck),
+    /// A comparison with earlier runs.
+    Regression(RegressionCheck),
+}
+
+/// The checks that need other runs, as scenarios contain them.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+enum ComparingCheck {
+    /// Recovery time and latency are no worse than in the runs of a baseline.
+    Regression(RegressionCheck),
 }
 
 impl CheckSpec {
@@ -47,6 +58,7 @@ impl CheckSpec {
         match self {
             CheckSpec::Record(spec, _) => spec.name(),
             CheckSpec::Messages(check) => check.name(),
+            CheckSpec::Regression(_) => "regression",
         }
     }
 
@@ -54,7 +66,7 @@ impl CheckSpec {
     pub fn as_record(&self) -> Option<&Spec> {
         match self {
             CheckSpec::Record(spec, _) => Some(spec),
-            CheckSpec::Messages(_) => None,
+            _ => None,
         }
     }
 
@@ -62,7 +74,7 @@ impl CheckSpec {
     pub fn as_record_mut(&mut self) -> Option<&mut Spec> {
         match self {
             CheckSpec::Record(spec, _) => Some(spec),
-            CheckSpec::Messages(_) => None,
+            _ => None,
         }
     }
 
@@ -71,7 +83,7 @@ impl CheckSpec {
         static ALL: LazyLock<At<Scope>> = LazyLock::new(At::default);
         match self {
             CheckSpec::Record(_, scope) => scope,
-            CheckSpec::Messages(_) => &ALL,
+            _ => &ALL,
         }
     }
 
@@ -134,6 +146,7 @@ pub(super) const NAMES: &[&str] = &[
     "node-deaths",
     "delivery",
     "reconnect",
+    "regression",
 ];
 
 /// Reads the name of a check, and then passes the check to the enum that has this name.
@@ -150,6 +163,8 @@ impl<'de> Visitor<'de> for ByName {
         let check = EnumAccessDeserializer::new(Named::<A> { name, content });
         match name {
             "delivery" | "reconnect" => MessageCheck::deserialize(check).map(CheckSpec::Messages),
+            "regression" => ComparingCheck::deserialize(check)
+                .map(|ComparingCheck::Regression(check)| CheckSpec::Regression(check)),
             _ => Spec::deserialize(check).map(|spec| CheckSpec::Record(spec, At::default())),
         }
     }
@@ -211,9 +226,13 @@ impl JsonSchema for CheckSpec {
                 }
             }
         }
-        let mut others = MessageCheck::json_schema(generator);
-        let [all, others] = [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
-        all.zip(others).into_iter().for_each(|(all, others)| all.append(others));
+        for mut others in
+            [MessageCheck::json_schema(generator), ComparingCheck::json_schema(generator)]
+        {
+            let [all, others] =
+                [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
+            all.zip(others).into_iter().for_each(|(all, others)| all.append(others));
+        }
         schema
     }
 }

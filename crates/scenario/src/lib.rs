@@ -78,7 +78,7 @@ pub use initialize::{Initialize, NodeReference, ReferencedNode};
 pub use json::Json;
 pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use node_commands::NodeCommands;
-pub use notify::NotifySpec;
+pub use notify::{ConfluenceSpec, JiraSpec, NotifySpec};
 pub use outline::Outline;
 pub use placeholders::{Part, Piece, Template, Variable};
 pub use probes::{
@@ -276,7 +276,7 @@ impl Scenario {
     pub fn message_checks(&self) -> impl Iterator<Item = &MessageCheck> {
         self.checks.iter().filter_map(|check| match &check.value {
             CheckSpec::Messages(check) => Some(check),
-            CheckSpec::Record(..) => None,
+            _ => None,
         })
     }
 

@@ -26,6 +26,10 @@ pub enum NotifySpec {
     Elasticsearch(ElasticsearchSpec),
     /// A Pushgateway of Prometheus, which gets the metrics of the drill.
     Pushgateway(PushgatewaySpec),
+    /// Jira, which gets an issue for each failing scenario and target.
+    Jira(JiraSpec),
+    /// Confluence, which gets a page for each scenario.
+    Confluence(ConfluenceSpec),
 }
 
 /// A webhook.
@@ -113,6 +117,56 @@ pub struct PushgatewaySpec {
     pub tls: Option<TlsOptions>,
 }
 
+/// A site of Jira Cloud or Data Center.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JiraSpec {
+    /// The URL of the site, such as `https://example.atlassian.net`.
+    #[serde(deserialize_with = "bounds::required_url")]
+    pub url: At<Secret>,
+    /// The email address of the account in Cloud. Without it, `token` is a personal access token of Data Center.
+    pub user: Option<String>,
+    /// The API token.
+    pub token: At<Secret>,
+    /// The key of the project.
+    pub project: String,
+    /// The type of the issues. Default: Bug.
+    #[serde(rename = "type", default = "issue_type_default")]
+    pub issue_type: String,
+    /// Further fields of a new issue, as Jira's API takes them.
+    #[serde(default)]
+    pub fields: BTreeMap<String, serde_json::Value>,
+    /// A name such as `staging`, if the same scenario drills several systems. Each gets its own issue.
+    pub environment: Option<String>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
+fn issue_type_default() -> String {
+    "Bug".into()
+}
+
+/// A site of Confluence Cloud or Data Center.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ConfluenceSpec {
+    /// The URL of the site, such as `https://example.atlassian.net/wiki`.
+    #[serde(deserialize_with = "bounds::required_url")]
+    pub url: At<Secret>,
+    /// The email address of the account in Cloud. Without it, `token` is a personal access token of Data Center.
+    pub user: Option<String>,
+    /// The API token.
+    pub token: At<Secret>,
+    /// The key of the space.
+    pub space: String,
+    /// The title of the page below which new pages go. Default: the top of the space.
+    pub parent: Option<String>,
+    /// A name such as `staging`, if the same scenario drills several systems. Each gets its own page.
+    pub environment: Option<String>,
+    /// How to verify the server, and to log in with a certificate.
+    pub tls: Option<TlsOptions>,
+}
+
 /// A secret with its path.
 type NamedSecret<'a> = (String, &'a mut At<Secret>);
 
@@ -125,6 +179,8 @@ impl NotifySpec {
             NotifySpec::Grafana(_) => "grafana",
             NotifySpec::Elasticsearch(_) => "elasticsearch",
             NotifySpec::Pushgateway(_) => "pushgateway",
+            NotifySpec::Jira(_) => "jira",
+            NotifySpec::Confluence(_) => "confluence",
         }
     }
 
@@ -133,7 +189,9 @@ impl NotifySpec {
         match self {
             NotifySpec::Webhook(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
             NotifySpec::Slack(_) => (None, None),
-            NotifySpec::Grafana(spec) => (None, spec.tls.as_ref()),
+            NotifySpec::Grafana(GrafanaSpec { tls, .. })
+            | NotifySpec::Jira(JiraSpec { tls, .. })
+            | NotifySpec::Confluence(ConfluenceSpec { tls, .. }) => (None, tls.as_ref()),
             NotifySpec::Elasticsearch(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
             NotifySpec::Pushgateway(spec) => (spec.auth.as_ref(), spec.tls.as_ref()),
         }
@@ -147,6 +205,8 @@ impl NotifySpec {
             NotifySpec::Grafana(spec) => spec.tls.as_mut(),
             NotifySpec::Elasticsearch(spec) => spec.tls.as_mut(),
             NotifySpec::Pushgateway(spec) => spec.tls.as_mut(),
+            NotifySpec::Jira(spec) => spec.tls.as_mut(),
+            NotifySpec::Confluence(spec) => spec.tls.as_mut(),
         }
     }
 
@@ -170,6 +230,10 @@ impl NotifySpec {
                 (&mut spec.url, spec.auth.as_mut(), key.collect())
             }
             NotifySpec::Pushgateway(spec) => (&mut spec.url, spec.auth.as_mut(), vec![]),
+            NotifySpec::Jira(JiraSpec { url, token, .. })
+            | NotifySpec::Confluence(ConfluenceSpec { url, token, .. }) => {
+                (url, None, vec![(format!("{name}.token"), token)])
+            }
         };
         let mut found = vec![(format!("{name}.url"), url)];
         found.extend(auth.into_iter().flat_map(|auth| auth.value.secrets(name)));

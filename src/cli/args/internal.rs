@@ -61,7 +61,13 @@ pub enum InPod {
         /// Mark the records as copied instead
         #[arg(long)]
         done: bool,
+        /// Write only the files of this run
+        #[arg(long)]
+        run: Option<String>,
     },
+    /// Keep a pod running until it is removed
+    #[command(name = "in-pod-wait", hide = true)]
+    Wait,
     /// Ask the drill to end
     #[command(name = "in-pod-stop", hide = true)]
     Stop,

@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod internal;
+pub mod runs;
 
 use std::path::PathBuf;
 
@@ -48,6 +49,20 @@ pub enum Command {
     Plan(PlanArgs),
     /// Check a recorded run again, offline
     Check(CheckArgs),
+    /// Make the HTML page of a run
+    Report(runs::ReportArgs),
+    /// List runs, with the trend of recovery time, loss and availability
+    History(runs::HistoryArgs),
+    /// Compare the figures of two sets of runs
+    Compare(runs::CompareArgs),
+    /// Write the figures of runs to a file, for the check `regression`
+    Baseline(runs::BaselineArgs),
+    /// Delete the folders of old runs
+    Prune(runs::PruneArgs),
+    /// Copy the runs of CronJobs from the cluster
+    Fetch(runs::FetchArgs),
+    /// Test the receivers of notifications
+    Notify(runs::NotifyArgs),
     /// Revert what an interrupted drill left behind
     Heal(HealArgs),
     /// Print the JSON Schema of scenarios, for editors
@@ -242,7 +257,7 @@ pub struct RunArgs {
     /// Overrides of the scenarios.
     #[command(flatten)]
     pub variation: Variation,
-    /// Run each scenario N times, with consecutive seeds
+    /// Run each scenario N times, with consecutive seeds, and print the median and the worst of its figures
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,

@@ -2,6 +2,7 @@
 //! its records until they are copied; the others fetch the records, pass heartbeats on, stop the drill, or heal after
 //! it.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Read, Write};
@@ -25,7 +26,7 @@ use firedrill_kubernetes::{JOB_RETENTION, MONITOR_LEASE, is_api_server_up};
 use firedrill_runner::journal;
 
 /// The folder for the drill's records.
-const WORK: &str = "/record";
+pub const WORK: &str = "/record";
 /// The file with the drill's standard output.
 pub const STDOUT: &str = ".stdout";
 /// The reports in the pod, if requested.
@@ -51,7 +52,8 @@ const HEARTBEAT: Duration = Duration::from_secs(2);
 pub fn run(command: InPod) -> Result<Exit, CliError> {
     match command {
         InPod::Drill(passed) => in_pod(passed.args),
-        InPod::Fetch { done } => fetch(done),
+        InPod::Fetch { done, run } => fetch(done, run.unwrap_or_default().as_ref()),
+        InPod::Wait => wait_for_termination().map(|()| Exit::Pass),
         InPod::Stop => signal_first(Signal::TERM).map(|()| Exit::Pass),
         InPod::Heartbeat => forward_heartbeats(),
         InPod::CleanupSidecar => clean_up(),
@@ -155,15 +157,18 @@ fn forward_heartbeats() -> Result<Exit, CliError> {
     Ok(Exit::Pass)
 }
 
+fn wait_for_termination() -> Result<(), CliError> {
+    Runtime::current_thread()?.block_on(async {
+        signal(SignalKind::terminate()).map_err(CliError::Signals)?.recv().await;
+        Ok(())
+    })
+}
+
 /// Runs in its own container. Waits for SIGTERM, which the cluster sends after the drill's container has ended, and
 /// then heals what the drill left behind. Retries until [`CLEANUP_LIMIT`] has passed.
 fn clean_up() -> Result<Exit, CliError> {
-    let failed = |e: std::io::Error| CliError::of("the cleanup container", e);
-    Runtime::current_thread()?.block_on(async {
-        signal(SignalKind::terminate()).map_err(failed)?.recv().await;
-        Ok::<_, CliError>(())
-    })?;
-    let started_at = Instant::now();
+    wait_for_termination()?;
+    let (started_at, mut healed) = (Instant::now(), BTreeSet::new());
     loop {
         let mut exit = Exit::Pass;
         for folder in heal::runs(Path::new(WORK))?.unwrap_or_default() {
@@ -171,10 +176,13 @@ fn clean_up() -> Result<Exit, CliError> {
             // ended, which `heal_one` cannot detect from this container.
             if journal::find(&folder).is_ok_and(|found| found.is_of_this_host()) {
                 let consent = heal::Consent { is_over: true, ..Default::default() };
-                exit = exit.max(heal::heal_one(&folder, consent)?.unwrap_or(Exit::Pass));
+                let result = heal::heal_one(&folder, consent)?;
+                exit = exit.max(result.unwrap_or(Exit::Pass));
+                healed.extend(result.map(|_| folder));
             }
         }
         if exit == Exit::Pass || started_at.elapsed() >= CLEANUP_LIMIT {
+            heal::write_reports(&healed, "the cleanup container");
             return Ok(exit);
         }
         std::thread::sleep(RETRY_INTERVAL);
@@ -182,7 +190,8 @@ fn clean_up() -> Result<Exit, CliError> {
 }
 
 /// Writes an archive of the drill's records to standard output. `done`: marks the records as copied instead.
-fn fetch(done: bool) -> Result<Exit, CliError> {
+/// `run`: the only run to copy, or empty.
+fn fetch(done: bool, run: &Path) -> Result<Exit, CliError> {
     let failed = |e: std::io::Error| CliError::of("the record", e);
     let work = Path::new(WORK);
     if done {
@@ -191,7 +200,7 @@ fn fetch(done: bool) -> Result<Exit, CliError> {
     }
     let mut archive = tar::Builder::new(std::io::stdout().lock());
     archive.follow_symlinks(false);
-    for entry in fs::read_dir(work).map_err(failed)? {
+    for entry in fs::read_dir(work.join(run)).map_err(failed)? {
         let entry = entry.map_err(failed)?;
         let name = entry.file_name();
         let appended = match entry.file_type().map_err(failed)?.is_dir() {

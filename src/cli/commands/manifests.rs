@@ -10,7 +10,7 @@ use firedrill_kubernetes::{
     self as kubernetes, DrillManifest, PodResources, SecretKey, Survey, provider,
 };
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{Prepared, programs};
+use firedrill_runner::{Prepared, baseline, programs};
 use firedrill_scenario::{self as scenario, Target, plan};
 
 pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
@@ -50,6 +50,9 @@ fn cron_job(
 ) -> Result<String, CliError> {
     let mut drill = drill_in_cluster(prepared, spec, job.image.as_ref(), &job.drill.variation)?;
     drill.schedule.clone_from(&job.schedule);
+    if job.claim.is_none() {
+        tracing::warn!("without --claim, the runs are deleted with their pods");
+    }
     drill.claim.clone_from(&job.claim);
     drill.resources = PodResources::for_drill(&job.requests, &job.limits);
     Ok(kubernetes::cron_job(&drill))
@@ -90,6 +93,12 @@ pub fn drill_in_cluster(
     for (path, value) in set.chain(&references) {
         arguments.extend(["--set".to_string(), format!("{path}={value}")]);
     }
+    let mut files = vec![];
+    for (at, _, check) in baseline::checks(&mut prepared.scenario.clone()) {
+        let name = format!("baseline-{at}.json");
+        arguments.extend(["--set".into(), format!("checks.{at}.regression.baseline={name}")]);
+        files.push((name, serde_json::to_string(&check.contents).map_err(CliError::failed)?));
+    }
     let faults = plan::possible_faults(&prepared.scenario, &prepared.plan.inventory);
     Ok(DrillManifest {
         name: provider::object_name(&prepared.scenario.name),
@@ -99,6 +108,7 @@ pub fn drill_in_cluster(
         pull_policy: provider::pull_policy(spec).into(),
         scenario: prepared.source.clone(),
         config: prepared.scenario.sources.config().map(|config| config.text),
+        files,
         monitor_arguments: vec![],
         arguments,
         claim: None,

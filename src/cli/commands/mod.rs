@@ -3,9 +3,11 @@
 #[cfg(feature = "agents")]
 pub mod agent;
 pub mod check;
+pub mod compare;
 pub mod completions;
 pub mod guard;
 pub mod heal;
+pub mod history;
 #[cfg(feature = "docker")]
 pub mod image;
 #[cfg(feature = "kubernetes")]
@@ -15,7 +17,10 @@ pub mod list;
 pub mod manifests;
 pub mod new;
 pub mod new_from;
+pub mod notify;
 pub mod plan;
+pub mod prune;
+pub mod report;
 pub mod run;
 pub mod schema;
 pub mod store;

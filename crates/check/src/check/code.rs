@@ -145,6 +145,8 @@ codes! {
         RecoveryTooSlow "recovery-too-slow",
         /// All members are caught up again, but later than the limit.
         RedundancyTooSlow "redundancy-too-slow",
+        /// A figure is worse than in the baseline, beyond the tolerance and the noise.
+        Regression "regression",
         /// Replicas hold different data after the heal.
         ReplicasDiffer "replicas-differ",
         /// An operation read an old value after a newer one was acknowledged or read.
@@ -171,6 +173,8 @@ codes! {
     Inconclusive {
         /// The drill ended before its plan was done.
         Aborted "aborted",
+        /// The baseline is missing, lacks a figure, or is of another scenario, target or workload.
+        BaselineUnusable "baseline-unusable",
         /// An alert was already pending or firing before the fault.
         AlertAlreadyFiring "alert-already-firing",
         /// The state of an alert is unknown.

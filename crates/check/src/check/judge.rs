@@ -7,7 +7,9 @@ use std::time::Instant;
 
 use super::client_delay::ClientDelays;
 use super::delivery::MessageCheck;
+use super::key_figures::KeyFigures;
 use super::load::Load;
+use super::regression::RegressionCheck;
 use super::saturation::Saturation;
 use super::scope::{Scope, ScopedCheck};
 use super::spec::{self, Spec};
@@ -26,6 +28,8 @@ pub enum RunCheck {
     Record(ScopedCheck),
     /// A check of the model `messages`, with its line in the scenario.
     Messages(MessageCheck, Option<u32>),
+    /// A comparison with earlier runs, with its line in the scenario.
+    Regression(RegressionCheck, Option<u32>),
 }
 
 impl RunCheck {
@@ -33,7 +37,7 @@ impl RunCheck {
     pub fn as_record(&self) -> Option<&ScopedCheck> {
         match self {
             RunCheck::Record(check) => Some(check),
-            RunCheck::Messages(..) => None,
+            RunCheck::Messages(..) | RunCheck::Regression(..) => None,
         }
     }
 
@@ -41,6 +45,7 @@ impl RunCheck {
         match self {
             RunCheck::Record(check) => check.spec.needs_fault(),
             RunCheck::Messages(check, _) => check.needs_fault(),
+            RunCheck::Regression(..) => false,
         }
     }
 
@@ -51,6 +56,7 @@ impl RunCheck {
                 _ => (scope.qualify(spec.name()), *line),
             },
             RunCheck::Messages(check, line) => (check.name().into(), *line),
+            RunCheck::Regression(_, line) => ("regression".into(), *line),
         }
     }
 }
@@ -144,11 +150,27 @@ fn judge_parts(
                 Some(run) => check.check(run),
                 None => continue,
             },
+            RunCheck::Regression(..) => Finding::new(Code::Undecided, String::new()),
         };
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
+    judge_regressions(record, checks, &mut cases);
     Judgement::of(cases)
+}
+
+/// Replaces the findings of `regression`, which needs those of the other checks.
+fn judge_regressions(record: &Record, checks: &[RunCheck], cases: &mut [Case]) {
+    if !checks.iter().any(|check| matches!(check, RunCheck::Regression(..))) {
+        return;
+    }
+    let figures = KeyFigures::measure(record, checks, cases);
+    let of_checks = cases.iter_mut().filter(|case| case.kind == CaseKind::Check);
+    for (check, case) in checks.iter().zip(of_checks) {
+        if let RunCheck::Regression(check, _) = check {
+            case.finding = check.check(&figures);
+        }
+    }
 }
 
 fn check_record(

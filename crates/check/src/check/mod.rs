@@ -17,6 +17,7 @@
 //!   duplicated or reordered elements, and a system with lagging replicas can pass them. `linearizable` is stricter.
 //!   `bank`, `convergence` and `lost_writes` check data, too.
 //! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
+//! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
 //! - The sentences of each check are in its `text.rs`, with snapshots in `wording`.
 //!
 //! # Figures
@@ -120,6 +121,7 @@ pub mod isolation;
 mod judge;
 #[cfg(test)]
 mod judge_tests;
+pub mod key_figures;
 mod latency;
 mod legend;
 mod linearizable;
@@ -143,12 +145,14 @@ mod recovery;
 mod redundancy;
 #[cfg(test)]
 mod redundancy_tests;
+pub mod regression;
 mod saturation;
 mod scope;
 mod service;
 pub mod sessions;
 mod set;
 pub mod spec;
+pub mod statistics;
 pub mod streaming;
 mod timeline;
 mod used;

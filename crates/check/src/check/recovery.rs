@@ -16,6 +16,7 @@ mod kinds;
 #[cfg(test)]
 mod tests;
 mod text;
+mod times;
 
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use super::spec::{self, Since};
 use super::{Check, Code, Finding, Verdict};
 use crate::history::{Change, FaultSpan, Record, Time};
 use kinds::{Kinds, Status};
+pub use times::RecoveryTime;
 
 /// Compares recovery times with the limit.
 #[derive(Debug)]
@@ -38,6 +40,8 @@ struct FaultResult<'a> {
     /// The kind of operation that was the last to come back, if it came later than the load as a whole.
     lagging: Option<String>,
     after_heal: Option<AfterHeal>,
+    /// The time from which `after_heal` counts.
+    disturbed_at: Option<Time>,
     /// The total duration, the longest outage, and the resolution.
     outage: Option<(Duration, Duration, Duration)>,
 }
@@ -127,9 +131,20 @@ impl Check for Recovery {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        let Some(load) = Load::from_record(record) else {
-            return Finding::new(Code::NoOperations, text::NO_OPERATION);
-        };
+        match self.results(record) {
+            None => Finding::new(Code::NoOperations, text::NO_OPERATION),
+            Some(results) if results.is_empty() => {
+                Finding::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()))
+            }
+            Some(results) => self.summarize(results),
+        }
+    }
+}
+
+impl Recovery {
+    /// The results of the selected faults. `None`: the record has no load.
+    fn results<'a>(&self, record: &'a Record) -> Option<Vec<FaultResult<'a>>> {
+        let load = Load::from_record(record)?;
         let is_selected = |f: &&FaultSpan| {
             let number = f.number().to_string();
             self.0.fault.as_ref().is_none_or(|w| w.eq_ignore_ascii_case(&f.fault) || *w == number)
@@ -138,20 +153,10 @@ impl Check for Recovery {
         let (outages, kinds) =
             (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
         let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
-        let results: Vec<_> = record
-            .faults
-            .iter()
-            .filter(is_selected)
-            .map(|f| self.check_fault(&service, f))
-            .collect();
-        if results.is_empty() {
-            return Finding::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()));
-        }
-        self.summarize(results)
+        let faults = record.faults.iter().filter(is_selected);
+        Some(faults.map(|fault| self.check_fault(&service, fault)).collect())
     }
-}
 
-impl Recovery {
     fn check_fault<'a>(&self, service: &Service, fault: &'a FaultSpan) -> FaultResult<'a> {
         let without_figures = |code, outcome| FaultResult {
             fault,
@@ -159,6 +164,7 @@ impl Recovery {
             outcome,
             lagging: None,
             after_heal: None,
+            disturbed_at: None,
             outage: None,
         };
         let (change, missing, what) = match self.0.from {
@@ -205,8 +211,9 @@ impl Recovery {
             before_heal.map_or_else(|| service.back(origin, next), |(_, candidate)| candidate);
         let (code, outcome) = self.judge(service, origin, next, status, injection_time);
         let lagging = status.lagging.map(|kind| service.name(kind));
+        let (disturbed_at, after_heal) = (before_heal.map(|(at, _)| at), None);
         let mut result =
-            FaultResult { fault, code, outcome, lagging, after_heal: None, outage: None };
+            FaultResult { fault, code, outcome, lagging, after_heal, disturbed_at, outage: None };
         let after = before_heal.and_then(|(healed, _)| self.after_heal(service, healed, next));
         if let Some((code, after_heal)) = after {
             result.after_heal = Some(after_heal);

@@ -329,7 +329,7 @@ pub fn write_lines(record: &Record, out: &mut dyn Write) -> std::io::Result<()> 
     out.flush()
 }
 
-fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, HistoryError> {
+pub(super) fn parse(path: &Path, mut input: impl BufRead) -> Result<Record, HistoryError> {
     let bad = |line: usize, why: String| HistoryError::Format {
         path: path.to_path_buf(),
         line,

@@ -14,6 +14,7 @@ mod message;
 mod operation;
 mod orchestrator;
 mod packed;
+mod partial;
 mod record;
 pub mod run;
 mod sample;

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
-use super::{Call, NodeEvent, Outcome, Record, Time};
+use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
 
 /// The name of the history in a run's folder. After the drill, it ends in `.zst`.
@@ -42,6 +42,44 @@ pub struct Run {
     pub requests: Vec<String>,
     /// The observations of the subscribers, for the model `messages`.
     pub subscriptions: Option<Subscriptions>,
+    /// What the injections changed on each node. Runs of earlier releases do not have this.
+    pub changes: Vec<NodeChange>,
+}
+
+/// What a fault changed on one node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeChange {
+    /// The fault's position in the plan, from 0.
+    pub fault: u32,
+    /// The node.
+    pub node: NodeId,
+    /// Its state during the fault. `None`: only its links to the fault's victims changed.
+    pub state: Option<NodeState>,
+    /// Describes the change.
+    pub what: String,
+}
+
+impl NodeChange {
+    /// Creates a change.
+    pub fn new(fault: u32, node: NodeId, state: Option<NodeState>, what: String) -> NodeChange {
+        NodeChange { fault, node, state, what }
+    }
+}
+
+/// The state into which a fault puts a node, from the mildest to the most severe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum NodeState {
+    /// Another fault affects it, such as latency, a limit or a command.
+    Degraded,
+    /// Some or all of its links are cut.
+    CutOff,
+    /// Its process does not run, but exists.
+    Paused,
+    /// It has no process.
+    Down,
 }
 
 /// A group of nodes, and what its own client has observed. The history has only what the workload's client has.
@@ -174,6 +212,8 @@ pub enum Entry {
     },
     /// The names of the requests.
     Requests(Vec<String>),
+    /// What an injection changed.
+    Changes(Vec<NodeChange>),
 }
 
 impl From<Record> for Run {
@@ -186,6 +226,7 @@ impl From<Record> for Run {
             groups: vec![],
             requests: vec![],
             subscriptions: None,
+            changes: vec![],
         }
     }
 }
@@ -195,6 +236,25 @@ impl Run {
     pub fn read(history: &Path) -> Result<Run, HistoryError> {
         let mut run = Run::from(file::read(history)?);
         run.subscriptions = Subscriptions::read(history)?;
+        run.with_entries(history)
+    }
+
+    /// Like [`Run::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
+    pub fn read_intact(history: &Path) -> Result<(Run, Option<HistoryError>), HistoryError> {
+        let (record, damage) = match file::read(history) {
+            Ok(record) => (record, None),
+            Err(error) => match partial::read(history, &error) {
+                Some(record) => (record, Some(error)),
+                None => return Err(error),
+            },
+        };
+        let mut run = Run::from(record).with_entries(history)?;
+        let read = Subscriptions::read(history).map(|all| run.subscriptions = all);
+        Ok((run, damage.or(read.err())))
+    }
+
+    fn with_entries(self, history: &Path) -> Result<Run, HistoryError> {
+        let mut run = self;
         let path = history.with_file_name(RUN_FILE);
         match fs::read(&path) {
             Ok(text) => {
@@ -228,6 +288,7 @@ impl Run {
                     .for_each(|group| group.operations.push(operation.clone()));
             }
             Entry::Requests(names) => self.requests = names,
+            Entry::Changes(changes) => self.changes.extend(changes),
         }
     }
 

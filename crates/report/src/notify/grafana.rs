@@ -14,11 +14,14 @@ pub struct Grafana {
 
 impl Grafana {
     pub(super) fn request(&self, notice: &Notice) -> Option<Request> {
-        let fault = notice.fault.as_ref().filter(|_| notice.event == Kind::Healed)?;
+        let fault =
+            notice.fault.as_ref().filter(|_| notice.event == Kind::Healed || notice.test)?;
+        let mut tags = vec!["firedrill", &notice.about.scenario, &notice.about.target];
+        tags.retain(|tag| !tag.is_empty());
         let mut body = json!({
             "time": fault.injected_ms,
             "timeEnd": fault.healed_ms.unwrap_or(notice.time_ms),
-            "tags": ["firedrill", notice.about.scenario, notice.about.target],
+            "tags": tags,
             "text": escaped(&format!("{}: {}", notice.about.run, fault.what)),
         });
         if let Some(dashboard) = &self.dashboard {

@@ -1,24 +1,32 @@
-//! Sends notifications about a drill to webhooks, Slack, Grafana, Elasticsearch and a Pushgateway.
+//! Sends notifications about a drill to webhooks, Slack, Grafana, Elasticsearch, a Pushgateway, Jira and Confluence.
 //!
 //! Invariant: no receiver can delay a fault or change a verdict. Each has its own queue and task. A failed delivery is
 //! tried again with increasing pauses, and reported in the end.
 
+mod confluence;
 mod deliver;
 mod elasticsearch;
 mod grafana;
+mod jira;
 mod pushgateway;
+mod session;
 mod webhook;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use deliver::{Delivery, Outbox};
+pub use confluence::Confluence;
+pub use deliver::Outbox;
 pub use elasticsearch::Elasticsearch;
 pub use firedrill_core::notification::Kind;
 pub use grafana::Grafana;
+pub use jira::Jira;
+pub use session::Delivery;
 pub use webhook::{Slack, Webhook};
 
+use crate::{Link, RunReport};
 use firedrill_core::secret::scrub;
 
 /// The drill that a notification is about.
@@ -82,7 +90,31 @@ pub struct Notice {
     /// The metric with the time of the last pass. Empty if the drill did not pass.
     #[serde(skip)]
     pub last_pass: String,
+    /// Whether it only tests the receivers. All of them get it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub test: bool,
+    /// The whole result, for Jira and Confluence.
+    #[serde(skip)]
+    pub publication: Option<Arc<Publication>>,
 }
+
+/// A result for receivers that keep a document about a scenario.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Publication {
+    /// The report, with secrets redacted.
+    pub report: RunReport,
+    /// Its HTML page.
+    pub page: Option<String>,
+    /// What the scenario says about the location of its target, such as the namespace.
+    pub location: String,
+    /// The links of the scenario's recent runs, the latest first.
+    pub recent: Vec<Link>,
+}
+
+/// The name of the scenario in a test of the receivers.
+pub const TEST_SCENARIO: &str = "notify-test";
+/// The text of that test.
+const TEST_TEXT: &str = "This is a test of `firedrill notify --test`. No drill ran.";
 
 impl Notice {
     /// A notification without a fault or a result.
@@ -99,6 +131,25 @@ impl Notice {
             left_behind: vec![],
             metrics: String::new(),
             last_pass: String::new(),
+            test: false,
+            publication: None,
+        }
+    }
+
+    /// A notification that tests the receivers.
+    pub fn for_test(time_ms: i64) -> Notice {
+        let about = About { scenario: TEST_SCENARIO.into(), ..About::default() };
+        let (what, healed_ms) = (TEST_TEXT.into(), Some(time_ms));
+        let report = RunReport::skipped(TEST_SCENARIO, "", TEST_TEXT);
+        let began = jiff::Timestamp::from_millisecond(time_ms).ok().map(|time| time.to_string());
+        let (report, page) = (RunReport { began, ..report }, Some(TEST_TEXT.into()));
+        let publication = Publication { report, page, location: String::new(), recent: vec![] };
+        Notice {
+            fault: Some(Fault { number: 0, what, injected_ms: time_ms, healed_ms }),
+            metrics: "firedrill_notify_test 1\n".into(),
+            test: true,
+            publication: Some(Arc::new(publication)),
+            ..Notice::new(Kind::Started, time_ms, TEST_TEXT.into(), &about)
         }
     }
 
@@ -117,13 +168,15 @@ impl Notice {
     fn is_selected(&self, on: &[Kind]) -> bool {
         let has_failed =
             matches!(self.verdict, Some("fail" | "inconclusive")) || !self.left_behind.is_empty();
-        on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
+        self.test || on.contains(&self.event) || has_failed && on.contains(&Kind::Failed)
     }
 }
 
 /// The method of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
+    /// Reads the resource.
+    Get,
     /// Adds the body.
     Post,
     /// Replaces the resource with the body.
@@ -162,10 +215,15 @@ pub enum Receiver {
     Elasticsearch(Elasticsearch),
     /// A Pushgateway, which gets the metrics of each drill.
     Pushgateway,
+    /// Jira.
+    Jira(Jira),
+    /// Confluence.
+    Confluence(Confluence),
 }
 
 impl Receiver {
-    /// Returns the requests for a notification, in order. Empty if the receiver does not want it.
+    /// Returns the requests for a notification, in order. Empty if the receiver does not want it, or if
+    /// its requests depend on its answers.
     pub fn requests(&self, notice: &Notice) -> Vec<Request> {
         match self {
             Receiver::Webhook(webhook) => Vec::from_iter(webhook.request(notice)),
@@ -173,6 +231,7 @@ impl Receiver {
             Receiver::Grafana(grafana) => Vec::from_iter(grafana.request(notice)),
             Receiver::Elasticsearch(elasticsearch) => vec![elasticsearch.request(notice)],
             Receiver::Pushgateway => pushgateway::requests(notice),
+            Receiver::Jira(_) | Receiver::Confluence(_) => vec![],
         }
     }
 }
@@ -205,6 +264,8 @@ pub(crate) mod tests {
             left_behind: vec![],
             metrics: String::new(),
             last_pass: String::new(),
+            test: false,
+            publication: None,
         }
     }
 

@@ -316,6 +316,9 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
         if let CheckSpec::Messages(spec) = &check.value {
             return Some(RunCheck::Messages(spec.clone(), line(check.place)));
         }
+        if let CheckSpec::Regression(spec) = &check.value {
+            return Some(RunCheck::Regression(spec.clone(), line(check.place)));
+        }
         let (spec, scope) = (check.as_record()?.clone(), check.scope().value.clone());
         let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
         let scope = match (&spec, api) {

@@ -68,11 +68,7 @@ impl Drill {
                 self.complete_change(&mut timeline, done);
             }
             for id in reconciler.active_faults() {
-                let change = reconciler.heal(id).await;
-                self.complete_change(
-                    &mut timeline,
-                    CompletedChange { id, kind: Kind::Heal, change },
-                );
+                self.complete_change(&mut timeline, self.heal(&reconciler, id).await);
             }
         };
         tokio::select! {
@@ -194,9 +190,7 @@ impl Drill {
         let now = self.clock.now();
         while let Some((_, id)) = timeline.heals.first().copied().filter(|(at, _)| *at <= now) {
             timeline.heals.pop_first();
-            changes.push(Box::pin(async move {
-                CompletedChange { id, kind: Kind::Heal, change: reconciler.heal(id).await }
-            }));
+            changes.push(Box::pin(self.heal(reconciler, id)));
         }
         while let Some(fault) = timeline.pending.front().filter(|f| timeline.origin + f.at <= now) {
             let (id, is_due) = (fault.id, timeline.turn(fault).is_some_and(|at| at <= now));
@@ -314,6 +308,11 @@ impl Drill {
         self.emit(EventKind::Injecting { id, what: effect.what.clone() });
         let change = reconciler.inject(id, effect.clone()).await;
         CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect)), change }
+    }
+
+    async fn heal(&self, reconciler: &Reconciler, id: u32) -> CompletedChange {
+        self.emit(EventKind::Healing { id });
+        CompletedChange { id, kind: Kind::Heal, change: reconciler.heal(id).await }
     }
 
     /// Records a completed change, and schedules the heal after an injection.

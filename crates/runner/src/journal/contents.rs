@@ -29,7 +29,7 @@ pub struct Contents {
     pub pid: u32,
     pub(super) started: u64,
     pub(super) started_in: Option<PathBuf>,
-    pub(super) host: Option<String>,
+    pub(crate) host: Option<String>,
     /// The machine and namespace in which the run took place.
     pub origin: Origin,
     /// The run's folder.

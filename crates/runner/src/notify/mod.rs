@@ -2,6 +2,7 @@
 
 mod endpoint;
 mod not_started;
+mod receiver_test;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,16 +16,18 @@ use tokio_util::sync::CancellationToken;
 use crate::control::Commands;
 use crate::events::{self, Subscriber};
 use crate::watchdog::Notes;
-use endpoint::Endpoint;
+pub(crate) use endpoint::Endpoint;
 use firedrill_check::check::Code;
 use firedrill_check::history::{Change, FaultSpan, Time};
 use firedrill_core::event::{Event, EventKind, Start};
 use firedrill_core::runtime;
 use firedrill_core::secret::{Snapshot, scrub};
-use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox};
-use firedrill_report::{RunReport, Status, metrics, plural};
+use firedrill_report::notify::{About, Fault, Kind, Notice, Outbox, Publication};
+use firedrill_report::{Link, RunReport, Status, metrics, plural};
+use firedrill_scenario::Target;
 use firedrill_target::provider::Prepared;
 pub use not_started::not_started;
+pub use receiver_test::{Tested, test};
 
 /// Sends the report of a prepared drill that did not run to its receivers, and adds the failed deliveries to it.
 pub async fn not_run(prepared: &Prepared, report: RunReport, commands: &Commands) -> RunReport {
@@ -48,6 +51,7 @@ pub(crate) enum Note {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct RunInfo {
     pub about: About,
+    pub location: String,
     pub started_ms: i64,
     pub endpoints: Vec<Endpoint>,
     pub secrets: Snapshot,
@@ -65,6 +69,10 @@ pub(crate) struct Notifier {
     translator: Option<JoinHandle<()>>,
     /// Why some receivers cannot work.
     pub unusable: Vec<String>,
+    /// These three are the parts of the [`Publication`] that the report does not have.
+    location: String,
+    pub page: Option<String>,
+    pub recent: Vec<Link>,
 }
 
 impl Notifier {
@@ -78,7 +86,19 @@ impl Notifier {
             }
         }
         let outbox = Arc::new(Outbox::start(deliveries));
-        Notifier { outbox, about, endpoints, watchdog: None, translator: None, unusable }
+        let (location, page, recent) = Default::default();
+        let (watchdog, translator) = (None, None);
+        Notifier {
+            outbox,
+            about,
+            endpoints,
+            watchdog,
+            translator,
+            unusable,
+            location,
+            page,
+            recent,
+        }
     }
 
     /// Starts the deliveries to a scenario's receivers. Must be called within a runtime.
@@ -89,7 +109,13 @@ impl Notifier {
             target: plan.target.clone(),
             labels: scenario.labels.clone(),
         };
-        Notifier::start(about, scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect())
+        let endpoints = scenario.notify.iter().map(|spec| Endpoint::of(spec)).collect();
+        Notifier { location: location(&scenario.target), ..Notifier::start(about, endpoints) }
+    }
+
+    /// Whether a receiver keeps a document about the scenario.
+    pub fn publishes(&self) -> bool {
+        self.endpoints.iter().any(Endpoint::publishes)
     }
 
     /// Enables the watchdog of this run to report if the runner dies before [`Notifier::finish`] returns.
@@ -97,6 +123,7 @@ impl Notifier {
         self.about.run = run.to_string();
         watchdog.send(&Note::Start(Box::new(RunInfo {
             about: self.about.clone(),
+            location: self.location.clone(),
             started_ms: Timestamp::now().as_millisecond(),
             endpoints: self.endpoints.clone(),
             secrets: Snapshot::take(),
@@ -126,8 +153,15 @@ impl Notifier {
         // Metrics need the time of each result, also of a drill that did not start.
         report.began.get_or_insert_with(|| Timestamp::now().to_string());
         self.watchdog.iter().for_each(|notes| notes.send(&Note::Verdict(report.verdict)));
-        let notice = finished(&self.about, &report);
+        let publication = self.publishes().then(|| {
+            let (page, recent) = (self.page.take(), std::mem::take(&mut self.recent));
+            let (report, location) = (report.clone().scrubbed(), self.location.clone());
+            Arc::new(Publication { report, page, location, recent })
+        });
+        let (notice, outbox) =
+            (Notice { publication, ..finished(&self.about, &report) }, self.outbox.clone());
         report.undelivered = self.finish_with(vec![notice], stop_now).await;
+        report.published = outbox.published();
         report
     }
 
@@ -142,6 +176,17 @@ impl Notifier {
         self.watchdog.iter().for_each(Notes::close);
         self.unusable.iter().chain(&failed).map(|why| scrub(why).into_owned()).collect()
     }
+}
+
+/// What a scenario says about the location of a running system. Unlike the address of a cluster, it is the same in
+/// each run.
+fn location(target: &Target) -> String {
+    let parts = match target {
+        Target::Local(_) => vec![],
+        Target::Docker(docker) => vec![docker.project.as_ref().map(|project| &project.value)],
+        Target::Kubernetes(pods) => vec![pods.context.as_ref(), Some(&pods.namespace)],
+    };
+    parts.into_iter().flatten().cloned().collect::<Vec<_>>().join("/")
 }
 
 /// The notification about a result.
@@ -161,11 +206,7 @@ pub(crate) fn finished(about: &About, report: &RunReport) -> Notice {
 /// Describes a result, the most urgent part first: changes that remain, the verdict, its cause.
 fn result(report: &RunReport) -> String {
     let mut text = report.verdict.name().to_string();
-    // These cases only follow from an abort or from the remaining changes.
-    let consequences = [Code::SteadyStateNotMeasured, Code::NotRestored];
-    let mut cases = report.cases.iter().filter(|case| !consequences.contains(&case.code));
-    let worst = cases.find(|case| case.status == report.verdict && case.status != Status::Pass);
-    match worst {
+    match report.deciding_case() {
         Some(case) if matches!(case.code, Code::Aborted | Code::NoRecord | Code::Skipped) => {
             text += &format!(": {}", case.summary);
         }

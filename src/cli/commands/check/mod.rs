@@ -61,7 +61,8 @@ fn check_one(path: &Path, args: &CheckArgs) -> Result<RunReport, InvalidScenario
     match args.model {
         Some(model) => histories::check(path, model, args),
         None => {
-            recorded_run(path, &CheckOptions { scenario, allow_commands, budget: args.budget() })
+            let (budget, refuse_commands) = (args.budget(), false);
+            recorded_run(path, &CheckOptions { scenario, allow_commands, refuse_commands, budget })
         }
     }
 }

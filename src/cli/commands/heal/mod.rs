@@ -8,6 +8,7 @@ mod docker;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +16,7 @@ use crate::cli::args::HealArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_runner::journal::{self, Contents, REPLAY_LIMIT, Runner};
+use firedrill_runner::reports;
 use firedrill_target::provider::display_path;
 
 /// What the user has confirmed on the command line.
@@ -53,7 +55,10 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         }),
     };
     let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
+    let mut replayed = BTreeSet::new();
     for folder in &folders {
+        let open = || journal::find(folder).ok().map(|found| (found.closed, found.open.len()));
+        let before = open();
         let is_alive = || journal::find(folder).is_ok_and(|found| found.runner() == Runner::Alive);
         if args.force && args.cluster_of.is_some() && is_alive() {
             continue; // `kubernetes::heal` stops this drill, or reports its changes
@@ -63,6 +68,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
             Some(Exit::Pass) => healed += 1,
             Some(other) => exit = exit.max(other),
         }
+        replayed.extend((open() != before).then(|| folder.clone()));
     }
     #[cfg(feature = "docker")]
     if !named {
@@ -74,6 +80,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         healed += count;
         exit = exit.max(left);
     }
+    write_reports(&replayed, "`firedrill heal`");
     if args.cluster_of.is_some() && !cfg!(feature = "kubernetes") {
         return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes));
     }
@@ -84,6 +91,18 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         });
     }
     Ok(exit)
+}
+
+/// Writes the reports of healed runs. This comes after all heals, because judging a record takes time.
+pub fn write_reports(folders: &BTreeSet<PathBuf>, healer: &str) {
+    for folder in folders {
+        match reports::after_heal(folder, healer) {
+            Ok((report, _)) => {
+                terminal::say(&format!("report: {}", report.page.unwrap_or_default()))
+            }
+            Err(error) => tracing::warn!("{error}"),
+        }
+    }
 }
 
 /// Finds a run by its folder or its name.

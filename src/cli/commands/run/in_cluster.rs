@@ -1,4 +1,4 @@
-//! `firedrill run --in-provider`: runs the drill as a job in the cluster, prints the job's output, and copies the
+//! `firedrill run --in-cluster`: runs the drill as a job in the cluster, prints the job's output, and copies the
 //! records back. Returns the drill's exit code.
 
 use std::cell::Cell;
@@ -149,7 +149,11 @@ impl PathMap {
         let record = (run("record"), run(&display_path(out)));
         let config = prepared.config().map(|config| (CONFIG_PATH.to_string(), config));
         let file = (SCENARIO_PATH.to_string(), prepared.file.clone());
-        PathMap([record, file].into_iter().chain(config).collect())
+        // The local scenario names its baselines itself.
+        let baselines = (0..prepared.scenario.checks.len())
+            .map(|at| format!(" --set checks.{at}.regression.baseline=baseline-{at}.json"));
+        let baselines = baselines.map(|option| (option, String::new()));
+        PathMap([record, file].into_iter().chain(config).chain(baselines).collect())
     }
 
     /// Also removes the overrides that refer to the job's Secret, because the local scenario has its own references.
@@ -265,14 +269,14 @@ fn name_of(path: &str) -> &OsStr {
 }
 
 /// Creates a temporary folder next to the runs' folders, because a rename works only within one file system.
-fn tempfile(out: &Path) -> std::io::Result<PathBuf> {
+pub fn tempfile(out: &Path) -> std::io::Result<PathBuf> {
     let folder = out.join(format!(".fetched-{:08x}", rand::random::<u32>()));
     files::create_folder(&folder)?;
     Ok(folder)
 }
 
 /// Restricts all files and folders in `folder` to their owner.
-fn make_private(folder: &Path) -> std::io::Result<()> {
+pub fn make_private(folder: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let (path, kind) = entry.and_then(|entry| Ok((entry.path(), entry.file_type()?)))?;
         if kind.is_dir() {

@@ -2,15 +2,6 @@
 
 /// Formats nanoseconds in the largest unit that fits, with up to three decimals.
 pub fn span(ns: u64) -> String {
-    format_nanos(ns, 3)
-}
-
-/// Like [`span`], but exact, so that events close to each other differ.
-pub fn instant(ns: u64) -> String {
-    format_nanos(ns, 9)
-}
-
-fn format_nanos(ns: u64, decimals: usize) -> String {
     let (digits, name) = match ns {
         0..1_000 => return format!("{ns} ns"),
         1_000..1_000_000 => (3, "us"),
@@ -19,8 +10,14 @@ fn format_nanos(ns: u64, decimals: usize) -> String {
     };
     let unit = 10_u64.pow(digits);
     let rest = format!("{:0width$}", ns % unit, width = digits as usize);
-    let rest: String = rest.chars().take(decimals).collect();
+    let rest: String = rest.chars().take(3).collect();
     let rest = rest.trim_end_matches('0');
     let dot = if rest.is_empty() { "" } else { "." };
     format!("{}{dot}{rest} {name}", ns / unit)
+}
+
+/// Like [`span`], but rounded to four digits.
+pub fn instant(ns: u64) -> String {
+    let step = 10_u64.pow(ns.checked_ilog10().unwrap_or(0).saturating_sub(3));
+    span(ns.saturating_add(step / 2) / step * step)
 }

@@ -238,13 +238,13 @@ fn numbers(canvas: &mut Canvas, places: &[(f64, f64)]) {
 fn ticks(canvas: &mut Canvas, timeline: &Timeline, axis: &Axis, y: f64) {
     canvas.path(&format!("M16 {y:.1}H{:.1}", axis.right), "grid");
     let start = since(timeline);
-    let mut free = 0.0;
+    let (mut free, mut last) = (0.0, String::new());
     for (t, x) in &axis.at {
         canvas.path(&format!("M{x:.1} {y:.1}v5"), "grid");
         let label = format!("+{}", instant(t - start));
-        if *x >= free {
+        if *x >= free && label != last {
             canvas.text(*x, y + 18.0, "soft", &label);
-            free = x + width(&label) + 10.0;
+            (free, last) = (x + width(&label) + 10.0, label);
         }
     }
     for x in &axis.breaks {

@@ -1,0 +1,181 @@
+//! The check `regression`: compares the key figures of a run with those of earlier runs.
+//!
+//! A figure fails only if it is beyond the tolerance, the baseline's noise and both resolutions. A noisy baseline would
+//! pass anything by that rule. So a figure that is worse than all runs of the baseline by more than the tolerance does
+//! not pass either: the check is inconclusive.
+
+#[cfg(test)]
+pub(super) mod tests;
+mod text;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::key_figures::{Figure, KeyFigures, Metric};
+use super::statistics::{median, prediction_limit};
+use super::{Code, Finding};
+use crate::quantity::Ratio;
+
+/// The version of the format of baselines.
+pub const FORMAT: u32 = 1;
+
+/// The key figures of earlier runs, as `firedrill baseline` writes them.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Baseline {
+    /// The version of the format.
+    #[serde(rename = "firedrill_baseline")]
+    pub format: u32,
+    /// The runs.
+    pub runs: Vec<BaselineRun>,
+}
+
+/// A run of a baseline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BaselineRun {
+    /// Its name.
+    pub run: String,
+    /// Its figures.
+    #[serde(flatten)]
+    pub figures: KeyFigures,
+}
+
+impl Baseline {
+    /// Creates a baseline from the names and the figures of runs.
+    pub fn new(runs: impl IntoIterator<Item = (String, KeyFigures)>) -> Baseline {
+        let runs = runs.into_iter().map(|(run, figures)| BaselineRun { run, figures });
+        Baseline { format: FORMAT, runs: runs.collect() }
+    }
+}
+
+/// Parameters of `regression`. Without any tolerance, it applies `recovery: 20%` and `latency: 10%` to the figures that
+/// the baseline has.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RegressionCheck {
+    /// The file that `firedrill baseline` wrote, relative to the scenario.
+    pub baseline: String,
+    /// By how much the recovery time may exceed the baseline's median.
+    #[serde(default)]
+    pub recovery: Option<Ratio>,
+    /// By how much the median and the 99th percentile of the latency may exceed the baseline's.
+    #[serde(default)]
+    pub latency: Option<Ratio>,
+    /// By how many percentage points the availability may be below the baseline's median.
+    #[serde(default)]
+    pub availability: Option<Ratio>,
+    /// The contents of the file. `None`: it was not read.
+    #[serde(skip)]
+    pub contents: Option<Baseline>,
+}
+
+/// The result for one figure.
+struct Comparison {
+    metric: Metric,
+    tolerance: Ratio,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    /// No run of the baseline has the figure completely.
+    NotInBaseline,
+    /// This run does not have it.
+    NotMeasured,
+    /// `limit` includes the noise and the resolutions. `None`: the noise is unknown.
+    Measured { figure: Figure, median: f64, runs: usize, limit: Option<f64>, code: Code },
+}
+
+impl Comparison {
+    fn code(&self) -> Code {
+        match self.outcome {
+            Outcome::NotInBaseline => Code::BaselineUnusable,
+            Outcome::NotMeasured => Code::Undecided,
+            Outcome::Measured { code, .. } => code,
+        }
+    }
+}
+
+impl RegressionCheck {
+    /// Judges the figures of a run.
+    pub fn check(&self, figures: &KeyFigures) -> Finding {
+        let Some(baseline) = self.contents.as_ref().filter(|b| !b.runs.is_empty()) else {
+            return Finding::new(Code::BaselineUnusable, text::not_read(&self.baseline));
+        };
+        let mut differences =
+            baseline.runs.iter().flat_map(|run| figures.differences(&run.figures));
+        if let Some(difference) = differences.next() {
+            return Finding::new(
+                Code::BaselineUnusable,
+                text::mismatch(&self.baseline, difference),
+            );
+        }
+        if !figures.comparable {
+            return Finding::new(Code::Undecided, text::NOT_COMPARABLE);
+        }
+        let compare = |(metric, tolerance)| {
+            let outcome = compare(metric, tolerance, figures, baseline);
+            Comparison { metric, tolerance, outcome }
+        };
+        let mut all: Vec<Comparison> = self.tolerances(baseline).into_iter().map(compare).collect();
+        all.sort_by_key(|comparison| std::cmp::Reverse(comparison.code().verdict()));
+        let code = all.first().map_or(Code::BaselineUnusable, Comparison::code);
+        let mut finding = Finding::new(code, text::summary(&all));
+        for comparison in &all {
+            if let Outcome::Measured { figure, median, .. } = comparison.outcome {
+                let name = comparison.metric.name();
+                finding = finding.with_figure(name, figure.value);
+                finding = finding.with_figure(format!("baseline_{name}"), median);
+            }
+        }
+        finding.with_evidence(all.iter().map(text::describe))
+    }
+
+    fn tolerances(&self, baseline: &Baseline) -> Vec<(Metric, Ratio)> {
+        let given = [self.recovery, self.latency, self.availability];
+        let is_default = given == [None; 3];
+        let default = [Some(Ratio::new(0.2)), Some(Ratio::new(0.1)), None];
+        let [recovery, latency, availability] = if is_default { default } else { given };
+        let all = [
+            (Metric::Recovery, recovery),
+            (Metric::LatencyP50, latency),
+            (Metric::LatencyP99, latency),
+            (Metric::Availability, availability),
+        ];
+        let has = |metric| baseline.runs.iter().any(|run| run.figures.get(metric).is_some());
+        let selected = all.into_iter().filter(|(metric, _)| !is_default || has(*metric));
+        selected.filter_map(|(metric, tolerance)| Some((metric, tolerance?))).collect()
+    }
+}
+
+/// Works on values for which larger is worse.
+fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) -> Outcome {
+    let sign = metric.direction();
+    let earlier = baseline.runs.iter().filter_map(|run| run.figures.get(metric));
+    let earlier = earlier.filter(|figure| !figure.at_least);
+    let (values, resolutions): (Vec<f64>, Vec<f64>) =
+        earlier.map(|figure| (sign * figure.value, figure.resolution)).unzip();
+    let Some((middle, resolution)) = median(&values).zip(median(&resolutions)) else {
+        return Outcome::NotInBaseline;
+    };
+    let Some(figure) = figures.get(metric) else { return Outcome::NotMeasured };
+    let (value, middle, resolution) = (sign * figure.value, middle.value, resolution.value);
+    let tolerated = |value: f64| match metric {
+        Metric::Availability => value + 100.0 * tolerance.fraction(),
+        _ => value * (1.0 + tolerance.fraction()),
+    };
+    let worst = values.iter().copied().fold(middle, f64::max);
+    let noise = prediction_limit(&values).map(|limit| limit.max(worst));
+    let limit = noise.map(|noise| noise.max(tolerated(middle)) + resolution + figure.resolution);
+    // A resolution that is much coarser than the baseline's excuses nothing, and may hide a regression.
+    let margin = resolution + figure.resolution.min(3.0 * resolution - figure.resolution);
+    let code = match limit {
+        Some(limit) if value > limit => Code::Regression,
+        _ if figure.at_least => Code::TooShort,
+        _ if value > tolerated(worst) + margin => Code::TooUncertain,
+        _ => Code::Ok,
+    };
+    let limit = limit.map(|limit| sign * limit);
+    Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code }
+}

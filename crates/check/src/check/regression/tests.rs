@@ -1,0 +1,76 @@
+//! Tests of `regression` on given and on generated figures.
+
+use rand::{RngExt, SeedableRng};
+
+use super::*;
+use crate::check::Verdict;
+
+fn figures(metric: Metric, figure: Figure) -> KeyFigures {
+    let mut figures = KeyFigures { comparable: true, ..KeyFigures::default() };
+    figures.conditions.insert("target".into(), "local".into());
+    figures.set(metric, Some(figure));
+    figures
+}
+
+fn recovery(ms: f64) -> KeyFigures {
+    figures(Metric::Recovery, Figure::new(ms, 10.0))
+}
+
+fn check(earlier: impl IntoIterator<Item = KeyFigures>) -> RegressionCheck {
+    let contents = Some(Baseline::new(earlier.into_iter().map(|run| (String::new(), run))));
+    let baseline = "b.json".into();
+    RegressionCheck { baseline, recovery: None, latency: None, availability: None, contents }
+}
+
+/// One finding of each kind.
+pub(in crate::check) fn all() -> Vec<Finding> {
+    let quiet = check([990.0, 1_000.0, 1_010.0].map(recovery));
+    let never = |ms| figures(Metric::Recovery, Figure { at_least: true, ..Figure::new(ms, 0.0) });
+    let mut elsewhere = recovery(1_000.0);
+    elsewhere.conditions.insert("target".into(), "docker".into());
+    vec![
+        quiet.check(&recovery(1_215.0)),
+        quiet.check(&recovery(1_225.0)),
+        quiet.check(&never(5_000.0)),
+        quiet.check(&never(500.0)),
+        check([300.0, 900.0, 600.0].map(recovery)).check(&recovery(2_000.0)),
+        check([recovery(1_000.0)]).check(&recovery(2_000.0)),
+        quiet.check(&figures(Metric::Recovery, Figure::new(0.0, 5_000.0))),
+        quiet.check(&elsewhere),
+        quiet.check(&KeyFigures { comparable: false, ..recovery(1.0) }),
+        quiet.check(&figures(Metric::Loss, Figure::new(0.0, 0.0))),
+        RegressionCheck { latency: Some(Ratio::ALL), ..quiet.clone() }.check(&recovery(1.0)),
+        RegressionCheck { contents: None, ..quiet.clone() }.check(&recovery(1.0)),
+    ]
+}
+
+#[test]
+fn findings_are_described() {
+    let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
+    insta::assert_snapshot!(lines.collect::<String>(), @"");
+}
+
+#[test]
+fn lower_availability_is_worse() {
+    let available = |percent| figures(Metric::Availability, Figure::new(percent, 0.05));
+    let mut check = check([98.9, 99.0, 99.1].map(available));
+    check.availability = Some(Ratio::new(0.01));
+    let codes = [100.0, 98.0, 97.8].map(|percent| check.check(&available(percent)).code);
+    assert_eq!(codes, [Code::Ok, Code::Ok, Code::Regression]);
+}
+
+#[test]
+fn noise_rarely_fails_and_a_doubled_time_never_passes() {
+    let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+    let mut verdicts = |spread: f64, factor: f64| {
+        let mut draw =
+            |factor| recovery(factor * 600.0 * random.random_range(-spread..spread).exp());
+        let mut judge = || check([1.0; 5].map(&mut draw)).check(&draw(factor)).verdict;
+        let all: Vec<Verdict> = (0..1_000).map(|_| judge()).collect();
+        [Verdict::Pass, Verdict::Fail].map(|kind| all.iter().filter(|v| **v == kind).count())
+    };
+    let [passed, failed] = verdicts(0.5, 1.0);
+    assert!(passed > 900 && failed < 40, "{passed} {failed}");
+    let [passed, failed] = verdicts(0.15, 2.0);
+    assert!(passed == 0 && failed > 990, "{passed} {failed}");
+}

@@ -1,0 +1,63 @@
+//! The sentences of `regression`.
+
+use super::{Comparison, Outcome};
+use crate::check::describe::count;
+use crate::check::{Code, Verdict};
+
+pub(super) const NOT_COMPARABLE: &str =
+    "the drill is inconclusive, so its figures are not compared";
+
+pub(super) fn not_read(file: &str) -> String {
+    format!("the run has no copy of the baseline {file}; name a scenario that has it: --scenario")
+}
+
+pub(super) fn mismatch(file: &str, [name, here, there]: [&str; 3]) -> String {
+    format!(
+        "this run has {name} `{here}`, but the baseline has `{there}`; write a new one with \
+         `firedrill baseline RUN... -o {file}`"
+    )
+}
+
+/// `all` is sorted, the worst first.
+pub(super) fn summary(all: &[Comparison]) -> String {
+    let Some(first) = all.first() else {
+        return "the baseline has neither a recovery time nor a latency".into();
+    };
+    if first.code().verdict() != Verdict::Pass {
+        return describe(first);
+    }
+    let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
+        let Outcome::Measured { figure, median, .. } = outcome else { return None };
+        let (value, median) = (metric.format(figure.value), metric.format(*median));
+        Some(format!("{} {value} (baseline {median})", metric.label()))
+    });
+    format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
+}
+
+pub(super) fn describe(Comparison { metric, tolerance, outcome }: &Comparison) -> String {
+    let label = metric.label();
+    let Outcome::Measured { figure, median, runs, limit, code } = outcome else {
+        return match outcome {
+            Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),
+            _ => format!("this run has no figure for {label}"),
+        };
+    };
+    let value = metric.format(figure.value);
+    let value = if figure.at_least { format!("not complete after {value}") } else { value };
+    let limit = match limit {
+        Some(limit) => {
+            format!("limit {} with {tolerance}, noise and resolution", metric.format(*limit))
+        }
+        None => format!("tolerance {tolerance}"),
+    };
+    let remedy = match code {
+        Code::TooUncertain => {
+            "; it may be worse, but noise and resolution hide that: use five or more runs for the \
+             baseline, or a higher rate"
+        }
+        Code::TooShort => "; the drill ended too early to tell: raise `recover`",
+        _ => "",
+    };
+    let (median, runs) = (metric.format(*median), count(*runs, "run"));
+    format!("{label} {value}, {limit}; baseline {median} ({runs}){remedy}")
+}

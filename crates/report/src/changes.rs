@@ -1,0 +1,123 @@
+//! Describes what a fault changes on each node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use firedrill_check::history::FaultSpan;
+use firedrill_check::history::run::{NodeChange, NodeState};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Power};
+
+/// How many peers a description names.
+const PEERS_MAX: usize = 8;
+
+/// The changes of a fault that has these conditions.
+pub fn of_fault(fault: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) -> Vec<NodeChange> {
+    let changed = conditions.iter().filter(|(_, condition)| !condition.is_healthy());
+    let change = |(node, condition): (&NodeId, &Condition)| {
+        let is_victim = fault.nodes.is_empty() || fault.nodes.contains(node);
+        NodeChange::new(fault.id, node.clone(), state(condition, is_victim), describe(condition))
+    };
+    changed.map(change).collect()
+}
+
+fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
+    let Condition { life, links, machine, .. } = condition;
+    let has_cuts = links.from.values().chain(links.to.values()).any(is_cut)
+        || !links.ports_from.is_empty()
+        || !links.ports_to.is_empty()
+        || links.confined;
+    let has_only_links = Condition { links: Links::default(), ..condition.clone() }.is_healthy();
+    match life {
+        _ if machine.power == Power::Off => Some(NodeState::Down),
+        Life::Paused => Some(NodeState::Paused),
+        Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed => Some(NodeState::Down),
+        Life::Running if has_only_links && !is_victim => None,
+        Life::Running if has_cuts || machine.power == Power::Cut => Some(NodeState::CutOff),
+        Life::Running => Some(NodeState::Degraded),
+    }
+}
+
+fn is_cut(link: &Link) -> bool {
+    link.delivery != Delivery::Pass
+}
+
+fn describe(condition: &Condition) -> String {
+    let Condition { life, links, load, disk, clock, dns, machine, controller, commands, .. } =
+        condition;
+    let mut parts = vec![];
+    parts.extend(match life {
+        Life::Running => None,
+        Life::Crashed => Some("process crashed".to_string()),
+        Life::Paused => Some("process paused".into()),
+        Life::Evicted => Some("pod evicted".into()),
+        Life::Stopped => Some("stopped gracefully".into()),
+        Life::Killed => Some("killed".into()),
+    });
+    for (direction, all) in [("from", &links.from), ("to", &links.to)] {
+        let mut by_link: BTreeMap<String, BTreeSet<&Peer>> = BTreeMap::new();
+        for (peer, link) in all {
+            let what = match link.delivery {
+                Delivery::Drop => "dropped".into(),
+                Delivery::Reset => "reset".into(),
+                Delivery::Reject => "rejected".into(),
+                Delivery::Pass => format!("shaped {}", fields(link)),
+            };
+            by_link.entry(what).or_default().insert(peer);
+        }
+        let traffic = |(what, all)| format!("traffic {direction} {} {what}", peers(&all));
+        parts.extend(by_link.into_iter().map(traffic));
+    }
+    let others = [
+        ("ports cut from", !links.ports_from.is_empty(), fields(&links.ports_from)),
+        ("ports cut to", !links.ports_to.is_empty(), fields(&links.ports_to)),
+        ("cut off from other hosts", links.confined, String::new()),
+        ("resources", !load.is_healthy(), fields(load)),
+        ("disk", !disk.is_healthy(), fields(disk)),
+        ("clock", !clock.is_none(), fields(clock)),
+        ("DNS", !dns.is_healthy(), fields(dns)),
+        ("Kubernetes node", !machine.is_healthy(), fields(machine)),
+        ("controller", !controller.is_healthy(), fields(controller)),
+    ];
+    let others = others.into_iter().filter(|(_, is_changed, _)| *is_changed);
+    parts.extend(others.map(|(name, _, fields)| format!("{name} {fields}").trim_end().to_string()));
+    parts.extend(commands.iter().map(|command| format!("command `{}`", command.inject.join(" "))));
+    parts.join("; ")
+}
+
+fn peers(all: &BTreeSet<&Peer>) -> String {
+    let names: Vec<String> = all.iter().take(PEERS_MAX).map(ToString::to_string).collect();
+    match all.len().saturating_sub(PEERS_MAX) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names.join(", ")),
+    }
+}
+
+/// The fields that are set, as in the plan.
+fn fields(value: &impl serde::Serialize) -> String {
+    let json = serde_json::to_string(value).unwrap_or_default();
+    json.replace("\":", "\": ").replace(",\"", ", \"").replace('"', "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures;
+
+    #[test]
+    fn only_the_victims_of_a_partition_are_cut_off() {
+        let conditions = r#"{
+            "n1": {"links": {"to": {"n3": {"delivery": "drop"}, "(clients)": {"delivery": "drop"}}}},
+            "n2": {"life": "paused", "links": {"from": {"n3": {"latency": "50ms"}}}},
+            "n3": {"links": {"from": {"n1": {"delivery": "drop"}}}},
+            "n4": {}}"#;
+        let changes =
+            of_fault(&fixtures::record().faults[0], &serde_json::from_str(conditions).unwrap());
+        let changes: Vec<_> = changes.iter().map(|c| (c.state, c.what.as_str())).collect();
+        let expected = [
+            (Some(NodeState::CutOff), "traffic to n3, (clients) dropped"),
+            (Some(NodeState::Paused), "process paused; traffic from n3 shaped {latency: 50ms}"),
+            (None, "traffic from n1 dropped"),
+        ];
+        assert_eq!(changes, expected);
+    }
+}

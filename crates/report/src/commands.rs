@@ -1,0 +1,80 @@
+//! The commands with which a reader continues after a run.
+
+use super::plain::one_line;
+use super::run::RunReport;
+use firedrill_core::secret::{REDACTED, variable};
+
+/// The run's folder, the commands to check and repeat the run, and the path of its page.
+pub(super) fn next_steps(run: &RunReport) -> Vec<String> {
+    let mut lines = vec![];
+    if let Some(folder) = &run.folder {
+        let folder = one_line(folder);
+        lines.push(format!("  record  {folder}"));
+        lines.push(format!("  judge   firedrill check {folder}"));
+    }
+    for (at, line) in repeat(run).iter().enumerate() {
+        lines.push(format!("  {:<8}{line}", if at == 0 { "repeat" } else { "" }));
+    }
+    let links = run.published.iter();
+    lines.extend(links.map(|link| format!("  {:<7} {}", link.receiver, one_line(&link.url))));
+    lines.extend(run.page.iter().map(|page| format!("  report  {}", one_line(page))));
+    lines
+}
+
+/// The command that repeats the run, followed by a line for each secret that it needs. Empty without a seed.
+pub(super) fn repeat(run: &RunReport) -> Vec<String> {
+    let Some(seed) = run.seed else { return vec![] };
+    let file = shell_quote(&one_line(&run.file));
+    let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
+    let config = config.map(|config| format!(" --config {config}")).collect::<String>();
+    let (set, missing) = repeat_options(&run.set);
+    [format!("firedrill run {file}{config} --seed {seed}{set}")]
+        .into_iter()
+        .chain(missing)
+        .collect()
+}
+
+/// The overrides as command-line options, and the secrets that the user has to provide again, because the record does
+/// not contain them.
+fn repeat_options(set: &[String]) -> (String, Vec<String>) {
+    let (mut options, mut missing) = (String::new(), vec![]);
+    for set in set {
+        let set = one_line(set);
+        let (path, value) = set.split_once('=').unwrap_or((&set, ""));
+        let option = match value {
+            REDACTED => {
+                let name = variable(path);
+                missing.push(format!("with the secret in the environment variable {name}"));
+                format!("{path}={{env: {name}}}")
+            }
+            _ if value.contains(REDACTED) => {
+                missing.push(format!("and with --set {path}=..., which contained a secret"));
+                continue;
+            }
+            _ => set,
+        };
+        options += &format!(" --set {}", shell_quote(&option));
+    }
+    (options, missing)
+}
+
+/// Quotes a word for a shell if necessary.
+pub(super) fn shell_quote(word: &str) -> String {
+    match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c)) {
+        true => word.to_string(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeat_command_reads_secrets_from_environment() {
+        let set = ["a.rate=9/s", "a.redis.password=<redacted>", "a={b: <redacted>}"];
+        let (options, missing) = repeat_options(&set.map(String::from));
+        assert_eq!(options, " --set a.rate=9/s --set 'a.redis.password={env: REDIS_PASSWORD}'");
+        assert_eq!(missing.len(), 2, "{missing:?}");
+    }
+}

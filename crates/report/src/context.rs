@@ -1,0 +1,57 @@
+//! The parts of a report that put its result into context: its origin, its headlines, and where it was sent.
+
+use serde::{Deserialize, Serialize};
+
+use super::run::Status;
+
+/// Who ran a drill, and where.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Origin {
+    /// The account of the runner's process.
+    pub user: String,
+    /// The person who used `sudo` or started the CI job, according to the environment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_behalf_of: Option<String>,
+    /// The runner's machine or pod.
+    pub host: String,
+    /// The URL of the CI job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// Where the nodes ran: the Docker engine, or the cluster and the namespace.
+    pub system: String,
+}
+
+/// A figure for the first screen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Headline {
+    /// `Outage`, `Data loss` or `Availability`.
+    pub label: String,
+    /// The rounded value with its unit, or why there is none.
+    pub value: String,
+    /// What was measured.
+    pub note: String,
+    /// The limits that the checks set.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<Limit>,
+}
+
+/// The limit of a check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Limit {
+    /// Whether it was met.
+    pub status: Status,
+    /// The limit, and the check's own figure if that is not the headline's.
+    pub text: String,
+}
+
+/// An issue or a page to which a result was sent.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    /// `jira` or `confluence`.
+    pub receiver: String,
+    /// Its URL.
+    pub url: String,
+    /// What identifies it for later runs: the issue's label, or the page's title.
+    pub subject: String,
+}

@@ -1,0 +1,197 @@
+//! Outage, data loss and availability of a run, each with the limits that its checks set. A figure without evidence is
+//! "unknown", never zero.
+
+use super::context::{Headline, Limit};
+use super::layout::{count, plural};
+use super::run::{RunReport, Status};
+use firedrill_check::check::delivery::{DeliveryGuarantee, MessageCheck};
+use firedrill_check::check::key_figures::{self, Figure, KeyFigures, Metric};
+use firedrill_check::check::spec::{self, Delivery, Since, When};
+use firedrill_check::check::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
+use firedrill_check::history::Record;
+use firedrill_check::quantity::{Ratio, Span};
+
+/// A check with its result.
+type Judged<'a> = (&'a RunCheck, &'a Case);
+
+impl RunReport {
+    /// Adds the key figures and the headlines. `judgement` is that of `checks`.
+    #[must_use]
+    pub fn with_key_figures(
+        mut self,
+        record: &Record,
+        checks: &[RunCheck],
+        judgement: &Judgement,
+    ) -> RunReport {
+        let figures = KeyFigures::measure(record, checks, &judgement.cases);
+        let rule = key_figures::recovery_rule(checks);
+        let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
+        let judged: Vec<Judged> = checks.iter().zip(cases).collect();
+        self.headlines = vec![
+            outage(record, &rule, &figures, &judged),
+            loss(record, &figures, &judged),
+            availability(&self, &figures, &judged),
+        ];
+        self.recoveries = key_figures::recovery_times(record, &rule);
+        self.key_figures = Some(figures);
+        self
+    }
+}
+
+fn spec(check: &RunCheck) -> Option<&Spec> {
+    check.as_record().map(|check| &check.spec)
+}
+
+/// Adds the check's name and figure to its limit, unless they are those of the headline.
+fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>) -> Limit {
+    if case.name != usual_name {
+        text = format!("{}: {text}", case.name);
+    }
+    text.extend(figure.map(|figure| format!("; measured {figure}")));
+    let is_skipped = case.finding.code == Code::NotApplicable;
+    Limit { status: if is_skipped { Status::Skipped } else { case.finding.verdict.into() }, text }
+}
+
+/// The name of a check's figure, its limit, and from when it counts, if the check limits an outage.
+fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
+    match (check, spec(check)) {
+        (RunCheck::Messages(MessageCheck::Reconnect(check), _), _) => {
+            Some(("reconnect_ms", check.within, check.from))
+        }
+        (_, Some(Spec::Recovery(check))) => Some(("recovery_ms", check.within, check.from)),
+        (_, Some(Spec::Probe(check))) => {
+            Some(("probe_return_ms", check.within?, check.from.unwrap_or_default()))
+        }
+        _ => None,
+    }
+}
+
+fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Judged]) -> Headline {
+    let has_clients = record.header.workload.has_clients();
+    let of_all_faults = spec::Recovery { from: Since::Injection, fault: None, ..rule.clone() };
+    let mut figure = match has_clients && *rule != of_all_faults {
+        true => key_figures::longest_recovery(record, &of_all_faults),
+        false => all.get(Metric::Recovery),
+    };
+    let mut note = match has_clients {
+        true => "from the injection until the service was back",
+        false => "until the probes were good again",
+    };
+    // The clients that publish can be back long before the subscribers.
+    for (_, Case { finding, .. }) in judged {
+        let ms = finding.figures.get("reconnect_ms").copied().unwrap_or_default();
+        if let Some(figure) = figure.as_mut().filter(|figure| ms > figure.value) {
+            let resolution = finding.figures.get("reconnect_resolution_ms").copied();
+            (figure.value, figure.resolution) = (ms, resolution.unwrap_or_default());
+            note = "until all subscribers received again";
+        }
+        figure.iter_mut().for_each(|time| time.at_least |= finding.code == Code::NotReconnected);
+    }
+    let format = |ms| Metric::Recovery.format(ms);
+    let injected = record.faults.iter().filter(|fault| fault.injected.is_some()).count();
+    let (value, note) = match figure {
+        _ if injected == 0 => ("not measured".into(), "no fault was injected".into()),
+        None => ("unknown".into(), "the record does not show when the service was back".into()),
+        Some(Figure { at_least: true, value, .. }) => {
+            (format!("over {}", format(value)), "the service was not seen to come back".into())
+        }
+        Some(Figure { value, resolution, .. }) => {
+            let of = if injected > 1 { format!(", worst of {injected} faults") } else { "".into() };
+            (format(value), format!("{note}{of}; resolution {}", format(resolution)))
+        }
+    };
+    let limits = judged.iter().filter_map(|(check, case)| {
+        let (name, within, from) = time_limit(check)?;
+        let after = if from == Since::Heal { " after the heal" } else { "" };
+        // A figure within the limit is not the cause of a verdict other than a pass.
+        let is_beyond = |ms: &f64| *ms > within.0.as_secs_f64() * 1e3;
+        let own = case.finding.figures.get(name).copied();
+        let own = own.filter(|ms| case.finding.verdict == Verdict::Pass || is_beyond(ms));
+        let own = own.map(format).filter(|own| *own != value);
+        Some(limit(case, format!("limit {within}{after}"), "recovery", own))
+    });
+    Headline { label: "Outage".into(), limits: limits.collect(), value, note }
+}
+
+/// How many losses a check allows. `None`: it does not count them.
+fn loss_limit(check: &RunCheck) -> Option<Option<u64>> {
+    match (check, spec(check)) {
+        (RunCheck::Messages(MessageCheck::Delivery(check), _), _) => {
+            Some((check.guarantee != DeliveryGuarantee::AtMostOnce).then_some(0))
+        }
+        (_, Some(Spec::LostWrites(check))) => Some(Some(check.max)),
+        (_, Some(Spec::QueueOf(check))) => {
+            Some((check.delivery != Delivery::AtMostOnce).then_some(0))
+        }
+        (_, Some(Spec::Set | Spec::Log)) => Some(Some(0)),
+        _ => None,
+    }
+}
+
+fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
+    let limits = judged.iter().filter_map(|(check, case)| {
+        let max = loss_limit(check)?;
+        let text = max.map_or("losses are allowed".into(), |max| format!("limit {max}"));
+        let mut limit = limit(case, text, "lost-writes", None);
+        let is_beyond = key_figures::lost(check, case).zip(max).is_some_and(|(n, m)| n > m as f64);
+        if limit.status == Status::Fail && !is_beyond {
+            limit.text += "; the check failed for another reason";
+        }
+        Some(limit)
+    });
+    let limits: Vec<Limit> = limits.collect();
+    let is_delivery = record.header.workload.model == "messages";
+    let in_gaps = judged.iter().filter_map(|(_, case)| case.finding.figures.get("missing_in_gaps"));
+    let in_gaps = in_gaps.copied().fold(0.0, f64::max) as u64;
+    let (value, note) = match figures.get(Metric::Loss).map(|figure| figure.value as usize) {
+        None if limits.is_empty() => ("not checked".into(), "no check counts lost data".into()),
+        None => ("unknown".into(), "the checks could not count it".into()),
+        Some(lost) if is_delivery => {
+            let mut note = "acknowledged, and not delivered to every subscriber".to_string();
+            if in_gaps > 0 {
+                note += &format!("; {} more deliveries fell into announced gaps", count(in_gaps));
+            }
+            (plural(lost, "message"), note)
+        }
+        Some(lost) => (plural(lost, "write"), "acknowledged, and missing at the end".into()),
+    };
+    Headline { label: "Data loss".into(), value, note, limits }
+}
+
+fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> Headline {
+    let format = |percent| Metric::Availability.format(percent);
+    let shares = judged.iter().filter_map(|(check, case)| {
+        let (name, least, when) = match spec(check)? {
+            Spec::Availability(check) => ("availability_percent", check.at_least, check.when),
+            Spec::Probe(check) if check.within.is_none() && report.workload.is_none() => {
+                let when = check.when.unwrap_or_default();
+                ("probe_good_percent", check.holds.unwrap_or(Ratio::ALL), when)
+            }
+            _ => return None,
+        };
+        Some((case, case.finding.figures.get(name).copied(), least, when))
+    });
+    let lowest = shares.clone().filter_map(|(_, share, ..)| share).reduce(f64::min);
+    let (value, note) =
+        match (figures.get(Metric::Availability).zip(report.operations.as_ref()), lowest) {
+            (Some((figure, all)), _) => {
+                let (ok, due) = (count(all.ok), count(all.invoked + all.dropped));
+                (format(figure.value), format!("{ok} of {due} operations succeeded"))
+            }
+            (None, Some(share)) => {
+                (format(share), "of the checked time, the worst probe was good".into())
+            }
+            (None, None) => ("not measured".into(), "the drill has no operations to count".into()),
+        };
+    let limits = shares.map(|(case, share, least, when)| {
+        let phase = match when {
+            When::All => "",
+            When::Steady => " before the faults",
+            When::Faulted => " during the faults",
+            When::Recovered => " after the faults",
+        };
+        let own = share.map(format).filter(|own| *own != value);
+        limit(case, format!("at least {least}{phase}"), "availability", own)
+    });
+    Headline { label: "Availability".into(), limits: limits.collect(), value, note }
+}

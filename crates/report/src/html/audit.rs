@@ -1,0 +1,95 @@
+//! The part of a page for auditors: who ran the drill, what it changed, and the proofs.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::Page;
+use super::axis::instant;
+use crate::layout::{date, millis};
+use crate::text::describe_workload;
+use crate::{Applied, FaultReport, RunReport, commands};
+
+/// The lines of one node's log around one fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct LogExcerpt {
+    /// The fault's position in the plan, from 0.
+    pub fault: u32,
+    /// The node.
+    pub node: String,
+    /// The lines, and firedrill's remarks between them.
+    pub lines: Vec<String>,
+}
+
+/// `limit`: the maximum length of lists.
+pub(super) fn audit(page: Page, limit: usize) -> Value {
+    let report = page.report;
+    let steps = page.run.iter().flat_map(|run| &run.steps).map(|step| {
+        let ended = if step.ended_at.is_some() { "succeeded" } else { "did not end" };
+        let result = step.error.as_deref().unwrap_or(ended);
+        json!([instant(step.started_at.as_secs_f64()), step.stage, step.command, result])
+    });
+    let events = report.events.iter().map(|event| [instant(event.at_s), event.what.clone()]);
+    json!({
+        "facts": facts(report),
+        "repeat": commands::repeat(report),
+        "faults": report.faults.iter().take(limit).map(|f| fault(page, f)).collect::<Vec<_>>(),
+        "steps": steps.collect::<Vec<_>>(),
+        "events": events.collect::<Vec<_>>(),
+    })
+}
+
+fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
+    let origin = report.origin.clone().unwrap_or_default();
+    let known = |text: String| Some(if text.is_empty() { "not recorded".into() } else { text });
+    let person = origin.on_behalf_of.map(|name| format!(", for {name}")).unwrap_or_default();
+    let labels = report.labels.iter().map(|(name, value)| format!("{name}={value}"));
+    let began = |time| format!("{} UTC, and took {}", date(time), instant(report.seconds));
+    let this = env!("CARGO_PKG_VERSION");
+    let restored = match report.left_behind.len() {
+        0 if report.aborted.is_none() => "all changes were reverted".into(),
+        0 => "no change is known to remain".into(),
+        count => format!("no; {count} remain"),
+    };
+    let all = [
+        ("Run", report.run.clone()),
+        ("Began", report.began.as_deref().map(began)),
+        ("User", known(origin.user + &person)),
+        ("Machine", known(origin.host)),
+        ("CI job", origin.job),
+        ("Target", report.target.clone()),
+        ("System", Some(origin.system)),
+        ("Scenario file", Some(report.file.clone())),
+        ("Configuration", report.config.clone()),
+        ("Overrides", Some(report.set.join(", "))),
+        ("Labels", Some(labels.collect::<Vec<_>>().join(", "))),
+        ("Workload", report.workload.as_ref().map(describe_workload)),
+        ("Seed", report.seed.map(|seed| seed.to_string())),
+        ("Digest of the plan", report.plan_digest.clone()),
+        ("Versions", Some(format!("run by firedrill {}, page by {this}", report.version))),
+        ("Ended early", report.aborted.clone()),
+        ("Restored", Some(restored)),
+    ];
+    all.into_iter()
+        .filter_map(|(name, text)| Some((name, text.filter(|t| !t.is_empty())?)))
+        .collect()
+}
+
+fn fault(page: Page, fault: &FaultReport) -> Value {
+    let applied = |change: &Applied| {
+        let took = millis((change.effective_s - change.issued_s) * 1e3);
+        let at = instant(change.effective_s);
+        json!({"at": at, "took": took, "proof": change.proof, "unproven": change.unproven})
+    };
+    let changes = page.run.iter().flat_map(|run| &run.changes).filter(|c| c.fault == fault.id);
+    let (at, length) = (instant(fault.planned_at_s), instant(fault.planned_for_s));
+    json!({
+        "number": fault.id + 1,
+        "what": fault.what,
+        "plan": format!("Planned at {at} for {length}, in line {} of the scenario.", fault.line),
+        "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
+        "injected": fault.injected.as_ref().map(applied),
+        "healed": fault.healed.as_ref().map(applied),
+        "noticed": fault.noticed,
+        "logs": page.logs.iter().filter(|log| log.fault == fault.id).collect::<Vec<_>>(),
+    })
+}

@@ -1,0 +1,171 @@
+//! A chart of the timeline: series with one value for each interval of the axis, drawn as steps.
+
+use std::fmt::Write as _;
+
+use serde::Serialize;
+
+use super::axis::round_up;
+use firedrill_check::quantity::Level;
+
+/// The height of the drawing, in its own units. Its width is the number of intervals.
+const HEIGHT: f64 = 1_000.0;
+
+/// Values over time.
+#[derive(Debug, Clone)]
+pub(super) struct Series {
+    pub name: String,
+    /// The CSS class with its colour.
+    pub colour: &'static str,
+    /// What the legend adds to the name.
+    pub total: Option<String>,
+    pub values: Vec<Option<f64>>,
+}
+
+/// How series are drawn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// Areas on top of each other.
+    Stacked,
+    Lines,
+    /// Lines on a logarithmic scale.
+    Logarithmic,
+}
+
+/// The data of a chart, as the template needs them.
+#[derive(Debug, Serialize)]
+pub(super) struct Chart {
+    title: String,
+    /// The unit of the values for the script, and what it multiplies them with.
+    unit: (&'static str, f64),
+    is_stacked: bool,
+    /// The labels at the top and at the bottom.
+    scale: [String; 2],
+    series: Vec<Drawn>,
+    /// The distance of each limit from the top, in percent, and its label.
+    limits: Vec<(f64, String)>,
+}
+
+/// `path` and `values` contain only numbers and punctuation.
+#[derive(Debug, Serialize)]
+struct Drawn {
+    name: String,
+    colour: &'static str,
+    total: Option<String>,
+    path: String,
+    /// JSON.
+    values: String,
+}
+
+impl Chart {
+    /// `unit` formats the values. `limits` are lines, each with its label.
+    pub fn new(
+        title: String,
+        (style, unit): (Style, Level),
+        series: Vec<Series>,
+        limits: Vec<(f64, String)>,
+    ) -> Chart {
+        let mut tops: Vec<Vec<Option<f64>>> = vec![];
+        for Series { values, .. } in &series {
+            let below = tops.last().filter(|_| style == Style::Stacked);
+            let base = |at: usize| below.and_then(|below| below[at]).unwrap_or(0.0);
+            tops.push(values.iter().enumerate().map(|(at, v)| Some((*v)? + base(at))).collect());
+        }
+        let all = tops.iter().flatten().flatten().copied().chain(limits.iter().map(|l| l.0));
+        let (low, high) = range(all.filter(|value| value.abs() < Level::INFINITY), style);
+        let depth = |value: f64| {
+            let share = match style {
+                Style::Logarithmic => (value.max(low) / low).ln() / (high / low).ln(),
+                _ => (value / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0),
+            };
+            (HEIGHT * (1.0 - share.clamp(0.0, 1.0))).round()
+        };
+        let draw = |(series, top): (Series, &Vec<Option<f64>>)| Drawn {
+            path: path(top.iter().map(|value| value.map(depth)), style == Style::Stacked),
+            values: json(&series.values),
+            name: series.name,
+            colour: series.colour,
+            total: series.total,
+        };
+        Chart {
+            title,
+            unit: match unit {
+                Level::Number(_) => ("", 1.0),
+                Level::Fraction(_) => ("%", 100.0),
+                Level::Seconds(_) => (" ms", 1e3),
+            },
+            is_stacked: style == Style::Stacked,
+            scale: [high, low].map(|value| label(unit, value)),
+            series: series.into_iter().zip(&tops).map(draw).collect(),
+            limits: limits.into_iter().map(|(at, text)| (depth(at) / 10.0, text)).collect(),
+        }
+    }
+}
+
+fn label(unit: Level, value: f64) -> String {
+    if value.abs() >= 1e7 { format!("{value:.1e}") } else { unit.show(value) }
+}
+
+/// Round ends of a scale that has all values.
+fn range(values: impl Iterator<Item = f64> + Clone, style: Style) -> (f64, f64) {
+    let high = values.clone().fold(0.0, f64::max);
+    if style == Style::Logarithmic {
+        let low = values.filter(|value| *value > 0.0).reduce(f64::min).unwrap_or(1e-3);
+        let low = 10_f64.powi(low.log10().floor() as i32);
+        return (low, round_up(high.max(low) * 1.05));
+    }
+    // A scale of 1, 2 and 5 alone would leave more than half of many charts empty.
+    let outward = |value: f64| {
+        let step = round_up(value / 10.0);
+        (value * 1.02 / step).ceil() * step
+    };
+    let low = values.fold(0.0, f64::min);
+    let low = if low < 0.0 { -outward(-low) } else { 0.0 };
+    (low, if high > 0.0 { outward(high) } else { f64::from(u8::from(low == 0.0)) })
+}
+
+/// Steps at these depths. A missing value interrupts the line.
+fn path(depths: impl Iterator<Item = Option<f64>>, is_area: bool) -> String {
+    let (mut path, mut last) = (String::new(), None);
+    for (x, depth) in depths.chain([None]).enumerate() {
+        let _ = match (last, depth) {
+            _ if last == depth => Ok(()),
+            (None, Some(y)) if is_area => write!(path, "M{x} {HEIGHT}V{y}"),
+            (None, Some(y)) => write!(path, "M{x} {y}"),
+            (_, Some(y)) => write!(path, "H{x}V{y}"),
+            (_, None) if is_area => write!(path, "H{x}V{HEIGHT}Z"),
+            (_, None) => write!(path, "H{x}"),
+        };
+        last = depth;
+    }
+    path
+}
+
+/// The values with seven digits.
+fn json(values: &[Option<f64>]) -> String {
+    let short = |value: &Option<f64>| match value {
+        Some(value) if (1e-6..1e15).contains(&value.abs()) => (*value as f32).to_string(),
+        Some(value) => format!("{value:.6e}").replace("0.000000e0", "0"),
+        None => "null".into(),
+    };
+    format!("[{}]", values.iter().map(short).collect::<Vec<_>>().join(","))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_values_interrupt_a_line() {
+        let depths = [Some(5.0), Some(5.0), Some(7.0), None, Some(1.0)];
+        assert_eq!(path(depths.into_iter(), false), "M0 5H2V7H3M4 1H5");
+        assert_eq!(path(depths.into_iter(), true), "M0 1000V5H2V7H3V1000ZM4 1000V1H5V1000Z");
+    }
+
+    #[test]
+    fn scale_has_all_values() {
+        let scale = |values: &[f64], style| range(values.iter().copied(), style);
+        assert_eq!(scale(&[], Style::Lines), (0.0, 1.0));
+        assert_eq!(scale(&[-3.0, 230.0], Style::Lines), (-3.5, 250.0));
+        assert_eq!(scale(&[0.0, 0.004, 1.5], Style::Logarithmic), (0.001, 2.0));
+    }
+}

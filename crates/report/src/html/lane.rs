@@ -1,0 +1,88 @@
+//! A lane of the timeline: labelled bars for the states of one thing.
+
+use serde::Serialize;
+
+use super::axis::{Axis, instant};
+
+/// The maximum number of bars in a lane. Further ones are merged into the last, which says so.
+const BARS_MAX: usize = 1_500;
+
+/// A row of bars. Later bars cover earlier ones.
+#[derive(Debug, Serialize)]
+pub(super) struct Lane {
+    pub label: String,
+    pub bars: Vec<Bar>,
+}
+
+/// A state during a time. Positions are in percent of the axis.
+#[derive(Debug, Serialize)]
+pub(super) struct Bar {
+    pub left: f64,
+    pub width: f64,
+    /// The CSS class.
+    pub kind: &'static str,
+    /// The text inside the bar.
+    pub text: String,
+    /// The text with the times.
+    pub title: String,
+    /// The text above the bar, if it has one.
+    pub caption: Option<Caption>,
+}
+
+/// The room for a text above a bar.
+#[derive(Debug, Serialize)]
+pub(super) struct Caption {
+    pub left: f64,
+    pub width: f64,
+    /// Whether the text ends where the bar ends, instead of starting with it.
+    pub is_right: bool,
+}
+
+impl Bar {
+    pub fn new(axis: &Axis, (from, to): (f64, f64), kind: &'static str, text: &str) -> Bar {
+        let (left, to) = (axis.position(from), to.min(axis.end()));
+        let width = ((axis.position(to) - left).max(0.0) * 1e4).round() / 1e4;
+        let title = match to > from {
+            true => format!("{text}: {} to {}", instant(from.max(axis.from)), instant(to)),
+            false => format!("{text}: at {}", instant(from)),
+        };
+        Bar { left, width, kind, text: text.into(), title, caption: None }
+    }
+}
+
+impl Lane {
+    pub fn new(label: impl Into<String>, mut bars: Vec<Bar>) -> Lane {
+        if let Some(first) = bars.get(BARS_MAX) {
+            let (left, text) = (first.left, "too many changes to draw".to_string());
+            let (width, title) = (100.0 - left, text.clone());
+            bars.truncate(BARS_MAX);
+            bars.push(Bar { left, width, kind: "unknown", text, title, caption: None });
+        }
+        Lane { label: label.into(), bars }
+    }
+
+    /// Lanes in which each bar has its text above it. A few bars get a lane each. Many share lanes unless they overlap.
+    pub fn captioned(label: &str, mut bars: Vec<Bar>) -> Vec<Lane> {
+        let has_room = bars.len() <= 6;
+        bars.sort_by(|a, b| a.left.total_cmp(&b.left));
+        let mut lanes: Vec<Vec<Bar>> = vec![];
+        for mut bar in bars {
+            let is_right = has_room && bar.left > 50.0;
+            bar.caption = Some(match is_right {
+                true => Caption { left: 0.0, width: bar.left + bar.width, is_right },
+                false => Caption { left: bar.left, width: 100.0 - bar.left, is_right },
+            });
+            let is_free = |last: &Bar| !has_room && last.left + last.width <= bar.left;
+            match lanes.iter_mut().find(|lane| lane.last().is_some_and(is_free)) {
+                Some(lane) => {
+                    let last = lane.last_mut().and_then(|last| last.caption.as_mut());
+                    last.into_iter().for_each(|caption| caption.width = bar.left - caption.left);
+                    lane.push(bar);
+                }
+                None => lanes.push(vec![bar]),
+            }
+        }
+        let named = |(at, bars)| Lane::new(if at == 0 { label } else { "" }, bars);
+        lanes.into_iter().enumerate().map(named).collect()
+    }
+}

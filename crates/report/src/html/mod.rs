@@ -1,0 +1,141 @@
+//! The HTML page of a run: one file without external resources, and complete without JavaScript.
+//!
+//! | module | content |
+//! |---|---|
+//! | `summary` | the verdict, and the checks with their evidence |
+//! | `audit` | who changed what, and the proofs |
+//! | `axis`, `chart`, `lane` | the geometry of the timeline |
+//! | `timeline`, `load`, `nodes`, `probes` | its rows |
+//!
+//! Invariant: every text passes through [`render`], which redacts and escapes it. No template marks a text of a user
+//! or a server as safe, except for the rows that Confluence returns for its own page.
+//!
+//! Charts are SVG without text, stretched to the page's width, and their labels are HTML. So the same markup fits each
+//! screen, and the script zooms by changing two CSS variables. Rejected: a chart library, which draws nothing without
+//! JavaScript.
+
+mod audit;
+mod axis;
+mod chart;
+mod lane;
+mod load;
+mod nodes;
+mod probes;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod timeline;
+
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Serde, Value};
+use minijinja::{Environment, escape_formatter};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::layout::date;
+use crate::{ReportError, RunReport, plain};
+pub use audit::LogExcerpt;
+use firedrill_check::history::run::Run;
+use firedrill_core::secret::scrub;
+pub use probes::Threshold;
+pub(crate) use summary::sentence;
+
+/// The maximum size of a page, in bytes.
+pub const SIZE_MAX: usize = 5_000_000;
+/// The lengths to which lists are cut, one after another, until the page fits.
+const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
+/// Longer texts are cut, in bytes.
+const TEXT_MAX: usize = 4_000;
+
+const TEMPLATES: [(&str, &str); 7] = [
+    ("base.html", include_str!("templates/base.html")),
+    ("run.html", include_str!("templates/run.html")),
+    ("timeline.html", include_str!("templates/timeline.html")),
+    ("history.html", include_str!("templates/history.html")),
+    ("wiki.xml", include_str!("templates/wiki.xml")),
+    ("page.css", include_str!("templates/page.css")),
+    ("timeline.js", include_str!("templates/timeline.js")),
+];
+
+/// All that a page shows.
+#[derive(Debug, Clone, Copy)]
+pub struct Page<'a> {
+    /// The result.
+    pub report: &'a RunReport,
+    /// The record. `None`: there is none, so the page has no timeline.
+    pub run: Option<&'a Run>,
+    /// The limits to draw into the charts.
+    pub thresholds: &'a [Threshold],
+    /// The nodes' log lines around the faults.
+    pub logs: &'a [LogExcerpt],
+    /// What is missing from the run's files.
+    pub warnings: &'a [String],
+}
+
+/// Renders the page of a run.
+pub fn page(page: Page) -> Result<String, ReportError> {
+    let mut text = String::new();
+    for limit in LIST_LIMITS {
+        let context = json!({
+            "report": page.report,
+            "warnings": page.warnings,
+            "limit": limit,
+            "summary": summary::summary(page, limit),
+            "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
+            "audit": audit::audit(page, limit),
+        });
+        text = render("run.html", &context)?;
+        if text.len() <= SIZE_MAX {
+            break;
+        }
+    }
+    Ok(text)
+}
+
+/// The name of a run's page as an attachment.
+pub(crate) fn file_name(report: &RunReport) -> String {
+    let name = report.run.as_ref().or(report.began.as_ref()).map_or("report", String::as_str);
+    name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c), "-") + ".html"
+}
+
+/// The latest result and the table of runs, in Confluence's storage format. `rows`: the XHTML of earlier runs.
+pub(crate) fn wiki_page(
+    report: &RunReport,
+    has_attachment: bool,
+    signature: &str,
+    rows: &str,
+) -> Result<String, ReportError> {
+    let context = json!({
+        "report": report,
+        "sentence": sentence(report),
+        "attachment": has_attachment.then(|| file_name(report)),
+        "repeat": crate::commands::repeat(report),
+        "signature": signature,
+        "rows": rows,
+    });
+    render("wiki.xml", &context)
+}
+
+/// Fills a template.
+pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, ReportError> {
+    let mut environment = Environment::new();
+    environment.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
+    environment.add_filter("date", date);
+    environment.set_formatter(|out, state, value| match value.as_str() {
+        Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(clean(text))),
+        _ if value.is_none() => Ok(()),
+        _ => escape_formatter(out, state, value),
+    });
+    TEMPLATES.iter().try_for_each(|(name, source)| environment.add_template(name, source))?;
+    Ok(environment.get_template(name)?.render(Serde(context))?)
+}
+
+/// Redacts before it cuts, because a part of a secret would not be recognised.
+fn clean(text: &str) -> String {
+    let mut text = plain(&scrub(text));
+    if text.len() > TEXT_MAX {
+        text.truncate(text.floor_char_boundary(TEXT_MAX));
+        text += "...";
+    }
+    text
+}

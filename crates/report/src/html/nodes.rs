@@ -1,0 +1,115 @@
+//! A lane for each node, by group and zone. Its states come from the faults, and from what the drill saw of its process.
+
+use std::collections::BTreeMap;
+
+use super::axis::Axis;
+use super::lane::{Bar, Lane};
+use super::timeline::{Row, active_time};
+use firedrill_check::history::run::{NodeState, Run};
+use firedrill_check::history::{FaultSpan, NodeEvent, NodeEventKind};
+use firedrill_check::inventory::{Node, NodeId};
+
+/// The maximum number of lanes. Nodes that a fault affects come first.
+const LANES_MAX: usize = 120;
+
+type Span = (f64, f64);
+
+pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
+    let mut nodes: Vec<&Node> = run.record.header.inventory.nodes().iter().collect();
+    let is_victim = |node: &Node| run.record.faults.iter().any(|f| f.nodes.contains(&node.id));
+    nodes.sort_by_cached_key(|node| !is_victim(node));
+    let hidden = nodes.split_off(nodes.len().min(LANES_MAX).min(limit)).len();
+    let mut places: BTreeMap<(Option<&str>, &str), Vec<&NodeId>> = BTreeMap::new();
+    for Node { id, zone, .. } in nodes {
+        places.entry((group_of(run, id), zone)).or_default().push(id);
+    }
+    let mut rows = vec![];
+    for ((group, zone), mut nodes) in places {
+        let group = group.map_or("Nodes".into(), |name| format!("Group {name}"));
+        rows.push(Row::Heading { text: format!("{group} in zone {zone}") });
+        nodes.sort();
+        rows.extend(nodes.into_iter().map(|node| Row::Lane(lane(axis, run, node))));
+    }
+    rows.extend((hidden > 0).then(|| Row::Heading { text: format!("and {hidden} more nodes") }));
+    rows
+}
+
+/// The smallest group of the node.
+fn group_of<'a>(run: &'a Run, node: &NodeId) -> Option<&'a str> {
+    let groups = run.groups.iter().filter(|group| group.nodes.contains(node));
+    groups.min_by_key(|group| group.nodes.len()).map(|group| group.name.as_str())
+}
+
+fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
+    let events: Vec<&NodeEvent> = run.record.nodes.iter().filter(|e| e.node == *node).collect();
+    let next = |after: f64, kinds: &[NodeEventKind]| {
+        let times = events.iter().filter(|e| kinds.contains(&e.kind)).map(|e| e.at.as_secs_f64());
+        times.into_iter().find(|at| *at > after).unwrap_or(f64::INFINITY)
+    };
+    let mut states: Vec<(NodeState, Span)> = vec![];
+    for fault in &run.record.faults {
+        let is_proven = fault.injected.as_ref().is_some_and(|change| change.unproven.is_none());
+        let state = state_during(run, fault, node).filter(|_| is_proven);
+        let Some((state, (from, to))) = state.zip(active_time(fault)) else { continue };
+        // An orchestrator may replace the node before the heal.
+        let is_replaced = state == NodeState::Down;
+        let to = if is_replaced { to.min(next(from, &[NodeEventKind::Ready])) } else { to };
+        states.push((state, (from, to)));
+    }
+    for event in &events {
+        if let NodeEventKind::Ended(_) | NodeEventKind::Died(_) = event.kind {
+            let from = event.at.as_secs_f64();
+            let ready = next(from, &[NodeEventKind::Ready]);
+            let to = if ready.is_finite() { ready } else { next(from, &[NodeEventKind::Started]) };
+            states.push((NodeState::Down, (from, to)));
+        }
+    }
+    states.retain(|(_, (from, to))| *from < axis.end() && *to > axis.from);
+    states.sort_by(|(a, at), (b, bt)| a.cmp(b).then(at.0.total_cmp(&bt.0)));
+    states.dedup_by(|(state, next), (same, last)| {
+        let overlaps = state == same && next.0 <= last.1;
+        last.1 = if overlaps { last.1.max(next.1) } else { last.1 };
+        overlaps
+    });
+    let down = states.iter().filter(|(state, _)| *state == NodeState::Down);
+    let terms = terms(run, node).into_iter().map(|(from, to)| {
+        let ends = down.clone().map(|(_, span)| span.0).filter(|at| *at > from);
+        Bar::new(axis, (from, ends.fold(to, f64::min)), "leader", "leader")
+    });
+    let bar = |&(state, span): &(NodeState, Span)| match state {
+        NodeState::Down => Bar::new(axis, span, "down", "down"),
+        NodeState::Paused => Bar::new(axis, span, "paused", "paused"),
+        NodeState::CutOff => Bar::new(axis, span, "cut-off", "cut off"),
+        _ => Bar::new(axis, span, "degraded", "other fault"),
+    };
+    let up = Bar { title: "up".into(), ..Bar::new(axis, (axis.from, axis.end()), "up", "") };
+    Lane::new(node.as_str(), [up].into_iter().chain(states.iter().map(bar)).chain(terms).collect())
+}
+
+/// Earlier releases did not record the changes of a fault that depends on the leader, so its name has to do.
+fn state_during(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<NodeState> {
+    let mut changes = run.changes.iter().filter(|change| change.fault == fault.id).peekable();
+    if changes.peek().is_some() {
+        return changes.find(|change| change.node == *node)?.state;
+    }
+    fault.nodes.contains(node).then(|| match fault.what.split(' ').next() {
+        Some("kill" | "stop" | "crash" | "evict") => NodeState::Down,
+        Some("pause") => NodeState::Paused,
+        _ if ["partition", "datacenter-loss"].contains(&fault.fault.as_str()) => NodeState::CutOff,
+        _ => NodeState::Degraded,
+    })
+}
+
+/// When the node was the last one seen as the leader, by the workload's client or by that of a group.
+fn terms(run: &Run, node: &NodeId) -> Vec<Span> {
+    let of_groups = run.groups.iter().flat_map(|group| &group.events);
+    let is_rival = |e: &&NodeEvent| {
+        e.kind == NodeEventKind::Leads && group_of(run, &e.node) == group_of(run, node)
+    };
+    let mut all: Vec<&NodeEvent> =
+        run.record.nodes.iter().chain(of_groups).filter(is_rival).collect();
+    all.sort_by_key(|event| event.at);
+    let ends = all.iter().skip(1).map(|next| next.at.as_secs_f64()).chain([f64::INFINITY]);
+    let own = all.iter().zip(ends).filter(|(event, _)| event.node == *node);
+    own.map(|(event, end)| (event.at.as_secs_f64(), end)).collect()
+}

@@ -1,0 +1,103 @@
+//! The top of a page, and its list of checks.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use serde_json::{Value, json};
+
+use super::Page;
+use super::axis::instant;
+use crate::layout::plural;
+use crate::{CaseReport, RunReport, Status};
+use firedrill_check::check::{CaseKind, Code};
+use firedrill_check::history::run::Run;
+use firedrill_core::secret::scrub;
+
+/// How many drawings of a check a page has.
+const DRAWINGS_MAX: usize = 3;
+
+/// The verdict in one sentence.
+pub(crate) fn sentence(report: &RunReport) -> String {
+    let checks = || report.cases.iter().filter(|case| case.kind == CaseKind::Check);
+    let Some(case) = report.deciding_case() else {
+        let applied = checks().filter(|case| case.code != Code::NotApplicable).count();
+        let faults = match report.faults.len() {
+            0 => "without any fault".into(),
+            count => format!("under {}", plural(count, "fault")),
+        };
+        return match report.verdict {
+            Status::Pass => format!("The system met {} {faults}.", plural(applied, "requirement")),
+            _ if !report.left_behind.is_empty() => "The target was not restored.".into(),
+            _ if checks().count() == 0 => {
+                "There is no verdict, because nothing was checked.".into()
+            }
+            _ => format!("There is no verdict: {}.", crate::text::describe_verdict(report)),
+        };
+    };
+    let summary = case.summary.trim_end_matches('.');
+    match (case.status, case.kind) {
+        (Status::Fail, _) => format!("The system failed the check “{}”: {summary}.", case.name),
+        (Status::Skipped, _) => format!("{summary}."),
+        (_, CaseKind::Drill) => format!("There is no verdict: {summary}."),
+        _ => format!("There is no verdict on “{}”: {summary}.", case.name),
+    }
+}
+
+/// When the operations that show a result took place, or else when its fault was injected, in seconds.
+pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) -> Option<f64> {
+    let operations = run.map_or(&[][..], |run| &run.record.operations);
+    let fault = case.fault.and_then(|number| report.faults.iter().find(|f| f.id + 1 == number));
+    let injected = fault.and_then(|fault| fault.injected.as_ref()).map(|change| change.effective_s);
+    let times = case.operations.iter().filter_map(|id| {
+        let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
+        let is_load = operation.stage == firedrill_check::history::Stage::Load;
+        is_load.then(|| operation.invoked.as_secs_f64())
+    });
+    // The evidence of a stale read starts with an earlier write.
+    let since = injected.unwrap_or(0.0);
+    let after = times.clone().filter(|at| *at >= since).reduce(f64::min);
+    after.or(times.reduce(f64::max)).or(injected)
+}
+
+fn when(case: &CaseReport, page: Page) -> Option<String> {
+    let at = instant(time_of(case, page.report, page.run)?);
+    let fault =
+        case.fault.and_then(|number| page.report.faults.iter().find(|f| f.id + 1 == number));
+    Some(match fault {
+        Some(fault) => format!("at {at}; fault {}: {}", fault.id + 1, fault.what),
+        None => format!("at {at}"),
+    })
+}
+
+/// `limit`: the maximum length of lists.
+pub(super) fn summary(page: Page, limit: usize) -> Value {
+    let report = page.report;
+    let mut cases: Vec<&CaseReport> = report.cases.iter().collect();
+    cases.sort_by_key(|case| std::cmp::Reverse(case.status));
+    let (listed, routine): (Vec<_>, Vec<_>) =
+        cases.into_iter().partition(|c| c.status != Status::Pass || c.kind == CaseKind::Check);
+    let describe = |case: &&CaseReport| {
+        let drawings = case.explanations.iter().take(DRAWINGS_MAX.min(limit / 8)).map(|drawing| {
+            // As an image, a drawing keeps its styles to itself.
+            let image = BASE64_STANDARD.encode(scrub(&drawing.svg()).as_bytes());
+            json!({"base64": image, "sentence": drawing.sentence()})
+        });
+        // The separate pages of the drawings are not next to a copy of this one.
+        let is_new = |line: &&String| **line != case.summary && !line.starts_with("diagram: ");
+        json!({
+            "name": case.name,
+            "status": case.status,
+            "summary": case.summary,
+            "line": case.line,
+            "is_deciding": report.deciding_case().is_some_and(|first| first.name == case.name),
+            "when": when(case, page).filter(|_| case.status != Status::Pass),
+            "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),
+            "drawings": drawings.collect::<Vec<_>>(),
+        })
+    };
+    json!({
+        "sentence": sentence(report),
+        "cases": listed.iter().map(describe).collect::<Vec<_>>(),
+        "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
+        "heal": report.folder.as_deref().map(crate::commands::shell_quote),
+    })
+}

@@ -1,0 +1,123 @@
+//! Assembles the timeline: its axis, the faults, the recovery times, the problems, and the rows of the other modules.
+
+use serde::Serialize;
+
+use super::axis::{Axis, instant};
+use super::chart::Chart;
+use super::lane::{Bar, Lane};
+use super::{Page, load, nodes, probes, summary};
+use crate::Status;
+use firedrill_check::check::key_figures::{Metric, RecoveryTime};
+use firedrill_check::check::spec::Since;
+use firedrill_check::history::run::Run;
+use firedrill_check::history::{FaultSpan, Stage};
+
+/// An interval has about this many operations, so that the charts show more than chance.
+const OPERATIONS_PER_INTERVAL: f64 = 20.0;
+
+/// A row of the timeline.
+#[derive(Debug, Serialize)]
+#[serde(tag = "row", rename_all = "kebab-case")]
+pub(super) enum Row {
+    Heading { text: String },
+    Lane(Lane),
+    Chart(Chart),
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Timeline {
+    axis: Axis,
+    ticks: Vec<(f64, String)>,
+    /// The disjoint parts of the axis with an active fault, in percent.
+    bands: Vec<(f64, f64)>,
+    rows: Vec<Row>,
+}
+
+/// `limit`: the maximum number of rows of each kind. `None`: nothing was observed.
+pub(super) fn timeline(page: Page, run: &Run, limit: usize) -> Option<Timeline> {
+    let axis = axis(run)?;
+    let faults = run.record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
+    let faults: Vec<Bar> = faults.collect();
+    let bands = bands(&faults);
+    let recoveries = page.report.recoveries.iter().map(|time| recovery_bar(&axis, time));
+    let lanes = [
+        Lane::captioned("Faults", faults),
+        Lane::captioned("Recovery", recoveries.collect()),
+        Lane::captioned("Problems", problems(&axis, page, run)),
+    ];
+    let mut rows: Vec<Row> =
+        lanes.into_iter().flat_map(|all| all.into_iter().take(limit)).map(Row::Lane).collect();
+    rows.extend(load::charts(&axis, page, run).into_iter().map(Row::Chart));
+    rows.extend(probes::rows(&axis, page, run, limit));
+    rows.extend(nodes::rows(&axis, run, limit));
+    Some(Timeline { axis, ticks: axis.ticks(), bands, rows })
+}
+
+/// Covers the load, the faults, the samples and the deliveries, but not the start and the end of the nodes.
+fn axis(run: &Run) -> Option<Axis> {
+    let record = &run.record;
+    let load = record.operations.iter().filter(|o| o.stage == Stage::Load).map(|o| o.invoked);
+    let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
+    let subscribers = run.subscriptions.iter().flat_map(|all| &all.subscribers);
+    let times = load
+        .chain(record.dropped.iter().copied())
+        .chain(changes.flat_map(|change| [change.issued, change.effective]))
+        .chain(probes::measured(record).map(|sample| sample.at))
+        .chain(subscribers.filter_map(|subscriber| Some(subscriber.deliveries.last()?.at)));
+    let (from, to) = (times.clone().min()?, times.max()?);
+    let workload = &record.header.workload;
+    let step = OPERATIONS_PER_INTERVAL / workload.rate.per_second();
+    let step = if workload.has_clients() { step } else { 0.0 };
+    Some(Axis::new(from.as_secs_f64(), to.as_secs_f64(), step))
+}
+
+/// From the injection until the heal, or without an end.
+pub(super) fn active_time(fault: &FaultSpan) -> Option<(f64, f64)> {
+    let healed = fault.healed.as_ref().map_or(f64::INFINITY, |heal| heal.effective.as_secs_f64());
+    Some((fault.injected.as_ref()?.effective.as_secs_f64(), healed))
+}
+
+fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
+    let remark = match (&fault.injected.as_ref()?.unproven, &fault.healed) {
+        (Some(_), _) => " (not proven)",
+        (_, None) => " (no heal in the record)",
+        (_, Some(heal)) if heal.unproven.is_some() => " (heal not proven)",
+        _ => "",
+    };
+    let text = format!("{}: {}{remark}", fault.number(), fault.what);
+    Some(Bar::new(axis, active_time(fault)?, "fault", &text))
+}
+
+fn bands(faults: &[Bar]) -> Vec<(f64, f64)> {
+    let mut all: Vec<_> = faults.iter().map(|bar| (bar.left, bar.left + bar.width)).collect();
+    all.sort_by(|a, b| a.0.total_cmp(&b.0));
+    all.dedup_by(|next, last| {
+        let overlaps = next.0 <= last.1;
+        last.1 = if overlaps { last.1.max(next.1) } else { last.1 };
+        overlaps
+    });
+    all
+}
+
+fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
+    let length = Metric::Recovery.format(time.figure.value);
+    let since = if time.since == Since::Heal { "the heal of " } else { "" };
+    let text = match time.figure.at_least {
+        true => format!("not back {length} after {since}fault {}", time.fault),
+        false => format!("back {length} after {since}fault {}", time.fault),
+    };
+    Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
+}
+
+fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
+    let failed = page.report.cases.iter().filter(|case| case.status == Status::Fail);
+    let failed = failed.filter_map(|case| {
+        let at = summary::time_of(case, page.report, Some(run))?;
+        Some(Bar::new(axis, (at, at), "problem", &format!("{} failed", case.name)))
+    });
+    let end = axis.end() - axis.step / 2.0;
+    let aborted = page.report.aborted.iter().map(|why| {
+        Bar::new(axis, (end, end), "problem", &format!("ended early at {}: {why}", instant(end)))
+    });
+    failed.chain(aborted).collect()
+}

@@ -1,0 +1,41 @@
+//! Removes secrets from a report.
+
+use std::borrow::Cow;
+
+use super::run::RunReport;
+use firedrill_core::secret::scrub;
+
+impl RunReport {
+    /// Redacts all known secrets, because external error messages may quote them.
+    #[must_use]
+    pub fn scrubbed(mut self) -> RunReport {
+        let clean = |text: &mut String| {
+            if let Cow::Owned(clean) = scrub(text) {
+                *text = clean;
+            }
+        };
+        self.labels.values_mut().chain(&mut self.set).for_each(clean);
+        self.aborted.iter_mut().chain(&mut self.left_behind).for_each(clean);
+        self.undelivered.iter_mut().chain([&mut self.description]).for_each(clean);
+        self.published.iter_mut().for_each(|link| clean(&mut link.url));
+        self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
+        self.events.iter_mut().for_each(|event| clean(&mut event.what));
+        for fault in &mut self.faults {
+            clean(&mut fault.what);
+            fault.noticed.iter_mut().for_each(clean);
+            for applied in fault.injected.iter_mut().chain(&mut fault.healed) {
+                applied.proof.iter_mut().chain(&mut applied.unproven).for_each(clean);
+            }
+        }
+        self.operations
+            .iter_mut()
+            .flat_map(|o| &mut o.reasons)
+            .for_each(|(reason, _)| clean(reason));
+        for case in &mut self.cases {
+            clean(&mut case.summary);
+            case.object.iter_mut().for_each(clean);
+            case.evidence.iter_mut().for_each(clean);
+        }
+        self
+    }
+}

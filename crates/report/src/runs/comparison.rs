@@ -1,0 +1,193 @@
+//! Compares the key figures of two sets of runs.
+//!
+//! Each of the five figures is tested at 1 %, so at most 5 % of the comparisons of equal systems report a difference
+//! (Bonferroni). A difference must also exceed the figure's resolution.
+
+use serde::Serialize;
+
+use crate::layout::{plural, table, wrap};
+use crate::plain::one_line;
+use firedrill_check::check::key_figures::{Figure, KeyFigures, Metric};
+use firedrill_check::check::statistics::{median, shift_interval};
+
+/// How many runs of a set are compared, because the work grows with the number of pairs.
+pub const RUNS_MAX: usize = 500;
+
+/// How the second set differs from the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Difference {
+    /// It is worse.
+    Worse,
+    /// It is better.
+    Better,
+    /// The runs show no difference. There may still be one within the interval.
+    NoDifferenceSeen,
+    /// The test cannot show any difference with so few runs.
+    TooFewRuns,
+}
+
+impl Difference {
+    /// The words for people.
+    pub fn label(self) -> &'static str {
+        ["worse", "better", "no difference seen", "too few runs"][self as usize]
+    }
+}
+
+/// One figure in one set. In JSON, a time that never ended is `null`.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize)]
+pub struct Sample {
+    /// How many runs have the figure.
+    pub runs: usize,
+    /// Their median.
+    pub median: f64,
+    /// Their worst value.
+    pub worst: f64,
+}
+
+impl Sample {
+    pub(super) fn of(metric: Metric, values: &[f64]) -> Option<Sample> {
+        let sign = metric.direction();
+        let worst = sign * values.iter().map(|value| sign * value).reduce(f64::max)?;
+        Some(Sample { runs: values.len(), median: median(values)?.value, worst })
+    }
+}
+
+/// The comparison of one figure.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct Comparison {
+    #[serde(skip)]
+    metric: Metric,
+    /// The name of the figure.
+    pub figure: &'static str,
+    /// The result.
+    pub result: Difference,
+    /// The first set. `None`: none of its runs has the figure.
+    pub a: Option<Sample>,
+    /// The second set.
+    pub b: Option<Sample>,
+    /// The 99 % interval of B minus A.
+    pub interval: Option<[f64; 2]>,
+}
+
+/// Compares one figure. `None`: no run has it.
+pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> Option<Comparison> {
+    let figures = |runs: &[&KeyFigures]| -> Vec<Figure> {
+        runs.iter().rev().filter_map(|run| run.get(metric)).take(RUNS_MAX).collect()
+    };
+    let (a, b) = (figures(a), figures(b));
+    let resolutions: Vec<f64> = a.iter().chain(&b).map(|figure| figure.resolution).collect();
+    let resolution = median(&resolutions)?.value;
+    let [a, b] = [a, b].map(|all| all.iter().map(Figure::ranked).collect::<Vec<f64>>());
+    let interval = shift_interval(&a, &b).map(|shift| [shift.low, shift.high]);
+    let result = match interval.map(|ends| ends.map(|end| metric.direction() * end)) {
+        None => Difference::TooFewRuns,
+        Some(ends) if ends.iter().all(|end| *end > resolution) => Difference::Worse,
+        Some(ends) if ends.iter().all(|end| *end < -resolution) => Difference::Better,
+        Some(_) => Difference::NoDifferenceSeen,
+    };
+    let (a, b) = (Sample::of(metric, &a), Sample::of(metric, &b));
+    Some(Comparison { metric, figure: metric.name(), result, a, b, interval })
+}
+
+/// Compares all figures that any run has.
+pub fn compare(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<Comparison> {
+    Metric::ALL.iter().filter_map(|metric| compare_figure(*metric, a, b)).collect()
+}
+
+/// Renders a comparison of two sets, each with its name and its number of runs.
+pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> String {
+    let mut out = String::new();
+    for (letter, (name, runs)) in ["A", "B"].iter().zip(sets) {
+        out += &format!("{letter}  {}: {}\n", one_line(name), plural(runs, "run"));
+    }
+    let header = ["figure", "A median (worst)", "B median (worst)", "B - A, 99% interval", "B is"];
+    let rows: Vec<_> =
+        [header.map(String::from).to_vec()].into_iter().chain(all.iter().map(row)).collect();
+    out += &format!("\n{}", table(&rows));
+    let hint =
+        "a test needs five runs with the figure on each side: firedrill run --repeat 5 --out DIR";
+    let hint = all.iter().any(|c| c.result == Difference::TooFewRuns).then_some(hint);
+    for note in notes.iter().map(String::as_str).chain(hint) {
+        out += &(wrap("note: ", &one_line(note)).join("\n") + "\n");
+    }
+    out
+}
+
+fn row(Comparison { metric, result, a, b, interval, .. }: &Comparison) -> Vec<String> {
+    let sample = |sample: &Option<Sample>| match sample {
+        Some(sample) if sample.runs == 1 => metric.format(sample.median),
+        Some(sample) => {
+            format!("{} ({})", metric.format(sample.median), metric.format(sample.worst))
+        }
+        None => "-".into(),
+    };
+    let signed = |value: f64| {
+        let size = if value.is_finite() { metric.format(value.abs()) } else { "infinity".into() };
+        format!("{}{size}", if value < 0.0 { "-" } else { "+" })
+    };
+    let interval = interval.map(|[low, high]| format!("{} to {}", signed(low), signed(high)));
+    let interval = interval.unwrap_or("unbounded".into());
+    vec![metric.label().into(), sample(a), sample(b), interval, result.label().into()]
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    /// The share of comparisons that report a difference, if B's values are multiplied by `factor`.
+    fn share_of_differences(runs: [usize; 2], factor: f64, shape: fn(f64) -> f64) -> f64 {
+        let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(7);
+        let mut run = |factor: f64| {
+            let mut figures = KeyFigures::default();
+            for metric in Metric::ALL {
+                figures.set(*metric, Some(Figure::new(factor * shape(random.random()), 0.0)));
+            }
+            figures
+        };
+        let mut differs = || {
+            let a: Vec<_> = (0..runs[0]).map(|_| run(1.0)).collect();
+            let b: Vec<_> = (0..runs[1]).map(|_| run(factor)).collect();
+            let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
+            all.iter().any(|c| matches!(c.result, Difference::Worse | Difference::Better))
+        };
+        (0..1_500).filter(|_| differs()).count() as f64 / 1_500.0
+    }
+
+    #[test]
+    fn equal_systems_differ_in_at_most_five_percent() {
+        let with_ties: fn(f64) -> f64 = |x| (x * 3.0).floor();
+        let heavy_tail: fn(f64) -> f64 = |x| 1.0 / (1.0 - x);
+        for (runs, shape) in [([5, 5], heavy_tail), ([3, 12], heavy_tail), ([8, 8], with_ties)] {
+            let share = share_of_differences(runs, 1.0, shape);
+            assert!(share <= 0.05, "{runs:?}: {share}");
+        }
+    }
+
+    #[test]
+    fn doubled_values_are_found_with_five_runs_but_not_with_four() {
+        assert_eq!(share_of_differences([5, 5], 2.0, |x| 1.0 + x / 2.0), 1.0);
+        assert_eq!(share_of_differences([4, 4], 2.0, |x| 1.0 + x / 2.0), 0.0);
+    }
+
+    #[test]
+    fn results_respect_direction_and_resolution() {
+        let runs = |values: [f64; 3], is_back: bool| -> Vec<KeyFigures> {
+            let run = |n: u8| {
+                let mut figures = KeyFigures::default();
+                let mut recovery = Figure::new(values[0] + f64::from(n), 10.0);
+                recovery.at_least = !is_back && n == 0;
+                figures.set(Metric::Recovery, Some(recovery));
+                figures.set(Metric::Availability, Some(Figure::new(values[1], 0.1)));
+                figures.set(Metric::LatencyP50, Some(Figure::new(values[2], 0.5)));
+                figures
+            };
+            (0..5).map(run).collect()
+        };
+        let (a, b) = (runs([500.0, 98.0, 2.0], true), runs([900.0, 99.0, 2.4], false));
+        let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
+        insta::assert_snapshot!(text([("old", 5), ("new", 5)], &all, &[]), @"");
+    }
+}

@@ -1,0 +1,106 @@
+//! Reports about several runs: their [`history`], the [`comparison`] of two sets, and the figures of [`repetitions`].
+
+pub mod comparison;
+pub mod history;
+pub mod repetitions;
+
+use serde::{Deserialize, Serialize};
+
+use super::run::{RunReport, Status};
+use firedrill_check::check::key_figures::{Figure, KeyFigures, Metric};
+
+/// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RunSummary {
+    /// The name of the scenario.
+    pub scenario: String,
+    /// `local`, `docker` or `kubernetes`. Empty: unknown.
+    #[serde(default)]
+    pub target: String,
+    /// The name of the run.
+    #[serde(default)]
+    pub run: String,
+    /// Its folder.
+    #[serde(default)]
+    pub folder: String,
+    /// Its start, in RFC 3339 format.
+    #[serde(default)]
+    pub began: String,
+    /// Its verdict.
+    pub verdict: Status,
+    /// Whether the drill has no result yet, and may still be running.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfinished: bool,
+    /// The changes that were not reverted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_behind: Vec<String>,
+    /// Its HTML page, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    /// Its key figures. `None`: it has no record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_figures: Option<KeyFigures>,
+}
+
+impl RunSummary {
+    /// The key figures, if they can be compared with those of other runs.
+    pub fn comparable(&self) -> Option<&KeyFigures> {
+        self.key_figures.as_ref().filter(|figures| figures.comparable)
+    }
+
+    /// Its start. If that is unknown, the run counts as the latest.
+    pub fn started_at(&self) -> jiff::Timestamp {
+        self.began.parse().unwrap_or(jiff::Timestamp::MAX)
+    }
+}
+
+impl From<&RunReport> for RunSummary {
+    fn from(report: &RunReport) -> RunSummary {
+        RunSummary {
+            scenario: report.scenario.clone(),
+            target: report.target.clone().unwrap_or_default(),
+            run: report.run.clone().unwrap_or_default(),
+            folder: report.folder.clone().unwrap_or_default(),
+            began: report.began.clone().unwrap_or_default(),
+            verdict: report.verdict,
+            unfinished: false,
+            left_behind: report.left_behind.clone(),
+            page: report.page.clone(),
+            key_figures: report.key_figures.clone(),
+        }
+    }
+}
+
+/// Splits runs by scenario and target, in the order of their names. The runs keep their order.
+pub fn by_scenario(runs: &[RunSummary]) -> Vec<Vec<&RunSummary>> {
+    let mut groups = std::collections::BTreeMap::<_, Vec<_>>::new();
+    runs.iter().for_each(|run| groups.entry((&run.scenario, &run.target)).or_default().push(run));
+    groups.into_values().collect()
+}
+
+/// Formats a figure for a table.
+pub(crate) fn cell(metric: Metric, figure: Option<Figure>) -> String {
+    match figure {
+        Some(figure) if figure.at_least => format!("over {}", metric.format(figure.value)),
+        Some(figure) => metric.format(figure.value),
+        None => "-".into(),
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// A passed run on the nth day of December with this recovery time.
+    pub(crate) fn summary(day: usize, recovery_ms: f64) -> RunSummary {
+        let mut figures = KeyFigures::default();
+        figures.comparable = true;
+        figures.set(Metric::Recovery, Some(Figure::new(recovery_ms, 10.0)));
+        RunSummary {
+            run: format!("r{day}"),
+            began: format!("2026-12-{day:02}T03:00:00Z"),
+            key_figures: Some(figures),
+            ..RunSummary::from(&crate::fixtures::passed())
+        }
+    }
+}

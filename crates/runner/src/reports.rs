@@ -1,0 +1,259 @@
+//! The two reports in a run's folder: `report.json` has the result, and `report.html` shows it with the record.
+//!
+//! The result is that of the drill itself. Only a run without one, such as a run of an earlier release, is judged here.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::error::Error;
+use crate::folder::{self, PLAN_FILE};
+use crate::journal::{self, Runner};
+use crate::judge::{self, CheckOptions};
+use crate::log_excerpts;
+use firedrill_check::check::{Code, Spec};
+use firedrill_check::history::run::{Run, find_history};
+use firedrill_check::quantity::Level;
+use firedrill_core::secret::{self, files};
+use firedrill_report::html::{self, Page, Threshold};
+use firedrill_report::{CaseReport, RunReport, Status, changes, json};
+use firedrill_scenario::Scenario;
+use firedrill_target::provider::display_path;
+
+/// The result of the run.
+pub const JSON_FILE: &str = "report.json";
+/// Its page.
+pub const HTML_FILE: &str = "report.html";
+pub(crate) const TRUNCATED: &str = "The record is truncated: it ends before the drill did.";
+
+/// A run as its folder describes it.
+#[derive(Debug)]
+pub struct Contents {
+    /// The result.
+    pub report: RunReport,
+    pub(crate) run: Option<Run>,
+    pub(crate) scenario: Option<Scenario>,
+    /// What is missing from the files.
+    pub warnings: Vec<String>,
+    /// Whether the result may replace the one in the folder: the files are intact, and all checks ran.
+    pub is_final: bool,
+}
+
+/// The result in a run's folder, if it has an intact one.
+pub(crate) fn stored(folder: &Path) -> Option<RunReport> {
+    let document =
+        serde_json::from_slice::<json::Document>(&fs::read(folder.join(JSON_FILE)).ok()?);
+    document.ok()?.runs.pop()
+}
+
+/// Whether the runner may still be working on this run, which has no result.
+pub(crate) fn may_be_running(folder: &Path) -> bool {
+    journal::find(folder).is_ok_and(|found| match found.runner() {
+        Runner::Alive => true,
+        Runner::Unknown => !found.closed,
+        Runner::Dead => false,
+    })
+}
+
+/// The report of a run whose record is missing, with what its plan says.
+pub(crate) fn without_record(folder: &Path, reason: &str) -> RunReport {
+    let (path, name) =
+        (folder.join(PLAN_FILE), folder.file_name().unwrap_or_default().to_string_lossy());
+    let plan: Value =
+        serde_json::from_slice(&fs::read(&path).unwrap_or_default()).unwrap_or_default();
+    let began = folder::started_at(&name)
+        .or_else(|| fs::metadata(path).ok()?.modified().ok()?.try_into().ok());
+    RunReport {
+        run: Some(name.to_string()),
+        began: began.map(|time| time.to_string()),
+        target: plan["target"].as_str().map(String::from),
+        ..RunReport::aborted(plan["scenario"].as_str().unwrap_or(&name), "", reason)
+    }
+}
+
+/// Reads what a run's folder has, however little that is.
+pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
+    let (stored, mut warnings) = (stored(folder), vec![]);
+    let (run, damage) = match find_history(folder).map(|history| Run::read_intact(&history)) {
+        Some(Ok((run, damage))) => (Some(run), damage),
+        Some(Err(error)) => (None, Some(error)),
+        None => (None, None),
+    };
+    let scenario = judge::scenario(folder, None, folder);
+    let is_running = stored.is_none() && may_be_running(folder);
+    let has_end = run.as_ref().is_some_and(|run| run.record.end.is_some());
+    let had_end =
+        stored.as_ref().is_some_and(|old| old.key_figures.is_some() && old.aborted.is_none());
+    let damage = damage.map(|error| error.to_string());
+    let damage = damage.or((had_end && !has_end).then(|| "its end is missing".into()));
+    let has_checks = stored.is_some() || scenario.is_ok();
+    let mut report = stored.unwrap_or_else(|| match &run {
+        Some(run) => judge::judge(run, folder, scenario.as_ref().ok(), options),
+        None => without_record(folder, "the run has no readable record"),
+    });
+    if let Some(damage) = &damage {
+        let summary = format!("the record is truncated or damaged: {damage}");
+        let earlier = report.verdict.name();
+        let earlier = if had_end {
+            format!(" The verdict after the drill was: {earlier}.")
+        } else {
+            "".into()
+        };
+        warnings.push(format!(
+            "The record is truncated or damaged; the timeline has only its intact part.{earlier}"
+        ));
+        report = report.with_case(
+            CaseReport::new("record", Status::Inconclusive, summary).with_code(Code::NoRecord),
+        );
+    } else if is_running {
+        warnings.push("The drill has not ended, or has ended elsewhere without a result. Its record is incomplete.".into());
+    } else if run.is_some() && !has_end {
+        warnings.push(TRUNCATED.into());
+    }
+    if !has_checks {
+        warnings.push("The scenario cannot be read, so its checks are missing. `firedrill check` names the cause.".into());
+    }
+    if report.left_behind.is_empty() && !is_running {
+        report.left_behind = unreverted(folder);
+    }
+    report.folder = Some(display_path(folder));
+    let all_ran = report.cases.iter().all(|case| case.code != Code::CheckRefused);
+    let is_final = damage.is_none() && has_checks && !is_running && (all_ran || !has_end);
+    Contents { report, run, scenario: scenario.ok(), warnings, is_final }
+}
+
+/// The changes that the journal has not reverted, each as a command.
+fn unreverted(folder: &Path) -> Vec<String> {
+    let open = journal::find(folder).map(|found| found.open).unwrap_or_default();
+    open.iter().map(|(_, how)| how.by_hand()).collect()
+}
+
+impl Contents {
+    /// Renders the page of the run in this folder.
+    pub fn page(&mut self, folder: &Path) -> Result<String, Error> {
+        self.run.iter_mut().for_each(|run| add_planned_changes(run, folder));
+        // The logs of local nodes are redacted after the drill, by the runner or by its watchdog.
+        let has_secrets = self.scenario.as_mut().is_none_or(|scenario| {
+            !scenario.secrets().is_empty() || scenario.sources.text().contains(secret::REDACTED)
+        });
+        let are_logs_safe = |run: &&Run| {
+            let is_redacted = run.record.end.is_some() || run.record.header.target != "local";
+            is_redacted || !has_secrets || secret::has_known_secrets()
+        };
+        let logs = self
+            .run
+            .as_ref()
+            .filter(are_logs_safe)
+            .map(|run| log_excerpts::excerpts(folder, &run.record));
+        Ok(html::page(Page {
+            report: &self.report,
+            run: self.run.as_ref(),
+            thresholds: &self.scenario.as_ref().map(thresholds).unwrap_or_default(),
+            logs: &logs.unwrap_or_default(),
+            warnings: &self.warnings,
+        })?)
+    }
+
+    /// Writes the page to the run's folder, and the result if it is final. Returns the page.
+    pub fn save(&mut self, folder: &Path) -> Result<String, Error> {
+        let page =
+            self.page(folder).and_then(|page| replace(folder, HTML_FILE, &page).map(|()| page));
+        self.report.page = page.is_ok().then(|| display_path(&folder.join(HTML_FILE)));
+        let written = if self.is_final { save_result(folder, &self.report) } else { Ok(()) };
+        written.and(page)
+    }
+}
+
+pub(crate) fn save_result(folder: &Path, report: &RunReport) -> Result<(), Error> {
+    let exit_code = match report.verdict {
+        _ if !report.left_behind.is_empty() => 4,
+        Status::Pass => 0,
+        Status::Fail => 1,
+        Status::Inconclusive | Status::Skipped => 3,
+    };
+    replace(folder, JSON_FILE, &json::render(&[report.clone().scrubbed()], exit_code)?)
+}
+
+/// Replaces a file atomically with one that only its owner can read.
+pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
+    let partial = folder.join(format!(".{name}.{:08x}", rand::random::<u32>()));
+    let written =
+        files::write(&partial, text).and_then(|()| fs::rename(&partial, folder.join(name)));
+    written
+        .inspect_err(|_| drop(fs::remove_file(&partial)))
+        .map_err(Error::write(&folder.join(name)))
+}
+
+/// Writes the reports of a run whose runner died after the drill. Runs no program of the scenario.
+pub(crate) fn complete(folder: &Path) -> Result<(RunReport, String), Error> {
+    let mut contents = read(folder, &CheckOptions::without_commands());
+    contents.save(folder).map(|page| (contents.report, page))
+}
+
+/// Writes the reports of a run after `healer` has applied its journal. Runs no program of the scenario.
+pub fn after_heal(folder: &Path, healer: &str) -> Result<(RunReport, String), Error> {
+    let mut contents = read(folder, &CheckOptions::without_commands());
+    let (report, left) = (&mut contents.report, unreverted(folder));
+    if left.is_empty() {
+        report.notes.push(format!("{healer} restored the target at {:.0}", Timestamp::now()));
+    }
+    if left.len() != report.left_behind.len() {
+        report.left_behind = left;
+    }
+    // The healer knows that the drill is over, even if its runner still exists or was elsewhere.
+    contents.is_final |= !folder.join(JSON_FILE).exists();
+    contents.save(folder).map(|page| (contents.report, page))
+}
+
+/// Earlier releases have the changes of a fault only in the plan.
+fn add_planned_changes(run: &mut Run, folder: &Path) {
+    if !run.changes.is_empty() {
+        return;
+    }
+    let plan = fs::read(folder.join(PLAN_FILE)).unwrap_or_default();
+    let mut plan: Value = serde_json::from_slice(&plan).unwrap_or_default();
+    for fault in run.record.faults.iter().filter(|fault| fault.injected.is_some()) {
+        let planned = plan.pointer_mut(&format!("/faults/{}/effect/known/conditions", fault.id));
+        let conditions = planned.and_then(|all| serde_json::from_value(all.take()).ok());
+        run.changes.extend(changes::of_fault(fault, &conditions.unwrap_or_else(BTreeMap::new)));
+    }
+}
+
+fn thresholds(scenario: &Scenario) -> Vec<Threshold> {
+    let mut all = vec![];
+    let mut add = |probe: Option<&str>, words: &str, level: Option<Level>| {
+        let Some(level) = level else { return };
+        let label = format!("{words} {}", level.show(level.value()));
+        let threshold = Threshold { probe: probe.map(String::from), level, label };
+        if !all.contains(&threshold) {
+            all.push(threshold);
+        }
+    };
+    for check in scenario.record_checks() {
+        match check.value {
+            Spec::Probe(probe) => {
+                add(Some(&probe.name), "at most", probe.at_most);
+                add(Some(&probe.name), "at least", probe.at_least);
+            }
+            Spec::Latency(limits) => {
+                let named = [("p50", limits.p50), ("p90", limits.p90), ("p99", limits.p99)];
+                for (name, limit) in
+                    named.into_iter().chain([("p999", limits.p999), ("max", limits.max)])
+                {
+                    let level = limit.map(|limit| Level::Seconds(limit.0.as_secs_f64()));
+                    add(None, &format!("limit of {name}"), level);
+                }
+            }
+            _ => {}
+        }
+    }
+    for guard in scenario.guards.iter().map(|guard| &guard.abort_when) {
+        let Some(probe) = &guard.probe else { continue };
+        add(Some(probe), "guard aborts above", guard.above);
+        add(Some(probe), "guard aborts below", guard.below);
+    }
+    all
+}

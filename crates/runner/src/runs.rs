@@ -1,0 +1,184 @@
+//! The runs in a folder: lists them, and decides which may be deleted.
+//!
+//! The runs' folders are the only source. The index is a cache: an entry counts only while the file that it comes from
+//! has the same size and time, and an index that cannot be read or written is ignored.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Error;
+use crate::folder::{OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE};
+use crate::journal::{self, Runner};
+use crate::judge::CheckOptions;
+use crate::reports::{self, HTML_FILE, JSON_FILE};
+use firedrill_check::check::Code;
+use firedrill_check::history::run::find_history;
+use firedrill_report::Link;
+use firedrill_report::runs::{RunSummary, by_scenario};
+
+const INDEX_FILE: &str = ".history-index.json";
+/// How many earlier runs of a scenario are searched for links.
+const RECENT_RUNS: usize = 20;
+
+/// The summaries by the names of their folders.
+#[derive(Default, Serialize, Deserialize)]
+struct Index {
+    version: String,
+    runs: BTreeMap<String, (Stamp, RunSummary)>,
+}
+
+/// The size of a file, and the time of its last change.
+type Stamp = (u64, i64, i64);
+
+/// Whether firedrill created this folder for a run.
+pub fn is_run(folder: &Path) -> bool {
+    [OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE].iter().all(|name| folder.join(name).is_file())
+}
+
+/// The runs in `out`, in the order of their start. Runs no program of a scenario.
+pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
+    let entries =
+        fs::read_dir(out).map_err(|source| Error::ReadFolder { path: out.into(), source })?;
+    let version = env!("CARGO_PKG_VERSION").to_string();
+    let old = serde_json::from_slice::<Index>(&fs::read(out.join(INDEX_FILE)).unwrap_or_default());
+    let mut old = old.ok().filter(|index| index.version == version).unwrap_or_default().runs;
+    let (mut index, mut runs, mut has_new) = (Index { version, ..Index::default() }, vec![], false);
+    for entry in entries.flatten().filter(|entry| is_run(&entry.path())) {
+        let (folder, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let file = fs::metadata(folder.join(JSON_FILE)).ok();
+        let file = file.or_else(|| fs::metadata(find_history(&folder)?).ok());
+        let stamp = file.map(|file| (file.size(), file.ctime(), file.ctime_nsec()));
+        let cached = old.remove(&name).filter(|(old, _)| Some(*old) == stamp);
+        let is_cached = cached.is_some();
+        let (summary, is_lasting) =
+            cached.map_or_else(|| summarize(&folder), |(_, run)| (run, true));
+        if let Some(stamp) = stamp.filter(|_| is_lasting) {
+            has_new |= !is_cached;
+            index.runs.insert(name, (stamp, summary.clone()));
+        }
+        runs.push(located(summary, &folder));
+    }
+    if (has_new || !old.is_empty())
+        && let Ok(text) = serde_json::to_string(&index)
+    {
+        let _ = reports::replace(out, INDEX_FILE, &text);
+    }
+    runs.sort_by_cached_key(|run| (run.started_at(), run.run.clone()));
+    Ok(runs)
+}
+
+/// The summary of the run in this folder.
+pub fn summary(folder: &Path) -> RunSummary {
+    located(summarize(folder).0, folder)
+}
+
+/// A run has the name of its folder, which may have been moved or renamed.
+fn located(summary: RunSummary, folder: &Path) -> RunSummary {
+    let page = Some(folder.join(HTML_FILE)).filter(|page| page.is_file());
+    RunSummary {
+        run: folder.file_name().map_or(summary.run, |name| name.to_string_lossy().into_owned()),
+        folder: folder.display().to_string(),
+        page: page.map(|page| page.display().to_string()),
+        ..summary
+    }
+}
+
+/// Also returns whether the summary stays the same until the run's files change.
+fn summarize(folder: &Path) -> (RunSummary, bool) {
+    #[derive(Deserialize)]
+    struct Document {
+        runs: [RunSummary; 1],
+    }
+    let stored = fs::read(folder.join(JSON_FILE)).unwrap_or_default();
+    if let Ok(Document { runs: [summary] }) = serde_json::from_slice(&stored) {
+        return (summary, true);
+    }
+    if reports::may_be_running(folder) {
+        let summary = RunSummary::from(&reports::without_record(folder, ""));
+        return (RunSummary { unfinished: true, ..summary }, false);
+    }
+    let contents = reports::read(folder, &CheckOptions::without_commands());
+    let report = &contents.report;
+    let is_intact = report.cases.iter().all(|case| case.code != Code::NoRecord);
+    (report.into(), is_intact && report.left_behind.is_empty())
+}
+
+/// The issues and pages of the latest runs of a scenario in `out`, the latest first.
+pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
+    let names = fs::read_dir(out).into_iter().flatten().flatten().map(|entry| entry.file_name());
+    let is_own = |name: &String| name.rsplitn(4, '-').nth(3) == Some(scenario);
+    let mut names: Vec<String> =
+        names.filter_map(|name| name.into_string().ok()).filter(is_own).collect();
+    names.sort();
+    let reports =
+        names.iter().rev().take(RECENT_RUNS).filter_map(|name| reports::stored(&out.join(name)));
+    reports.flat_map(|report| report.published).collect()
+}
+
+/// Which runs to delete. A run must meet each condition that is set.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// It is not among this many latest runs of its scenario and target.
+    pub keep: Option<usize>,
+    /// It started longer ago than this.
+    pub older_than: Option<Duration>,
+}
+
+/// Why a run stays although it is old.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protection {
+    /// Its drill may still be running.
+    Running,
+    /// It has something left to heal, or its journal cannot be read.
+    NotRestored,
+    /// Its folder is a link, or has another run in it.
+    NotOwn,
+}
+
+/// The folders of the old runs, each with the reason why it must stay, if there is one. `runs` are in order.
+pub fn expired(
+    runs: &[RunSummary],
+    retention: Retention,
+    now: Timestamp,
+) -> Vec<(PathBuf, Option<Protection>)> {
+    let is_old = |run: &&&RunSummary| {
+        let age = Duration::try_from(now.duration_since(run.started_at())).unwrap_or_default();
+        retention.older_than.is_none_or(|limit| age > limit)
+    };
+    let mut all = vec![];
+    for mut runs in by_scenario(runs) {
+        // A drill in progress does not take the place of a result.
+        let finished = runs.iter().enumerate().filter(|(_, run)| !run.unfinished).map(|(at, _)| at);
+        let oldest_kept = finished.rev().take(retention.keep.unwrap_or(0)).last();
+        runs.truncate(oldest_kept.unwrap_or(usize::MAX));
+        all.extend(
+            runs.iter().filter(is_old).map(|run| (run.folder.clone().into(), protection(run))),
+        );
+    }
+    all
+}
+
+fn protection(run: &RunSummary) -> Option<Protection> {
+    let folder = Path::new(&run.folder);
+    let mut inner = fs::read_dir(folder).into_iter().flatten().flatten();
+    let journal =
+        folder.join(journal::FILE).try_exists().unwrap_or(true).then(|| journal::find(folder));
+    match journal {
+        _ if folder.is_symlink() || inner.any(|entry| is_run(&entry.path())) => {
+            Some(Protection::NotOwn)
+        }
+        _ if run.unfinished => Some(Protection::Running),
+        Some(Ok(found)) if found.runner() == Runner::Alive && !found.closed => {
+            Some(Protection::Running)
+        }
+        Some(Ok(found)) if !found.open.is_empty() => Some(Protection::NotRestored),
+        Some(Err(_)) => Some(Protection::NotRestored),
+        _ => (!run.left_behind.is_empty()).then_some(Protection::NotRestored),
+    }
+}

@@ -1,0 +1,82 @@
+//! `firedrill history`: lists runs, and exports them.
+
+#[cfg(feature = "kubernetes")]
+pub mod cluster;
+
+use std::path::{Component, Path, PathBuf};
+
+use jiff::Timestamp;
+
+use crate::cli::args::runs::HistoryArgs;
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_check::history::encoding;
+use firedrill_report::runs::RunSummary;
+use firedrill_report::runs::history::{self, Options};
+use firedrill_runner::folder::replace_file;
+use firedrill_runner::runs;
+use firedrill_scenario::Outline;
+
+pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
+    let is_export = |name: &&String| name.ends_with(".json") || name.ends_with(".csv");
+    if let Some(file) = args.scenario.as_ref().filter(is_export).filter(|_| args.json || args.csv) {
+        return Err(UsageError::ExportToFile(file.clone()).into());
+    }
+    let all = match args.cluster {
+        false => list(&args.runs.out)?,
+        #[cfg(feature = "kubernetes")]
+        true => cluster::list(&args.place)?,
+        #[cfg(not(feature = "kubernetes"))]
+        true => return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes)),
+    };
+    let runs = of_scenario(all, args.scenario.as_deref())?;
+    let options = Options { now: Timestamp::now(), stale: args.stale, last: args.last };
+    if let Some(file) = &args.html {
+        let link = |page: &Path| Some(relative(page, file)?.display().to_string());
+        replace_file(file, &history::page(&runs, &options, &link)?)?;
+    }
+    match &args.html {
+        _ if args.json => terminal::data(&history::json(&runs, &options)?)?,
+        _ if args.csv => terminal::data(&history::csv(&runs))?,
+        Some(file) => terminal::data(&format!("{}\n", file.display()))?,
+        None if runs.is_empty() => terminal::say("there are no runs"),
+        None => terminal::data(&history::text(&runs, &options))?,
+    }
+    Ok(Exit::Pass)
+}
+
+/// The runs in the folder of `--out`.
+pub fn list(out: &Path) -> Result<Vec<RunSummary>, CliError> {
+    match out.is_dir() && !runs::is_run(out) {
+        true => runs::list(out).map_err(CliError::invalid),
+        false => Err(UsageError::NoRunsFolder(out.into()).into()),
+    }
+}
+
+/// Selects the runs of a scenario, given by name or file. Fails if it has none.
+pub fn of_scenario(
+    mut runs: Vec<RunSummary>,
+    scenario: Option<&str>,
+) -> Result<Vec<RunSummary>, CliError> {
+    let Some(scenario) = scenario else { return Ok(runs) };
+    let source = Some(Path::new(scenario)).filter(|path| path.is_file()).map(encoding::read);
+    let in_file = source.and_then(|source| Outline::read(&source.ok()?, None, &[]).name);
+    let name = in_file.unwrap_or(scenario.into());
+    if runs.iter().all(|run| run.scenario != name) {
+        let known = runs.into_iter().map(|run| run.scenario).collect();
+        return Err(UsageError::NoRunsOf { scenario: name, known }.into());
+    }
+    runs.retain(|run| run.scenario == name);
+    Ok(runs)
+}
+
+/// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
+fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
+    let from = std::path::absolute(from).ok()?;
+    let folder = from.parent()?;
+    let (file, folder) =
+        (file.canonicalize().ok()?, folder.canonicalize().unwrap_or(folder.into()));
+    let shared = file.components().zip(folder.components()).take_while(|(a, b)| a == b).count();
+    let up = folder.components().skip(shared).map(|_| Component::ParentDir);
+    Some(up.chain(file.components().skip(shared)).collect())
+}
