@@ -26,10 +26,11 @@ test-kubernetes: ## run the tests of the Kubernetes target
 test-long: ## run the repetitions, matrices, heavy servers and guests, and the property tests with a new seed
 	$(TEST) long $(ARGS)
 
-lint: ## check formatting, lints, Python's types, licences and advisories
+lint: ## check formatting, lints, the types of Python and JavaScript, licences and advisories
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --locked --all-targets -- --deny warnings
 	.ci/python lint
+	.ci/javascript lint
 	@CARGO="$(CARGO)" .ci/deny
 
 check: lint test ## run `make lint` and `make test`

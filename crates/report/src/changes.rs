@@ -14,7 +14,9 @@ const PEERS_MAX: usize = 8;
 pub fn of_fault(fault: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) -> Vec<NodeChange> {
     let changed = conditions.iter().filter(|(_, condition)| !condition.is_healthy());
     let change = |(node, condition): (&NodeId, &Condition)| {
-        let is_victim = fault.nodes.is_empty() || fault.nodes.contains(node);
+        // A command without victims is attached to an arbitrary node.
+        let affects_all = fault.nodes.is_empty() && condition.commands.is_empty();
+        let is_victim = affects_all || fault.nodes.contains(node);
         NodeChange::new(fault.id, node.clone(), state(condition, is_victim), describe(condition))
     };
     changed.map(change).collect()
@@ -26,12 +28,13 @@ fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
         || !links.ports_from.is_empty()
         || !links.ports_to.is_empty()
         || links.confined;
-    let has_only_links = Condition { links: Links::default(), ..condition.clone() }.is_healthy();
+    let (links, commands) = (Links::default(), BTreeSet::new());
+    let is_indirect = Condition { links, commands, ..condition.clone() }.is_healthy();
     match life {
         _ if machine.power == Power::Off => Some(NodeState::Down),
         Life::Paused => Some(NodeState::Paused),
         Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed => Some(NodeState::Down),
-        Life::Running if has_only_links && !is_victim => None,
+        Life::Running if is_indirect && !is_victim => None,
         Life::Running if has_cuts || machine.power == Power::Cut => Some(NodeState::CutOff),
         Life::Running => Some(NodeState::Degraded),
     }

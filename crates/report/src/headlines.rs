@@ -88,6 +88,10 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
         figure.iter_mut().for_each(|time| time.at_least |= finding.code == Code::NotReconnected);
     }
     let format = |ms| Metric::Recovery.format(ms);
+    // Probes have no figure from the injection unless a check measures it.
+    let mut limits = judged.iter().filter_map(|(check, _)| time_limit(check));
+    let is_from_heal = !has_clients && limits.all(|(.., from)| from == Since::Heal);
+    let after_heal = if is_from_heal { " after the heal" } else { "" };
     let injected = record.faults.iter().filter(|fault| fault.injected.is_some()).count();
     let (value, note) = match figure {
         _ if injected == 0 => ("not measured".into(), "no fault was injected".into()),
@@ -97,7 +101,7 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
         }
         Some(Figure { value, resolution, .. }) => {
             let of = if injected > 1 { format!(", worst of {injected} faults") } else { "".into() };
-            (format(value), format!("{note}{of}; resolution {}", format(resolution)))
+            (format(value) + after_heal, format!("{note}{of}; resolution {}", format(resolution)))
         }
     };
     let limits = judged.iter().filter_map(|(check, case)| {
@@ -107,7 +111,7 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
         let is_beyond = |ms: &f64| *ms > within.0.as_secs_f64() * 1e3;
         let own = case.finding.figures.get(name).copied();
         let own = own.filter(|ms| case.finding.verdict == Verdict::Pass || is_beyond(ms));
-        let own = own.map(format).filter(|own| *own != value);
+        let own = own.map(format).filter(|own| !value.starts_with(own));
         Some(limit(case, format!("limit {within}{after}"), "recovery", own))
     });
     Headline { label: "Outage".into(), limits: limits.collect(), value, note }

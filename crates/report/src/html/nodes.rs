@@ -64,13 +64,7 @@ fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
             states.push((NodeState::Down, (from, to)));
         }
     }
-    states.retain(|(_, (from, to))| *from < axis.end() && *to > axis.from);
-    states.sort_by(|(a, at), (b, bt)| a.cmp(b).then(at.0.total_cmp(&bt.0)));
-    states.dedup_by(|(state, next), (same, last)| {
-        let overlaps = state == same && next.0 <= last.1;
-        last.1 = if overlaps { last.1.max(next.1) } else { last.1 };
-        overlaps
-    });
+    let states = most_severe(axis, &states);
     let down = states.iter().filter(|(state, _)| *state == NodeState::Down);
     let terms = terms(run, node).into_iter().map(|(from, to)| {
         let ends = down.clone().map(|(_, span)| span.0).filter(|at| *at > from);
@@ -84,6 +78,24 @@ fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
     };
     let up = Bar { title: "up".into(), ..Bar::new(axis, (axis.from, axis.end()), "up", "") };
     Lane::new(node.as_str(), [up].into_iter().chain(states.iter().map(bar)).chain(terms).collect())
+}
+
+/// The most severe state at each time of the axis, as disjoint spans in order.
+fn most_severe(axis: &Axis, states: &[(NodeState, Span)]) -> Vec<(NodeState, Span)> {
+    let ends = states.iter().flat_map(|(_, (from, to))| [*from, *to]);
+    let mut ends: Vec<f64> = ends.map(|at| at.clamp(axis.from, axis.end())).collect();
+    ends.sort_by(f64::total_cmp);
+    ends.dedup();
+    let mut all: Vec<(NodeState, Span)> = vec![];
+    for (from, to) in ends.iter().copied().zip(ends.iter().copied().skip(1)) {
+        let active = states.iter().filter(|(_, span)| span.0 <= from && to <= span.1);
+        let Some(state) = active.map(|(state, _)| *state).max() else { continue };
+        match all.last_mut() {
+            Some((last, span)) if *last == state && span.1 == from => span.1 = to,
+            _ => all.push((state, (from, to))),
+        }
+    }
+    all
 }
 
 /// Earlier releases did not record the changes of a fault that depends on the leader, so its name has to do.

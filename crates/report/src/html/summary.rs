@@ -35,6 +35,11 @@ pub(crate) fn sentence(report: &RunReport) -> String {
     };
     let summary = case.summary.trim_end_matches('.');
     match (case.status, case.kind) {
+        (Status::Fail, _) if case.code != Code::Other => {
+            let mut meaning = case.code.meaning().to_string();
+            meaning.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+            format!("The system failed the check “{}”: {meaning}", case.name)
+        }
         (Status::Fail, _) => format!("The system failed the check “{}”: {summary}.", case.name),
         (Status::Skipped, _) => format!("{summary}."),
         (_, CaseKind::Drill) => format!("There is no verdict: {summary}."),
@@ -42,7 +47,7 @@ pub(crate) fn sentence(report: &RunReport) -> String {
     }
 }
 
-/// When the operations that show a result took place, or else when its fault was injected, in seconds.
+/// When the last operation that shows a result began, or else when its fault was injected, in seconds.
 pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) -> Option<f64> {
     let operations = run.map_or(&[][..], |run| &run.record.operations);
     let fault = case.fault.and_then(|number| report.faults.iter().find(|f| f.id + 1 == number));
@@ -52,10 +57,8 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) 
         let is_load = operation.stage == firedrill_check::history::Stage::Load;
         is_load.then(|| operation.invoked.as_secs_f64())
     });
-    // The evidence of a stale read starts with an earlier write.
-    let since = injected.unwrap_or(0.0);
-    let after = times.clone().filter(|at| *at >= since).reduce(f64::min);
-    after.or(times.reduce(f64::max)).or(injected)
+    // The evidence starts with the writes that the last operation contradicts.
+    times.reduce(f64::max).or(injected)
 }
 
 fn when(case: &CaseReport, page: Page) -> Option<String> {
@@ -63,7 +66,10 @@ fn when(case: &CaseReport, page: Page) -> Option<String> {
     let fault =
         case.fault.and_then(|number| page.report.faults.iter().find(|f| f.id + 1 == number));
     Some(match fault {
-        Some(fault) => format!("at {at}; fault {}: {}", fault.id + 1, fault.what),
+        Some(fault) if case.operations.is_empty() => {
+            format!("fault {} ({}), injected at {at}", fault.id + 1, fault.what)
+        }
+        Some(fault) => format!("at {at}, with fault {} ({})", fault.id + 1, fault.what),
         None => format!("at {at}"),
     })
 }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::axis::{Axis, instant};
+use super::axis::Axis;
 use super::chart::Chart;
 use super::lane::{Bar, Lane};
 use super::{Page, load, nodes, probes, summary};
@@ -101,10 +101,10 @@ fn bands(faults: &[Bar]) -> Vec<(f64, f64)> {
 
 fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     let length = Metric::Recovery.format(time.figure.value);
-    let since = if time.since == Since::Heal { "the heal of " } else { "" };
+    let since = if time.since == Since::Heal { "heal" } else { "fault" };
     let text = match time.figure.at_least {
-        true => format!("not back {length} after {since}fault {}", time.fault),
-        false => format!("back {length} after {since}fault {}", time.fault),
+        true => format!("not back {length} after {since} {}", time.fault),
+        false => format!("{length} after {since} {}", time.fault),
     };
     Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
 }
@@ -116,8 +116,10 @@ fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
         Some(Bar::new(axis, (at, at), "problem", &format!("{} failed", case.name)))
     });
     let end = axis.end() - axis.step / 2.0;
-    let aborted = page.report.aborted.iter().map(|why| {
-        Bar::new(axis, (end, end), "problem", &format!("ended early at {}: {why}", instant(end)))
-    });
+    let aborted = page
+        .report
+        .aborted
+        .iter()
+        .map(|why| Bar::new(axis, (end, end), "problem", &format!("ended early: {why}")));
     failed.chain(aborted).collect()
 }
