@@ -85,7 +85,7 @@ pub enum UsageError {
         out.display()
     )]
     NoRun { run: PathBuf, out: PathBuf },
-    #[error("{}: not a folder of runs; name the folder that contains them: --out DIR", .0.display())]
+    #[error("{}: not a folder of runs; name the one that has them: --out DIR", .0.display())]
     NoRunsFolder(PathBuf),
     #[error("no run of scenario `{scenario}`; {}", list_scenarios(known))]
     NoRunsOf { scenario: String, known: BTreeSet<String> },

@@ -282,7 +282,7 @@ fn unconfirmed_custom_fault_is_inconclusive() {
         .expect(3, &["`test -e own` reports that the fault is still active"]);
     fs::remove_file(home.path("own")).unwrap();
     home.write("s.yaml", &custom_fault("[test, -e, own]", "[rm, own]"));
-    home.run_with_retries("run s.yaml")
+    home.run_with_retries("run s.yaml -v")
         .expect(0, &["`test -e own` reports that the fault has ended"]);
 }
 

@@ -294,7 +294,18 @@ fn address_space_limit_is_reported_instead_of_a_crash() {
     };
     home.write("big.jsonl", &(0..200_000).map(line).collect::<String>());
     // There is too little memory for the history, or for the stack of a thread.
-    for (limit, stack) in [(80_000, 2 << 20), (400_000, 1_000_000_000)] {
+    let starts = |limit: &u32| {
+        let script = format!("ulimit -v {limit}; exec \"$0\" --version");
+        let mut shell = std::process::Command::new("sh");
+        shell
+            .args(["-c", &script, env!("CARGO_BIN_EXE_firedrill")])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    };
+    let least = (20_000..400_000).step_by(5_000).find(starts).unwrap();
+    for (limit, stack) in [(least + 10_000, 2 << 20), (400_000, 1_000_000_000)] {
         let mut limited = std::process::Command::new("sh");
         let check = format!("ulimit -v {limit}; exec \"$0\" check --model register big.jsonl");
         limited.args(["-c", &check, env!("CARGO_BIN_EXE_firedrill")]).current_dir(home.path(""));

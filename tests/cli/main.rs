@@ -4,11 +4,13 @@
 mod commands;
 mod configuration;
 mod consent;
+mod history;
 mod image;
 mod imported_histories;
 mod junit_schema;
 mod known_histories;
 mod notify;
+mod pages;
 mod released_runs;
 mod secrets;
 mod shipped_scenarios;

@@ -316,6 +316,16 @@ fn printed_cronjob_runs_a_drill() {
     if let Some((kube_node, folder)) = folder {
         let kept = members.inside(kube_node, &format!("find {folder} -name 'history.jsonl*'"));
         assert_eq!(kept.lines().count(), 1, "{kept}");
+        // The run outlives its pod.
+        members.kubectl("delete job now --cascade=foreground");
+        let run = |arguments: &str| {
+            let command = members.command(&format!("{arguments} -n {}", members.namespace));
+            members.home.start_command(command).end()
+        };
+        run("history --cluster").expect(0, &["pods on kubernetes: 1 run", " pass "]);
+        run("fetch").expect(0, &[]);
+        assert!(members.home.run_folder().join("report.html").is_file());
+        members.home.run("history").expect(0, &["pods on kubernetes: 1 run"]);
     }
     members.assert_no_agents();
     // A scenario that refers to a local file or context cannot run in the cluster.

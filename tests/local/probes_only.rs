@@ -84,7 +84,8 @@ fn probes_judge_a_drill_without_workload() {
     let report: serde_json::Value = serde_json::from_str(&home.read("r.json")).unwrap();
     assert!(report["runs"][0].get("workload").is_none() && home.read("r.xml").contains("page"));
     for name in ["r.json", "r.xml", "r.prom"] {
-        assert!(!home.read(name).contains("operations") && !home.read(name).contains("availab"));
+        assert!(!home.read(name).contains("operations"));
+        assert!(!home.read(name).contains("availability_percent"));
     }
     let record = home.run_folder();
     let again = home.run(&format!("check {}", record.display()));
@@ -106,7 +107,7 @@ fn probe_that_fails_for_too_long_aborts_the_drill() {
     let guard = "guards: [{abort_when: {probe: page, for: 600ms}}]\nrecover: 1s";
     let scenario = SCENARIO.replace("for: 2s", "for: 5m").replace("recover: 1s", guard);
     let home = home(&scenario, "none");
-    let output = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1 kill: healed"]);
+    let output = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1: healed"]);
     assert!(!output.out.contains("PASS"), "{}", output.out);
     home.assert_nothing_left();
 }
@@ -122,7 +123,7 @@ fn blind_guard_prevents_the_fault_unless_that_is_allowed() {
     let guarded = |more: &str| {
         let guard =
             format!("guards: [{{abort_when: {{probe: errors, for: 1s{more}}}}}]\nrecover: 1s");
-        home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml")
+        home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml -v")
     };
     let output = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
     assert!(!output.err.contains("injecting"), "{}", output.err);

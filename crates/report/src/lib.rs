@@ -6,7 +6,8 @@
 //!
 //! | modules | purpose |
 //! |---|---|
-//! | `run`, `context`, `from_record`, `headlines`, `detection_times` | the [`RunReport`], and how a judged record becomes one |
+//! | `run`, `status`, `context` | the [`RunReport`] |
+//! | `from_record`, `headlines`, `detection_times` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
@@ -36,6 +37,7 @@ pub mod plan_text;
 mod redaction;
 mod run;
 pub mod runs;
+mod status;
 pub mod text;
 
 #[cfg(test)]

@@ -296,25 +296,12 @@ mod tests {
     fn failed_run_shows_evidence_and_next_commands() {
         let text = render(&[fixtures::failed()], Detail::Figures, Colour::No);
         assert!(text.lines().all(|l| l.chars().count() <= 80), "{text}");
-        insta::assert_snapshot!(text, @r#"
+        insta::assert_snapshot!(text, @r"
         leader-datacenter-loss
         target local, 3 nodes in 2 zones, seed 42
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
-                      n1: connect refused after 0.2 ms
-                      n2: connect refused after 0.2 ms
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
-                      n1: answers after 310 ms
-                      n2: answers after 310 ms
-
-        ok    steady state: 100% of 500/s for 2 s
-        ok    fault 1 datacenter-loss: injected: proven on 2 nodes
-        ok    fault 1 datacenter-loss: healed: proven on 2 nodes
-        ok    linearizable: 50 keys, 3 operations
         FAIL  recovery: recovery 41.2 s, allowed 30 s (line 31)
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
@@ -329,21 +316,10 @@ mod tests {
         figure      recovery.recovery_ms    41200
         figure      recovery.resolution_ms  20
 
-        FAIL  leader-datacenter-loss: 1 of 7 failed (recovery); 1 of 7 inconclusive
-              (latency); 1 of 7 skipped (fault 3 clock-skew)
-          record  reports/r1
-          judge   firedrill check reports/r1
-          repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
-        "#);
-    }
-
-    #[test]
-    fn a_passed_run_is_short() {
-        insta::assert_snapshot!(render(&[fixtures::passed()], Detail::Summary, Colour::No), @r#"
-        leader-datacenter-loss
-        target local, 3 nodes in 2 zones, seed 42
-        client store, model register: 500 operations/s by 10 workers on 50 keys,
-        time-out 1 s
+        ok    steady state: 100% of 500/s for 2 s
+        ok    fault 1 datacenter-loss: injected: proven on 2 nodes
+        ok    fault 1 datacenter-loss: healed: proven on 2 nodes
+        ok    linearizable: 50 keys, 3 operations
 
            2.000 s  load begins
           10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
@@ -354,20 +330,39 @@ mod tests {
                       n1: answers after 310 ms
                       n2: answers after 310 ms
 
-        ok    steady state: 100% of 500/s for 2 s
-        ok    fault 1 datacenter-loss: injected: proven on 2 nodes
-        ok    fault 1 datacenter-loss: healed: proven on 2 nodes
-        ok    recovery: recovery 2.1 s, allowed 30 s
+        FAIL  leader-datacenter-loss: 1 of 7 failed (recovery); 1 of 7 inconclusive
+              (latency); 1 of 7 skipped (fault 3 clock-skew)
+          record  reports/r1
+          judge   firedrill check reports/r1
+          repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
+        ");
+    }
+
+    #[test]
+    fn a_passed_run_is_short() {
+        insta::assert_snapshot!(render(&[fixtures::passed()], Detail::Summary, Colour::No), @r"
+        leader-datacenter-loss
+        target local, 3 nodes in 2 zones, seed 42
+        client store, model register: 500 operations/s by 10 workers on 50 keys,
+        time-out 1 s
 
         operations  4 due, 2 ok, 1 failed, 0 unknown, 1 dropped; 50% successful
         latency     p50 4 ms, p99 5 ms, max 5 ms (successful operations)
         errors      1: no leader
 
+        ok    recovery: recovery 2.1 s, allowed 30 s
+        ok    3 cases about the drill itself (-v lists all)
+
+           2.000 s  load begins
+          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+          10.900 s  n3 leads
+          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+
         PASS  leader-datacenter-loss: all of 4 cases passed
           record  reports/r1
           judge   firedrill check reports/r1
           repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
-        "#);
+        ");
     }
 
     #[test]

@@ -109,12 +109,16 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
             CaseReport::new("record", Status::Inconclusive, summary).with_code(Code::NoRecord),
         );
     } else if is_running {
-        warnings.push("The drill has not ended, or has ended elsewhere without a result. Its record is incomplete.".into());
+        let text = "The drill has not ended, or has ended elsewhere without a result. Its record \
+                    is incomplete.";
+        warnings.push(text.into());
     } else if run.is_some() && !has_end {
         warnings.push(TRUNCATED.into());
     }
     if !has_checks {
-        warnings.push("The scenario cannot be read, so its checks are missing. `firedrill check` names the cause.".into());
+        let text = "The scenario cannot be read, so its checks are missing. `firedrill check` \
+                    names the cause.";
+        warnings.push(text.into());
     }
     if report.left_behind.is_empty() && !is_running {
         report.left_behind = unreverted(folder);

@@ -139,6 +139,8 @@ pub enum Protection {
     NotRestored,
     /// Its folder is a link, or has another run in it.
     NotOwn,
+    /// Somebody gave its folder another name.
+    Renamed,
 }
 
 /// The folders of the old runs, each with the reason why it must stay, if there is one. `runs` are in order.
@@ -153,8 +155,9 @@ pub fn expired(
     };
     let mut all = vec![];
     for mut runs in by_scenario(runs) {
-        // A drill in progress does not take the place of a result.
-        let finished = runs.iter().enumerate().filter(|(_, run)| !run.unfinished).map(|(at, _)| at);
+        // Neither a drill in progress nor a copy takes the place of a result.
+        let counts = |run: &RunSummary| !run.unfinished && has_own_name(run);
+        let finished = runs.iter().enumerate().filter(|(_, run)| counts(run)).map(|(at, _)| at);
         let oldest_kept = finished.rev().take(retention.keep.unwrap_or(0)).last();
         runs.truncate(oldest_kept.unwrap_or(usize::MAX));
         all.extend(
@@ -162,6 +165,16 @@ pub fn expired(
         );
     }
     all
+}
+
+/// Whether its folder ends with the date, the time and the four digits that firedrill gave it.
+fn has_own_name(run: &RunSummary) -> bool {
+    let is_number = |(part, digits): (&str, usize)| {
+        part.len() == digits && part.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    let rest = run.run.strip_prefix(&run.scenario).and_then(|rest| rest.strip_prefix('-'));
+    let parts: Vec<&str> = rest.unwrap_or_default().split('-').collect();
+    parts.len() == 3 && parts.into_iter().zip([8, 6, 4]).all(is_number)
 }
 
 fn protection(run: &RunSummary) -> Option<Protection> {
@@ -173,6 +186,7 @@ fn protection(run: &RunSummary) -> Option<Protection> {
         _ if folder.is_symlink() || inner.any(|entry| is_run(&entry.path())) => {
             Some(Protection::NotOwn)
         }
+        _ if !has_own_name(run) => Some(Protection::Renamed),
         _ if run.unfinished => Some(Protection::Running),
         Some(Ok(found)) if found.runner() == Runner::Alive && !found.closed => {
             Some(Protection::Running)

@@ -175,7 +175,7 @@ fn errors_are_reported_together_in_order() {
     15 |   - linearisable
        |     ^^^^^^^^^^^^
        |
-       = did you mean `linearizable`? known: linearizable, counter, set, queue, log, bank, sessions, list-append, convergence, lost-writes, recovery, redundancy, availability, latency, probe, alert, exec, node-deaths, delivery, reconnect
+       = did you mean `linearizable`?
 
     drill.yaml:16:1: unknown field `guard`
        |

@@ -24,6 +24,8 @@ struct Set {
     runs: Vec<(String, KeyFigures)>,
     /// Remarks on the runs that failed or were left out.
     notes: Vec<String>,
+    /// Whether any run was left out.
+    is_partial: bool,
 }
 
 pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
@@ -38,8 +40,13 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let differences = a.runs.iter().zip(&b.runs).take(1).flat_map(|(a, b)| a.1.differences(&b.1));
     notes.extend(differences.map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")));
     // A folder of runs may still contain those of the baseline, and the test needs independent sets.
-    let is_shared =
-        |(name, _): &(String, KeyFigures), other: &Set| other.runs.iter().any(|r| r.0 == *name);
+    let is_shared = |run: &(String, KeyFigures), other: &Set| {
+        let is_close = |metric: &Metric, other: &KeyFigures| {
+            let [a, b] = [&run.1, other].map(|run| run.get(*metric).map_or(-1.0, |f| f.value));
+            (a - b).abs() < 1e-6
+        };
+        other.runs.iter().any(|r| r.0 == run.0 && Metric::ALL.iter().all(|m| is_close(m, &r.1)))
+    };
     let shared = a.runs.iter().filter(|run| is_shared(run, &b)).count();
     if shared > 0 {
         notes.push(format!(
@@ -57,15 +64,17 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
         true => format!("{:#}\n", serde_json::json!({"format": 1, "figures": all, "notes": notes})),
         false => comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes),
     })?;
+    // The runs that B lacks may be its worst.
     Ok(Exit::merge(all.iter().map(|comparison| match comparison.result {
         Difference::Worse => Exit::Fail,
+        _ if b.is_partial => Exit::Inconclusive,
         Difference::TooFewRuns => Exit::Inconclusive,
         Difference::Better | Difference::NoDifferenceSeen => Exit::Pass,
     })))
 }
 
 pub fn baseline(args: BaselineArgs) -> Result<Exit, CliError> {
-    let Set { runs, mut notes } =
+    let Set { runs, mut notes, .. } =
         read_set(&args.sources, &args.runs.out, args.scenario.as_deref())?;
     let is_down = |figures: &KeyFigures| figures.get(Metric::Recovery).is_some_and(|f| f.at_least);
     if let Some((run, _)) = runs.iter().find(|(_, figures)| is_down(figures)) {
@@ -105,7 +114,8 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
         is_new(&run.run) && is_new(&run.began)
     });
     let figures = |run: &RunSummary| Some((run.run.clone(), run.comparable()?.clone()));
-    let runs: Vec<_> = all.iter().filter_map(figures).collect();
+    let mut runs: Vec<_> = all.iter().filter_map(figures).collect();
+    let varies = KeyFigures::forget_varying_faults(runs.iter_mut().map(|r| &mut r.1).collect());
     let place = sources
         .iter()
         .map(|path| path.display().to_string())
@@ -124,10 +134,12 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
     let counts = [
         (all.len() - runs.len(), "left out, because the drill was inconclusive"),
         (all.iter().filter(|run| run.verdict == Status::Fail).count(), "failed a check"),
+        (if varies { runs.len() } else { 0 }, "differ in their faults, which adds noise"),
     ];
     let notes = counts.iter().filter(|(count, _)| *count > 0);
     Ok(Set {
         notes: notes.map(|(n, text)| format!("{} {text}", plural(*n, "run"))).collect(),
+        is_partial: all.len() > runs.len(),
         runs,
     })
 }

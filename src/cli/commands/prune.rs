@@ -22,6 +22,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
             let reason = match protection {
                 Protection::Running => "its drill may still be running",
                 Protection::NotRestored => "it has something left to heal; see `firedrill heal`",
+                Protection::Renamed => "its folder was renamed",
                 Protection::NotOwn => "it is a link, or contains another run",
             };
             terminal::say(&format!("kept {name}: {reason}"));

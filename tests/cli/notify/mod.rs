@@ -1,6 +1,8 @@
 //! Receives the notifications of real drills, and compares them with the documented requests of each service.
 #![cfg(feature = "http")]
 
+mod atlassian;
+mod atlassian_site;
 mod failures;
 
 use std::net::TcpListener;

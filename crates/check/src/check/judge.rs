@@ -6,60 +6,18 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use super::client_delay::ClientDelays;
-use super::delivery::MessageCheck;
 use super::key_figures::KeyFigures;
 use super::load::Load;
-use super::regression::RegressionCheck;
+use super::run_check::RunCheck;
 use super::saturation::Saturation;
 use super::scope::{Scope, ScopedCheck};
-use super::spec::{self, Spec};
+use super::spec::Spec;
 use super::validity::overload;
 use super::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, guards, injection, validity,
 };
 use crate::history::Record;
 use crate::history::run::Run;
-
-/// A check of a whole run.
-#[derive(Debug, Clone, PartialEq)]
-#[non_exhaustive]
-pub enum RunCheck {
-    /// A check of the record, or of a part of it.
-    Record(ScopedCheck),
-    /// A check of the model `messages`, with its line in the scenario.
-    Messages(MessageCheck, Option<u32>),
-    /// A comparison with earlier runs, with its line in the scenario.
-    Regression(RegressionCheck, Option<u32>),
-}
-
-impl RunCheck {
-    /// The check of the record. `None`: it is another kind of check.
-    pub fn as_record(&self) -> Option<&ScopedCheck> {
-        match self {
-            RunCheck::Record(check) => Some(check),
-            RunCheck::Messages(..) | RunCheck::Regression(..) => None,
-        }
-    }
-
-    fn needs_fault(&self) -> bool {
-        match self {
-            RunCheck::Record(check) => check.spec.needs_fault(),
-            RunCheck::Messages(check, _) => check.needs_fault(),
-            RunCheck::Regression(..) => false,
-        }
-    }
-
-    fn name_and_line(&self) -> (String, Option<u32>) {
-        match self {
-            RunCheck::Record(ScopedCheck { spec, scope, line }) => match spec {
-                Spec::Exec(spec::Exec { name: Some(name), .. }) => (format!("exec {name}"), *line),
-                _ => (scope.qualify(spec.name()), *line),
-            },
-            RunCheck::Messages(check, line) => (check.name().into(), *line),
-            RunCheck::Regression(_, line) => ("regression".into(), *line),
-        }
-    }
-}
 
 /// Judges a record with these checks. Each comes with the line of the scenario that requests it. Case names depend
 /// only on the plan and the checks: a second `recovery` is named `recovery 2`.

@@ -1,118 +1,20 @@
 //! The figures by which runs are compared: recovery time, loss, availability and latency. A run has them whether or
 //! not its scenario sets a limit for them, except for the loss, which only a check can count.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-
 use super::availability::Availability;
 use super::delivery::MessageCheck;
+use super::figures::FAULTS;
+pub use super::figures::{Figure, KeyFigures, Metric};
 use super::load::{Load, Point};
 use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::spec::{self, Since, When};
 use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
-use crate::history::Record;
+use crate::history::{Record, Time};
 use crate::quantity::{Ratio, Span};
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
 const LATENCY_RESOLUTION_MS: f64 = 0.5;
-
-/// A kind of key figure.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Metric {
-    /// The longest recovery time of any fault, in milliseconds.
-    Recovery,
-    /// The number of acknowledged writes or messages that were lost.
-    Loss,
-    /// The share of successful operations, in percent.
-    Availability,
-    /// The median latency of successful operations, in milliseconds.
-    LatencyP50,
-    /// Its 99th percentile.
-    LatencyP99,
-}
-
-impl Metric {
-    /// All kinds.
-    pub const ALL: &[Metric] = &[
-        Metric::Recovery,
-        Metric::Loss,
-        Metric::Availability,
-        Metric::LatencyP50,
-        Metric::LatencyP99,
-    ];
-
-    /// The name in files, with the unit last.
-    pub fn name(self) -> &'static str {
-        ["recovery_ms", "lost", "availability_percent", "latency_p50_ms", "latency_p99_ms"]
-            [self as usize]
-    }
-
-    /// The name for people.
-    pub fn label(self) -> &'static str {
-        ["recovery", "loss", "availability", "latency p50", "latency p99"][self as usize]
-    }
-
-    /// 1 if a larger value is worse, and -1 if it is better.
-    pub fn direction(self) -> f64 {
-        if self == Metric::Availability { -1.0 } else { 1.0 }
-    }
-
-    /// Rounds a value for people, and adds the unit. Only a full availability shows as 100%.
-    pub fn format(self, value: f64) -> String {
-        let rounded = |value: f64, scale: f64| (value * scale).round() / scale;
-        match self {
-            _ if value.is_infinite() => "never".into(),
-            Metric::Loss => format!("{}", rounded(value, 10.0)),
-            Metric::Availability => Ratio::new(value / 100.0).rounded().to_string(),
-            _ if value < 10.0 => format!("{} ms", rounded(value, 10.0)),
-            _ if value < 999.5 => format!("{value:.0} ms"),
-            _ if value < 1e4 => format!("{} s", rounded(value / 1e3, 100.0)),
-            _ => format!("{} s", rounded(value / 1e3, 10.0)),
-        }
-    }
-}
-
-/// A measured value.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Figure {
-    /// The value, in the unit of its [`Metric`].
-    pub value: f64,
-    /// How far the true value can be from it.
-    #[serde(default)]
-    pub resolution: f64,
-    /// Whether it is a time that had not ended when the observation did.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub at_least: bool,
-}
-
-impl Figure {
-    /// Creates a figure that was measured completely.
-    pub fn new(value: f64, resolution: f64) -> Figure {
-        Figure { value, resolution, at_least: false }
-    }
-
-    /// The value for comparisons, in which a time without an end is infinite.
-    pub fn ranked(&self) -> f64 {
-        if self.at_least { f64::INFINITY } else { self.value }
-    }
-}
-
-/// The key figures of a run.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct KeyFigures {
-    /// Whether the drill was complete and proven, and the runner kept up. Otherwise the figures say little.
-    pub comparable: bool,
-    /// What the figures depend on besides the system: `scenario`, `target`, `workload` and the rule for `recovery`.
-    pub conditions: BTreeMap<String, String>,
-    /// The figures that the run has, by [`Metric::name`].
-    pub values: BTreeMap<String, Figure>,
-}
 
 impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
@@ -122,6 +24,7 @@ impl KeyFigures {
         let (header, workload) = (&record.header, &record.header.workload);
         figures.set_condition("scenario", header.scenario.clone());
         figures.set_condition("target", header.target.clone());
+        figures.set_condition(FAULTS, faults(record));
         if workload.has_clients() {
             let load = format!("{}, {}, {}", workload.client, workload.model, workload.rate);
             figures.set_condition("workload", load);
@@ -146,49 +49,42 @@ impl KeyFigures {
         self.set(Metric::Recovery, longest_recovery(record, rule));
         let all = spec::Availability { at_least: Ratio::NONE, when: When::All };
         let measured = Availability(all).check(record).figures;
-        let availability = (measured.get("availability_percent"))
-            .zip(measured.get("availability_resolution_percent"));
-        self.set(Metric::Availability, availability.map(|(a, b)| Figure::new(*a, *b)));
         let Some(load) = Load::from_record(record) else { return };
-        let latency = |point: &Point| point.returned().0.saturating_sub(point.due().0);
-        let mut nanos: Vec<u64> = load.answers().map(latency).collect();
+        let step = 100.0 / load.points.len().max(1) as f64;
+        let availability = measured.get("availability_percent");
+        self.set(Metric::Availability, availability.map(|percent| Figure::new(*percent, step)));
+        let since_due = |end: fn(&Point) -> Time| -> Vec<u64> {
+            load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
+        };
+        // A late start is the runner's delay, so it adds to the resolution.
+        let (mut latencies, mut delays) = (since_due(|p| p.returned()), since_due(|p| p.at()));
         for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {
-            let rank = ((share * nanos.len() as f64).ceil() as usize).checked_sub(1);
-            let ms = rank.map(|rank| *nanos.select_nth_unstable(rank).1 as f64 / 1e6);
-            self.set(metric, ms.map(|ms| Figure::new(ms, LATENCY_RESOLUTION_MS)));
+            let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1);
+            let figure = rank.map(|rank| {
+                let ms = |nanos: &mut [u64]| *nanos.select_nth_unstable(rank).1 as f64 / 1e6;
+                Figure::new(ms(&mut latencies), LATENCY_RESOLUTION_MS + ms(&mut delays))
+            });
+            self.set(metric, figure);
         }
-    }
-
-    /// The figure of this kind, if the run has it.
-    pub fn get(&self, metric: Metric) -> Option<Figure> {
-        self.values.get(metric.name()).copied()
-    }
-
-    /// Adds a figure, if there is one.
-    pub fn set(&mut self, metric: Metric, figure: Option<Figure>) {
-        self.values.extend(figure.map(|figure| (metric.name().to_string(), figure)));
     }
 
     fn set_condition(&mut self, name: &str, value: String) {
         self.conditions.insert(name.into(), value);
     }
-
-    /// The conditions in which two runs differ: the name, the value here, and the other value.
-    pub fn differences<'a>(&'a self, other: &'a KeyFigures) -> Vec<[&'a str; 3]> {
-        let mut names: Vec<&String> =
-            self.conditions.keys().chain(other.conditions.keys()).collect();
-        names.sort();
-        names.dedup();
-        let value =
-            |of: &'a KeyFigures, name| of.conditions.get(name).map_or("none", String::as_str);
-        let all = names.into_iter().map(|name| [name, value(self, name), value(other, name)]);
-        all.filter(|[_, here, there]| here != there).collect()
-    }
 }
 
+/// The kinds and planned lengths of the faults, without their victims.
+fn faults(record: &Record) -> String {
+    let faults = record.faults.iter().map(|f| format!("{} for {}", f.fault, Span(f.planned_for)));
+    let faults = faults.collect::<Vec<_>>().join(", ");
+    if faults.is_empty() { "none".into() } else { faults }
+}
+
+/// A system that a fault stopped for good does too little work, and its figures are what a comparison must show.
 fn is_comparable(cases: &[Case]) -> bool {
     cases.iter().all(|case| match case.kind {
         CaseKind::Check => case.finding.code != Code::RunnerBusy,
+        _ if case.finding.code == Code::NotEnoughWork => case.finding.fault.is_some(),
         _ => case.finding.verdict != Verdict::Inconclusive,
     })
 }
@@ -264,14 +160,6 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn values_are_rounded_for_people() {
-        let times = [0.42, 35.4, 1_000.449_321, 1_456.0, 41_249.0, f64::INFINITY];
-        let expected = ["0.4 ms", "35 ms", "1 s", "1.46 s", "41.2 s", "never"];
-        assert_eq!(times.map(|ms| Metric::Recovery.format(ms)), expected);
-        assert_eq!(Metric::Availability.format(99.999), "99.99%");
-    }
 
     #[test]
     fn unknown_recovery_hides_shorter_ones() {

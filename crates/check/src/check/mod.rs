@@ -112,6 +112,7 @@ pub mod explanation;
 mod fifo;
 #[cfg(test)]
 mod figure_tests;
+mod figures;
 mod finding;
 #[cfg(test)]
 mod fixtures;
@@ -146,6 +147,7 @@ mod redundancy;
 #[cfg(test)]
 mod redundancy_tests;
 pub mod regression;
+mod run_check;
 mod saturation;
 mod scope;
 mod service;
@@ -166,9 +168,10 @@ pub use budget::Budget;
 pub use code::Code;
 pub use fifo::Fifo;
 pub use finding::{Case, CaseKind, Finding, Judgement};
-pub use judge::{RunCheck, judge, judge_all, judge_allowed, judge_run, judge_within};
+pub use judge::{judge, judge_all, judge_allowed, judge_run, judge_within};
 pub use linearizable::Linearizable;
 pub use names::Names;
+pub use run_check::RunCheck;
 pub use scope::{Scope, ScopedCheck};
 pub use spec::Spec;
 pub use verdict::Verdict;

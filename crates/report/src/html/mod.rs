@@ -21,6 +21,7 @@ mod lane;
 mod load;
 mod nodes;
 mod probes;
+mod row;
 mod summary;
 #[cfg(test)]
 mod tests;

@@ -1,10 +1,10 @@
-//! A lane for each node, by group and zone. Its states come from the faults, and from what the drill saw of its process.
+//! A lane for each node, by group and zone. Its states come from the faults, and from the events of its process.
 
 use std::collections::BTreeMap;
 
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
-use super::timeline::{Row, active_time};
+use super::row::{Row, active_time};
 use firedrill_check::history::run::{NodeState, Run};
 use firedrill_check::history::{FaultSpan, NodeEvent, NodeEventKind};
 use firedrill_check::inventory::{Node, NodeId};

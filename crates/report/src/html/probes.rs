@@ -6,7 +6,7 @@ use super::Page;
 use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
-use super::timeline::Row;
+use super::row::Row;
 use firedrill_check::history::run::Run;
 use firedrill_check::history::{Detail, END_OF_PLAN, Record, Sample, SampleValue, Time};
 use firedrill_check::quantity::Level;

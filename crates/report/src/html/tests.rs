@@ -52,5 +52,9 @@ fn verdict_is_one_sentence() {
     let aborted = RunReport::aborted("s", "s.yaml", "etcd: no such program");
     let sentences =
         [fixtures::passed(), fixtures::failed(), aborted].map(|report| sentence(&report));
-    insta::assert_snapshot!(sentences.join("\n"), @"");
+    insta::assert_snapshot!(sentences.join("\n"), @r"
+    The system met 1 requirement under 1 fault.
+    The system failed the check “recovery”: service came back, but later than the limit.
+    There is no verdict: etcd: no such program.
+    ");
 }

@@ -3,8 +3,8 @@
 use serde::Serialize;
 
 use super::axis::Axis;
-use super::chart::Chart;
 use super::lane::{Bar, Lane};
+use super::row::{Row, active_time};
 use super::{Page, load, nodes, probes, summary};
 use crate::Status;
 use firedrill_check::check::key_figures::{Metric, RecoveryTime};
@@ -14,15 +14,6 @@ use firedrill_check::history::{FaultSpan, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
-
-/// A row of the timeline.
-#[derive(Debug, Serialize)]
-#[serde(tag = "row", rename_all = "kebab-case")]
-pub(super) enum Row {
-    Heading { text: String },
-    Lane(Lane),
-    Chart(Chart),
-}
 
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
@@ -69,12 +60,6 @@ fn axis(run: &Run) -> Option<Axis> {
     let step = OPERATIONS_PER_INTERVAL / workload.rate.per_second();
     let step = if workload.has_clients() { step } else { 0.0 };
     Some(Axis::new(from.as_secs_f64(), to.as_secs_f64(), step))
-}
-
-/// From the injection until the heal, or without an end.
-pub(super) fn active_time(fault: &FaultSpan) -> Option<(f64, f64)> {
-    let healed = fault.healed.as_ref().map_or(f64::INFINITY, |heal| heal.effective.as_secs_f64());
-    Some((fault.injected.as_ref()?.effective.as_secs_f64(), healed))
 }
 
 fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {

@@ -36,7 +36,7 @@ const MULTIPART: &str = "multipart/form-data; boundary=firedrill-attachment";
 const REDIRECTS_MAX: usize = 10;
 /// How many bytes of a refusal are read, and how many of its characters are quoted.
 const BODY_MAX: usize = 16 << 10;
-const QUOTE_MAX: usize = 300;
+const QUOTE_MAX: usize = 200;
 
 /// A receiver, and how to reach it.
 #[derive(Debug)]

@@ -188,6 +188,14 @@ mod tests {
         };
         let (a, b) = (runs([500.0, 98.0, 2.0], true), runs([900.0, 99.0, 2.4], false));
         let all = compare(&Vec::from_iter(&a), &Vec::from_iter(&b));
-        insta::assert_snapshot!(text([("old", 5), ("new", 5)], &all, &[]), @"");
+        insta::assert_snapshot!(text([("old", 5), ("new", 5)], &all, &[]), @r"
+        A  old: 5 runs
+        B  new: 5 runs
+
+        figure        A median (worst)  B median (worst)  B - A, 99% interval   B is
+        recovery      502 ms (504 ms)   903 ms (never)    +397 ms to +infinity  worse
+        availability  98% (98%)         99% (99%)         +1% to +1%            better
+        latency p50   2 ms (2 ms)       2.4 ms (2.4 ms)   +0.4 ms to +0.4 ms    no difference seen
+        ");
     }
 }

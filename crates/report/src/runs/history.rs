@@ -85,11 +85,11 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         last_run: last.began.clone(),
         last_pass: runs.iter().rfind(|run| run.verdict == Status::Pass).map(|r| r.began.clone()),
         stale: Duration::try_from(age).is_ok_and(|age| age > options.stale),
-        trends: TRENDS.iter().filter_map(|metric| trend(*metric, &comparable)).collect(),
+        trends: TRENDS.iter().filter_map(|metric| trend(*metric, &comparable, last)).collect(),
     })
 }
 
-fn trend(metric: Metric, runs: &[&KeyFigures]) -> Option<Trend> {
+fn trend(metric: Metric, runs: &[&KeyFigures], last: &RunSummary) -> Option<Trend> {
     let with_figure = runs.iter().rev().copied().filter(|run| run.get(metric).is_some());
     let mut runs: Vec<&KeyFigures> = with_figure.take(LATEST + EARLIER).collect();
     runs.reverse();
@@ -103,7 +103,8 @@ fn trend(metric: Metric, runs: &[&KeyFigures]) -> Option<Trend> {
         _ => (0.0, finite().fold(1.0, f64::max)),
     };
     let heights = values.iter().map(|value| ((value - low) / (high - low)).clamp(0.0, 1.0));
-    let (label, latest) = (metric.label(), cell(metric, runs.last()?.get(metric)));
+    let (label, latest) =
+        (metric.label(), cell(metric, last.comparable().and_then(|f| f.get(metric))));
     Some(Trend { figure: metric.name(), trend, label, latest, heights: heights.collect() })
 }
 
@@ -129,7 +130,7 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
                 one_line(&overview.target)
             },
             plural(runs.len(), "run"),
-            pass.unwrap_or("never passed".into()),
+            pass.unwrap_or("no pass among them".into()),
             if overview.stale { ", STALE" } else { "" }
         );
         let hidden = runs.len().saturating_sub(options.last);
@@ -199,14 +200,16 @@ pub fn page(
         });
         let trends = TRENDS.map(|metric| {
             let trend = overview.trends.iter().find(|trend| trend.figure == metric.name())?;
-            Some(serde_json::json!({"latest": trend.latest, "trend": trend.trend, "heights": trend.heights}))
+            let Trend { latest, trend, heights, .. } = trend;
+            Some(serde_json::json!({"latest": latest, "trend": trend, "heights": heights}))
         });
-        serde_json::json!({"overview": overview, "trends": trends, "runs": listed.collect::<Vec<_>>()})
+        let runs: Vec<_> = listed.collect();
+        serde_json::json!({"overview": overview, "trends": trends, "runs": runs})
     };
     let context = serde_json::json!({
         "scenarios": all.iter().map(describe).collect::<Vec<_>>(),
         "now": options.now.to_string(),
-        "stale": humantime::format_duration(options.stale).to_string(),
+        "stale": humantime::format_duration(options.stale).to_string().replace("day", " day"),
     });
     html::render("history.html", &context)
 }
@@ -227,7 +230,19 @@ mod tests {
         let mut runs: Vec<_> = (1..=12).map(|day| summary(day, ms(day))).collect();
         runs[11].verdict = Status::Fail;
         runs.push(RunSummary { scenario: "other".into(), ..summary(23, 1.0) });
-        insta::assert_snapshot!(text(&runs, &options()), @"");
+        insta::assert_snapshot!(text(&runs, &options()), @r"
+        leader-datacenter-loss on local: 12 runs, last pass 2026-12-11 03:00:00, STALE
+        (9 earlier runs; --last N lists more)
+        began (UTC)          verdict  recovery  loss  availability  run
+        2026-12-10 03:00:00  pass     2.01 s    -     -             r10
+        2026-12-11 03:00:00  pass     2.01 s    -     -             r11
+        2026-12-12 03:00:00  fail     2.01 s    -     -             r12
+        trend of recovery  ▃▃▃▃▃▃▃█████  worse
+
+        other on local: 1 run, last pass 2026-12-23 03:00:00
+        began (UTC)          verdict  recovery  loss  availability  run
+        2026-12-23 03:00:00  pass     1 ms      -     -             r23
+        ");
     }
 
     #[test]

@@ -94,7 +94,12 @@ mod tests {
         let run = |ms| RunReport { key_figures: summary(1, ms).key_figures, ..fixtures::passed() };
         let mut runs = [400.0, 2_000.0, 500.0, 450.0, 600.0, 1.0].map(run);
         runs[5].key_figures.as_mut().unwrap().comparable = false;
-        insta::assert_snapshot!(text(&runs), @"");
+        insta::assert_snapshot!(text(&runs), @r"
+
+        leader-datacenter-loss: 6 runs, without 1 whose drill was inconclusive
+        figure    runs  median  interval of the median  worst
+        recovery  5     500 ms  400 ms to 2 s (93%)     2 s
+        ");
         assert_eq!(text(&runs[..1]), "");
     }
 }

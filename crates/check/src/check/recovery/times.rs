@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{AfterHeal, FaultResult, Recovery, RecoveryOutcome, Uncertainty, millis};
-use crate::check::key_figures::Figure;
+use crate::check::figures::Figure;
 use crate::check::spec::Since;
 use crate::history::{Record, Time};
 

@@ -11,7 +11,7 @@ mod text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::key_figures::{Figure, KeyFigures, Metric};
+use super::figures::{Figure, KeyFigures, Metric};
 use super::statistics::{median, prediction_limit};
 use super::{Code, Finding};
 use crate::quantity::Ratio;

@@ -51,9 +51,12 @@ pub(super) fn describe(Comparison { metric, tolerance, outcome }: &Comparison) -
         None => format!("tolerance {tolerance}"),
     };
     let remedy = match code {
+        Code::TooUncertain if *runs < 5 => {
+            "; it may be worse, but noise hides that: use five or more runs for the baseline"
+        }
         Code::TooUncertain => {
-            "; it may be worse, but noise and resolution hide that: use five or more runs for the \
-             baseline, or a higher rate"
+            "; it may be worse, but noise and resolution hide that: repeat the drill, with a \
+             higher rate or on a machine with less other load"
         }
         Code::TooShort => "; the drill ended too early to tell: raise `recover`",
         _ => "",

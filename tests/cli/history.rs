@@ -1,0 +1,137 @@
+//! The commands for several runs: `history`, `prune`, `compare` and `baseline`, and the check `regression`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use super::pages::released_runs;
+use firedrill_testkit::{Home, SHORT};
+use serde_json::{Value, json};
+
+/// Writes the folder of a run of `chat` that began on this day of 2020.
+fn write_run(home: &Home, out: &str, day: u32, recovery_ms: f64) -> String {
+    let name = format!("chat-202001{day:02}-030000-abcd");
+    let figures = json!({"comparable": true, "conditions": {"scenario": "chat"},
+        "values": {"recovery_ms": {"value": recovery_ms, "resolution": 10.0}}});
+    let run = json!({"scenario": "chat", "target": "local", "verdict": "pass", "key_figures": figures,
+        "began": format!("2020-01-{day:02}T03:00:00Z")});
+    for file in ["scenario.yaml", "plan.json", "overrides.json"] {
+        home.write(&format!("{out}/{name}/{file}"), "");
+    }
+    home.write(&format!("{out}/{name}/report.json"), &json!({"runs": [run]}).to_string());
+    format!("{out}/{name}")
+}
+
+fn listed(home: &Home) -> Vec<Value> {
+    let document: Value =
+        serde_json::from_str(&home.run("history --json").expect(0, &[]).out).unwrap();
+    document["runs"].as_array().unwrap().clone()
+}
+
+#[test]
+fn history_has_the_released_runs_with_any_index() {
+    let home = Home::new();
+    home.run("history").expect(2, &["--out DIR"]);
+    let (folders, runs) = (released_runs(&home), listed(&home));
+    assert_eq!(runs.len(), folders.len());
+    assert_eq!(runs.iter().filter(|run| run["verdict"] == "fail").count(), 6);
+    assert_eq!(listed(&home), runs);
+    home.write("reports/.history-index.json", "{\"version\": \"0.");
+    assert_eq!(listed(&home), runs);
+    // The index does not outlive what it was made from.
+    fs::write(folders[0].join("history.jsonl.zst"), "").unwrap();
+    fs::remove_dir_all(&folders[1]).unwrap();
+    let changed = listed(&home);
+    let damaged = changed.iter().find(|run| folders[0].ends_with(run["run"].as_str().unwrap()));
+    assert_eq!(
+        (changed.len(), &damaged.unwrap()["verdict"]),
+        (runs.len() - 1, &json!("inconclusive"))
+    );
+    home.run("history released-set --stale 1s")
+        .expect(0, &["released-set on local: 1 run", "STALE"]);
+    home.run("history relased-set")
+        .expect(2, &["no run of scenario `relased-set`", "released-set"]);
+    assert_eq!(home.run("history --csv").out.lines().count(), runs.len());
+    home.run("report released-set").expect(0, &[]);
+    home.run("history --html site/index.html").expect(0, &[]);
+    let link = "./../reports/released-set/report.html".replace('/', "&#x2f;");
+    assert!(home.read("site/index.html").contains(&link));
+}
+
+#[test]
+fn prune_deletes_only_old_runs_that_are_restored() {
+    let home = Home::new();
+    let runs: Vec<String> = (1..=6).map(|day| write_run(&home, "reports", day, 1.0)).collect();
+    home.write(&format!("{}/journal.jsonl", runs[0]), "damaged\n");
+    let result = format!("{}/report.json", runs[1]);
+    home.write(
+        &result,
+        &home
+            .read(&result)
+            .replace("\"verdict\"", "\"left_behind\":[\"docker start db\"],\"verdict\""),
+    );
+    symlink(home.path(&write_run(&home, "archive", 1, 1.0)), home.path("reports/link")).unwrap();
+    home.write("reports/notes/scenario.yaml", "");
+    fs::rename(home.path(&write_run(&home, "reports", 9, 1.0)), home.path("reports/incident"))
+        .unwrap();
+    home.run("prune").expect(2, &["--keep"]);
+    home.run("prune --keep 2 --dry-run").expect(0, &["would delete 2 of 8 runs"]);
+    home.run("prune --keep 2 --older-than 90y").expect(0, &["deleted 0 of 8 runs"]);
+    home.run("prune --keep 2").expect(0, &["deleted 2 of 8 runs", "left to heal", "is a link"]);
+    let remaining = || runs.iter().map(|run| home.path(run).exists()).collect::<Vec<_>>();
+    assert_eq!(remaining(), [true, true, false, false, true, true]);
+    home.run("prune --older-than 90d")
+        .expect(0, &["deleted 2 of 6 runs", "kept incident: its folder was renamed"]);
+    assert_eq!(remaining(), [true, true, false, false, false, false]);
+    assert!(home.path("reports/notes").exists() && home.path("reports/link/report.json").exists());
+}
+
+#[test]
+fn compare_takes_runs_folders_and_baselines() {
+    let home = Home::new();
+    for day in 1..=5 {
+        write_run(&home, "before", day, 500.0 + f64::from(day));
+        write_run(&home, "after", 10 + day, 900.0 + f64::from(day));
+    }
+    home.run("compare before after").expect(1, &["+396 ms to +404 ms", "worse"]);
+    home.run("compare after before").expect(0, &["better"]);
+    home.run("compare before/chat-20200101-030000-abcd after/chat-20200111-030000-abcd")
+        .expect(3, &["too few runs"]);
+    home.run("baseline before before/chat-20200101-030000-abcd -o b.json")
+        .expect(0, &["baseline of 5 runs"]);
+    home.write("b.json", &format!("\u{feff}{}", home.read("b.json").replace('\n', "\r\n")));
+    home.run("compare b.json after --json").expect(1, &["\"result\": \"worse\""]);
+    home.run("compare b.json before").expect(3, &["share 5 runs"]);
+    home.write("s.yaml", SHORT);
+    home.run("baseline before -o s.yaml").expect(2, &["is not overwritten"]);
+    home.run("compare s.yaml after").expect(2, &["expected a run"]);
+    released_runs(&home);
+    home.run("compare before reports").expect(2, &["must be alike", "--scenario"]);
+}
+
+#[test]
+fn regression_is_judged_with_the_copy_of_its_baseline() {
+    let home = Home::new();
+    let gated =
+        SHORT.replace("checks: [", "checks: [{regression: {baseline: b.json, latency: 10%}}, ");
+    home.write("drills/s.yaml", &gated);
+    home.run("plan drills/s.yaml")
+        .expect(2, &["s.yaml:8:", "firedrill baseline RUN... -o drills/b.json"]);
+    // A baseline whose latency is far from that of any machine.
+    let write_baseline = |ms: f64| {
+        let rule = "from the injection, window 1s, success 99%, rate 90%";
+        let conditions = json!({"scenario": "short", "target": "local", "workload": "store, register, 50/s", "recovery": rule});
+        let figure = json!({"value": ms, "resolution": 0.0});
+        let run = json!({"run": "r", "conditions": conditions, "values": {"latency_p50_ms": figure, "latency_p99_ms": figure}});
+        home.write(
+            "drills/b.json",
+            &json!({"firedrill_baseline": 1, "runs": [run, run]}).to_string(),
+        );
+    };
+    write_baseline(0.001);
+    let output = home.run_until_conclusive(|| home.command("run drills/s.yaml"));
+    output.expect(1, &["FAIL regression: latency p"]);
+    write_baseline(1e6);
+    let run = home.run_folder().display().to_string();
+    home.run(&format!("check {run}")).expect(1, &["FAIL regression"]);
+    home.run(&format!("check {run} --scenario drills/s.yaml")).expect(0, &["ok regression"]);
+}
