@@ -52,9 +52,9 @@ fn findings_are_described() {
     regression: recovery 1.23 s, limit 1.22 s with 20%, noise and resolution; baseline 1 s (3 runs)
     regression: recovery not complete after 5 s, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs)
     too-short: recovery not complete after 500 ms, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs); the drill ended too early to tell: raise `recover`
-    too-uncertain: recovery 2 s, limit 3.03 s with 20%, noise and resolution; baseline 600 ms (3 runs); it may be worse, but noise and resolution hide that: use five or more runs for the baseline, or a higher rate
-    too-uncertain: recovery 2 s, tolerance 20%; baseline 1 s (1 run); it may be worse, but noise and resolution hide that: use five or more runs for the baseline, or a higher rate
-    too-uncertain: recovery 0 ms, limit 6.21 s with 20%, noise and resolution; baseline 1 s (3 runs); it may be worse, but noise and resolution hide that: use five or more runs for the baseline, or a higher rate
+    too-uncertain: recovery 2 s, limit 3.03 s with 20%, noise and resolution; baseline 600 ms (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
+    too-uncertain: recovery 2 s, tolerance 20%; baseline 1 s (1 run); it may be worse, but noise hides that: use five or more runs for the baseline
+    too-uncertain: recovery 0 ms, limit 6.21 s with 20%, noise and resolution; baseline 1 s (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
     baseline-unusable: this run has target `docker`, but the baseline has `local`; write a new one with `firedrill baseline RUN... -o b.json`
     undecided: the drill is inconclusive, so its figures are not compared
     undecided: this run has no figure for recovery
