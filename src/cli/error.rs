@@ -66,6 +66,12 @@ pub enum CliError {
 pub enum UsageError {
     #[error("expected {0}")]
     Expected(&'static str),
+    #[error("cannot listen on {address}: {source}; name another address")]
+    CannotListen { address: String, source: io::Error },
+    #[error("cannot run {program}: {source}")]
+    CannotRun { program: String, source: io::Error },
+    #[error("{0}: `after: confirm` needs a person: run it in a terminal, or with --ui")]
+    NobodyConfirms(String),
     #[error("--force requires a run: firedrill heal RUN --force")]
     ForceWithoutRun,
     #[error("--in-cluster accepts only one scenario")]

@@ -2,9 +2,11 @@
 
 pub mod args;
 mod commands;
+pub mod cron;
 mod display;
 mod error;
 pub mod exit;
+mod steering;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -44,6 +46,14 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         #[cfg(feature = "kubernetes")]
         Command::Run(args) if args.in_cluster => run::in_cluster::run(&args, cli.verbosity),
         Command::Run(args) if !args.in_cluster => run::run(args, cli.verbosity, logs),
+        Command::Inject(args) => commands::unplanned::inject::inject(args, cli.verbosity, logs),
+        Command::Nodes(args) => commands::unplanned::nodes::nodes(&args),
+        Command::Serve(args) => commands::unplanned::serve::serve(args, cli.verbosity, logs),
+        Command::Schedule(args) => commands::schedule::schedule(&args),
+        Command::Due(args) => Ok(commands::schedule::due(&args, cli.verbosity)),
+        Command::Halt(args) => commands::halt::halt(&args),
+        Command::Resume(args) => commands::halt::resume(&args),
+        Command::Status(args) => commands::halt::status(&args),
         Command::Plan(args) => plan::plan(args),
         Command::Check(args) => {
             check::subprocess::in_child().unwrap_or_else(|| check::check(args, cli.verbosity))

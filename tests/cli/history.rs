@@ -80,7 +80,7 @@ fn prune_deletes_only_old_runs_that_are_restored() {
     let remaining = || runs.iter().map(|run| home.path(run).exists()).collect::<Vec<_>>();
     assert_eq!(remaining(), [true, true, false, false, true, true]);
     home.run("prune --older-than 90d")
-        .expect(0, &["deleted 2 of 6 runs", "kept incident: its folder was renamed"]);
+        .expect(0, &["deleted 2 of 6 runs", "kept reports/incident: its folder was renamed"]);
     assert_eq!(remaining(), [true, true, false, false, false, false]);
     assert!(home.path("reports/notes").exists() && home.path("reports/link/report.json").exists());
 }

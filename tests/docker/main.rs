@@ -25,4 +25,5 @@ mod resources;
 mod safety;
 mod services;
 mod shaping;
+mod steering;
 mod witnesses;

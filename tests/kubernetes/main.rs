@@ -16,5 +16,6 @@ mod resources;
 mod restricted;
 mod selection;
 mod shipped_scenarios;
+mod steering;
 mod verdicts;
 mod witnesses;

@@ -12,6 +12,7 @@ mod probe_access;
 mod probes_only;
 mod redundancy;
 mod runner_killed;
+mod steering;
 mod store;
 mod target;
 mod teardown;

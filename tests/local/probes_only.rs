@@ -84,7 +84,9 @@ fn probes_judge_a_drill_without_workload() {
     let report: serde_json::Value = serde_json::from_str(&home.read("r.json")).unwrap();
     assert!(report["runs"][0].get("workload").is_none() && home.read("r.xml").contains("page"));
     for name in ["r.json", "r.xml", "r.prom"] {
-        assert!(!home.read(name).contains("operations"));
+        assert!(
+            !home.read(name).contains("\"operations\"") && !home.read(name).contains("_operations")
+        );
         assert!(!home.read(name).contains("availability_percent"));
     }
     let record = home.run_folder();

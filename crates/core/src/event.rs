@@ -9,6 +9,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::condition::Condition;
+use crate::status::Status;
+use firedrill_check::history::action::Action;
 use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
 use firedrill_check::history::run::{GroupOperation, GroupRecord, Stage, Step};
@@ -109,6 +111,17 @@ pub enum EventKind {
         /// What it requests for each node. `None`: its nodes could not be selected, so nothing was changed.
         conditions: Option<BTreeMap<NodeId, Condition>>,
     },
+    /// A person or the drill has taken an action.
+    Action(Action),
+    /// A fault has a hypothesis.
+    Hypothesis {
+        /// The fault's position in the plan.
+        id: u32,
+        /// What people expect.
+        text: String,
+    },
+    /// The state of the plan, several times per second, if the drill is steered.
+    Status(Box<Status>),
     /// The heal of a fault starts.
     Healing {
         /// The fault's position in the plan.

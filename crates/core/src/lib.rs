@@ -18,3 +18,4 @@ pub mod notification;
 pub mod runtime;
 pub mod secret;
 pub mod ssl_mode;
+pub mod status;

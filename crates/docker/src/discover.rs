@@ -173,7 +173,13 @@ pub(super) fn planned(
             let labels = service.labels.clone().into_iter().collect();
             let zone = zones.zone_of(&name, &labels)?;
             let (service, labels) = (Some(service.name.clone()), service.labels.clone());
-            nodes.push(PlannedNode { id: NodeId::new(name), zone, service, labels });
+            nodes.push(PlannedNode {
+                id: NodeId::new(name),
+                zone,
+                service,
+                labels,
+                container: None,
+            });
         }
     }
     Ok(nodes)

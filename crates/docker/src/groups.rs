@@ -100,6 +100,7 @@ mod tests {
     fn nodes() -> Vec<PlannedNode> {
         let node = |(id, service, tier): (&str, &str, &str)| PlannedNode {
             id: id.into(),
+            container: None,
             zone: "z".into(),
             service: Some(service.into()),
             labels: [("tier".to_string(), tier.to_string())].into(),

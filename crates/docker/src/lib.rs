@@ -60,6 +60,7 @@ pub mod restore;
 mod route;
 mod running;
 mod ssh;
+mod state_store;
 mod subnet;
 mod survey;
 mod taken_addresses;
@@ -143,6 +144,8 @@ pub struct PlannedNode {
     pub service: Option<String>,
     /// The labels of its container.
     pub labels: BTreeMap<String, String>,
+    /// The name of its container, if that exists already.
+    pub container: Option<String>,
 }
 
 /// Returns the nodes, and notes on the containers that are not nodes. Changes nothing.
@@ -163,6 +166,7 @@ pub async fn nodes(
     let planned = |DiscoveredNode { node, zone, state }| PlannedNode {
         id: node,
         zone,
+        container: Some(state.name.clone()),
         service: state.service,
         labels: state.labels,
     };

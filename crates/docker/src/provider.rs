@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 
 use crate::address_changes::AddressChanges;
+use crate::state_store::EngineStore;
 use crate::survey::{self, Survey};
 use crate::{
     self as docker, Compose, Docker, Error, PROJECT_PREFIX, PlannedNode, Selector, Zones,
@@ -23,6 +24,7 @@ use firedrill_target::managed::{ShapingSupport, describe_shaping};
 use firedrill_target::provider::{
     Inspection, Platform, Prepared, Provider, Request, RunPaths, display_path, undefined_port,
 };
+use firedrill_target::state_store::{Scope, StateStore};
 use firedrill_target::{PlatformChange, Refused, Target, TargetError, api};
 
 /// Provides the target `docker`.
@@ -48,6 +50,11 @@ impl Provider for DockerProvider {
             other => Err(TargetError::NotBuilt(other.kind())),
         };
         changes.iter().map(revert).collect()
+    }
+
+    fn state_store(&self, scope: &Scope) -> Option<Arc<dyn StateStore>> {
+        let Scope::Engine(engine) = scope else { return None };
+        Some(Arc::new(EngineStore::new(engine.clone())))
     }
 }
 
@@ -75,6 +82,8 @@ async fn inspect(
         keeps_data = compose.writes_to_host().await?;
     }
     let groups = groups::members(spec, &nodes)?;
+    let names =
+        nodes.iter().filter_map(|node| Some((node.id.clone(), node.container.clone()?))).collect();
     let node = |PlannedNode { id, zone, .. }| Node { id, zone, endpoints: Default::default() };
     let inventory = Inventory::new(nodes.into_iter().map(node).collect());
     crate::ports::check(
@@ -89,6 +98,7 @@ async fn inspect(
         shaping: OnceLock::new(),
         has_old_kernel: OnceLock::new(),
         containers: OnceLock::new(),
+        names,
     });
     Ok(Inspection { inventory, groups, platform, notes, keeps_data })
 }
@@ -215,6 +225,8 @@ struct DockerPlatform {
     /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
     /// containers.
     containers: OnceLock<Option<Survey>>,
+    /// The names of the running containers.
+    names: BTreeMap<NodeId, String>,
 }
 
 impl DockerPlatform {
@@ -254,6 +266,14 @@ impl Platform for DockerPlatform {
             .or_else(|| supported_faults::cannot(condition))
             .or_else(|| self.survey()?.cannot(node, condition))
             .or_else(|| self.cannot_shape(condition))
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(Scope::Engine(self.spec.engine.clone()))
+    }
+
+    fn lock_name(&self, node: &NodeId) -> Option<String> {
+        self.names.get(node).cloned()
     }
 
     fn describe(&self) -> String {

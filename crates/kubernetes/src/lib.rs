@@ -86,6 +86,7 @@ mod service_endpoints;
 mod setting;
 mod shaping_probe;
 mod shared_change;
+mod state_store;
 mod surge_pods;
 mod survey;
 mod sweep;

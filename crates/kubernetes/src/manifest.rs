@@ -30,6 +30,8 @@ pub struct DrillManifest {
     pub namespace: String,
     /// The schedule in cron syntax.
     pub schedule: String,
+    /// The time zone of the schedule. `None`: that of the cluster.
+    pub time_zone: Option<String>,
     /// The drill's image, with the binary at `/firedrill`.
     pub image: String,
     /// When the kubelet pulls the image: Always, IfNotPresent or Never.
@@ -91,7 +93,8 @@ pub fn rbac(permissions: &[Permission], name: &str, namespace: &str) -> String {
     text
 }
 
-/// The scenario, and a CronJob that runs it. Drills never overlap, and a failed drill is not retried.
+/// The scenario, and a CronJob that runs it. Drills never overlap, a failed drill is not retried, and a missed one
+/// is not made up.
 ///
 /// Kubernetes starts the cleanup sidecar before the drill, and stops it afterwards.
 pub fn cron_job(drill: &DrillManifest) -> String {
@@ -130,7 +133,8 @@ kind: CronJob
 metadata: {{name: {name}, namespace: {namespace}}}
 spec:
   schedule: {schedule}
-  concurrencyPolicy: Forbid
+{time_zone}  concurrencyPolicy: Forbid
+  startingDeadlineSeconds: 300
   jobTemplate:
     spec:
       backoffLimit: 0
@@ -179,6 +183,11 @@ spec:
             .unwrap_or_default(),
         files = files.collect::<String>(),
         schedule = quoted(schedule),
+        time_zone = drill
+            .time_zone
+            .as_ref()
+            .map(|zone| format!("  timeZone: {}\n", quoted(zone)))
+            .unwrap_or_default(),
         image = quoted(image),
         command = command.join(", "),
         env = env.join(", "),
@@ -230,6 +239,7 @@ mod tests {
             name: "firedrill-x".into(),
             namespace: "db".into(),
             schedule: "0 3 * * *".into(),
+            time_zone: None,
             image: "registry.example.com/firedrill:1".into(),
             pull_policy: "IfNotPresent".into(),
             scenario: scenario.into(),

@@ -21,6 +21,10 @@ const MAX_LISTED_FAULTS: usize = 3;
 /// Since this release (1.N), a stream into a pod needs the verb `create` in addition to `get`.
 const STREAM_CREATE_RELEASE: u32 = 35;
 
+/// The Leases with the stop switch, and with the entries of running drills.
+pub(super) const HALT_LEASE: &str = "firedrill-halt";
+pub(super) const DRILLS_LEASE: &str = "firedrill-drills";
+
 /// A permission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Permission {
@@ -225,6 +229,15 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
                 ..Permission::new(verb, "batch", "jobs", purpose)
             });
         }
+    }
+    let lock = ["get", "create", "patch", "delete"]
+        .map(|verb| (verb, DRILLS_LEASE, "to lock the nodes against other drills"));
+    for (verb, name, purpose) in
+        [("get", HALT_LEASE, "to obey `firedrill halt`")].into_iter().chain(lock)
+    {
+        let permission =
+            Permission::new(verb, "coordination.k8s.io", "leases", purpose).named(&[name.into()]);
+        permissions.push(Permission { optional: true, advised: true, ..permission });
     }
     for verb in ["list", "watch"].into_iter().filter(|_| !has_service) {
         let path = "endpointslices";

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{SetupError, UnsupportedFault};
+use crate::state_store::NamespaceStore;
 use crate::{
     self as kubernetes, AgentImage, CommandPair, Commands, EntryPoint, Kubernetes, Ports, Survey,
     Which, cordons_zone, needs_process_agent, resource_faults,
@@ -26,6 +27,7 @@ use firedrill_target::provider::{
     Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, undefined_port,
 };
 use firedrill_target::restore_kubernetes::RunningDrills;
+use firedrill_target::state_store::{Scope, StateStore};
 use firedrill_target::{PlatformChange, Refused, Target, TargetError};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
@@ -63,6 +65,11 @@ impl Provider for KubernetesProvider {
         });
         let reverted = kubernetes::revert_all(&restores.collect::<Vec<_>>());
         reverted.into_iter().map(|result| result.map_err(TargetError::platform)).collect()
+    }
+
+    fn state_store(&self, scope: &Scope) -> Option<Arc<dyn StateStore>> {
+        let Scope::Namespace(which) = scope else { return None };
+        Some(Arc::new(NamespaceStore::new(which.clone())))
     }
 }
 
@@ -289,6 +296,14 @@ impl Platform for KubernetesPlatform {
                 let support = self.shaping.get(node)?.as_ref().ok()?;
                 Some(format!("{node}: {}", control::cannot_shape(condition, support)?))
             })
+    }
+
+    fn scope(&self) -> Option<Scope> {
+        Some(Scope::Namespace(which(&self.spec, &self.file)))
+    }
+
+    fn lock_name(&self, node: &NodeId) -> Option<String> {
+        self.survey.lock_name(node)
     }
 
     fn describe(&self) -> String {

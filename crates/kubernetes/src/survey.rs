@@ -124,6 +124,17 @@ impl Survey {
         self.found.iter().find(|found| found.node == *node)?.origin.controller.as_ref()
     }
 
+    /// The name of the node's pod, or that of its controller if a replacement would get another name.
+    pub(super) fn lock_name(&self, node: &NodeId) -> Option<String> {
+        let found = self.found.iter().find(|found| found.node == *node)?;
+        let controller = found.origin.controller.as_ref().filter(|_| found.has_generated_name);
+        Some(
+            controller.map_or(found.state.pod.clone(), |(kind, name)| {
+                format!("{}/{name}", kind.plural())
+            }),
+        )
+    }
+
     /// Returns an error if a node's pod has been pending for `time_limit` because it cannot start.
     pub fn pending_pod(&self, time_limit: Duration) -> Option<Refused> {
         self.found.iter().find_map(|found| {

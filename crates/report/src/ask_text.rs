@@ -20,12 +20,21 @@ pub struct Impact {
     pub nodes: Vec<String>,
     /// The number of faults by type, over all runs.
     pub faults: BTreeMap<String, usize>,
+    /// The faults of the first run, each with its victims and times.
+    pub victims: Vec<String>,
+    /// How long a run lasts.
+    pub duration: String,
+    /// The conditions that abort a run.
+    pub guards: Vec<String>,
     /// Further remarks on the target.
     pub notes: Vec<String>,
 }
 
 /// If there are more nodes, the rest are only counted.
 const NAMED_NODES_MAX: usize = 20;
+
+/// The same for faults.
+const NAMED_FAULTS_MAX: usize = 10;
 
 /// Renders one paragraph per scenario.
 pub fn render(all: &[Impact]) -> String {
@@ -51,6 +60,21 @@ fn paragraph(impact: &Impact) -> Vec<String> {
     lines.extend(wrap("  target  ", &one_line(&impact.place)));
     lines.extend(wrap("  nodes   ", &nodes));
     lines.extend(wrap("  faults  ", &faults));
+    lines.extend(
+        impact
+            .victims
+            .iter()
+            .take(NAMED_FAULTS_MAX)
+            .flat_map(|fault| wrap("          ", &one_line(fault))),
+    );
+    if let more @ 1.. = impact.victims.len().saturating_sub(NAMED_FAULTS_MAX) {
+        lines.push(format!("          and {more} more; `firedrill plan` lists all"));
+    }
+    lines.extend(wrap("  lasts   ", &impact.duration));
+    let guards = Some(impact.guards.join("; ")).filter(|guards| !guards.is_empty());
+    let guards = guards
+        .map_or("none, so nothing aborts the drill".into(), |all| format!("abort when {all}"));
+    lines.extend(wrap("  guards  ", &one_line(&guards)));
     lines.extend(impact.notes.iter().flat_map(|note| wrap("  note    ", &one_line(note))));
     lines
 }
@@ -68,6 +92,9 @@ mod tests {
             place: "docker engine unix:///run/docker.sock on vm1".into(),
             nodes: (1..=22).map(|n| format!("n{n}")).collect(),
             faults: [("kill".into(), 3), ("partition".into(), 6)].into(),
+            victims: vec![],
+            duration: "30s".into(),
+            guards: vec![],
             notes: vec!["the drill writes into /srv\u{1b}[8m".into()],
         };
         let text = render(std::slice::from_ref(&impact));

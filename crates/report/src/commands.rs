@@ -4,6 +4,9 @@ use super::plain::one_line;
 use super::run::RunReport;
 use firedrill_core::secret::{REDACTED, variable};
 
+/// Stands for the file of a scenario that firedrill made from its arguments.
+pub const COMMAND_LINE: &str = "(command line)";
+
 /// The run's folder, the commands to check and repeat the run, and the path of its page.
 pub(super) fn next_steps(run: &RunReport) -> Vec<String> {
     let mut lines = vec![];
@@ -23,7 +26,7 @@ pub(super) fn next_steps(run: &RunReport) -> Vec<String> {
 
 /// The command that repeats the run, followed by a line for each secret that it needs. Empty without a seed.
 pub(super) fn repeat(run: &RunReport) -> Vec<String> {
-    let Some(seed) = run.seed else { return vec![] };
+    let Some(seed) = run.seed.filter(|_| run.file != COMMAND_LINE) else { return vec![] };
     let file = shell_quote(&one_line(&run.file));
     let config = run.config.iter().map(|config| shell_quote(&one_line(config)));
     let config = config.map(|config| format!(" --config {config}")).collect::<String>();
@@ -59,7 +62,7 @@ fn repeat_options(set: &[String]) -> (String, Vec<String>) {
 }
 
 /// Quotes a word for a shell if necessary.
-pub(super) fn shell_quote(word: &str) -> String {
+pub fn shell_quote(word: &str) -> String {
     match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c)) {
         true => word.to_string(),
         false => format!("'{}'", word.replace('\'', r"'\''")),

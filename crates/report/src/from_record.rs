@@ -84,6 +84,7 @@ impl RunReport {
         for group in &run.groups {
             report.events.extend(events(&group.events));
         }
+        report.events.extend(crate::actions::events(run));
         report.events.sort_by(|a, b| a.at_s.total_cmp(&b.at_s));
         report
     }

@@ -106,7 +106,7 @@ pub(super) fn number(x: f64) -> String {
 }
 
 /// Aligns rows in columns, without trailing spaces.
-pub(super) fn table(rows: &[Vec<String>]) -> String {
+pub fn table(rows: &[Vec<String>]) -> String {
     let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
     for row in rows {
         widths.iter_mut().zip(row).for_each(|(max, cell)| *max = cell.chars().count().max(*max));

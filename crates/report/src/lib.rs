@@ -15,6 +15,7 @@
 //! | `plain`, `redaction` | sanitise external text |
 //! | [`notify`] | turns notifications into requests for webhooks, Grafana and others, and delivers them |
 
+pub mod actions;
 pub mod annotations;
 pub mod ask_text;
 pub mod changes;
@@ -43,9 +44,10 @@ pub mod text;
 #[cfg(test)]
 mod fixtures;
 
+pub use commands::{COMMAND_LINE, shell_quote};
 pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;
-pub use layout::plural;
+pub use layout::{plural, table};
 pub use plain::plain;
 pub use run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, Operations, RunReport,

@@ -3,12 +3,14 @@
 //! Invariant: a command to stop takes effect when it is sent. It does not wait in a queue, because the drill may be
 //! blocked, for example by a teardown command, and because it must also skip all later drills on the same channel.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::error::Rejection;
+use crate::error::{Abort, Rejection};
+use firedrill_check::history::action::ActionKind;
 use firedrill_scenario::fault::Spec;
 
 /// A request to the drill.
@@ -22,6 +24,37 @@ pub enum Command {
     Inject(Box<Injection>),
 }
 
+/// Whether people steer a drill.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Steering {
+    /// Nobody does.
+    #[default]
+    None,
+    /// They may, so the drill emits its status.
+    Plan,
+    /// In addition, the drill continues until [`ActionKind::Finish`].
+    OpenEnded,
+}
+
+/// Who asks for a fault, and under which name.
+#[derive(Debug, Clone)]
+pub struct Demand {
+    /// The fault's name.
+    pub name: String,
+    /// The person or program.
+    pub by: String,
+    /// The hypothesis.
+    pub expect: Option<String>,
+}
+
+/// An action that waits for the drill's decision.
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub kind: ActionKind,
+    pub by: String,
+    pub reply: oneshot::Sender<Result<(), Rejection>>,
+}
+
 /// A fault that is not in the plan. Like a planned one, it waits for the steady state, and is proven and judged.
 #[derive(Debug)]
 pub struct Injection {
@@ -29,6 +62,9 @@ pub struct Injection {
     pub fault: Spec,
     /// Its duration, from the confirmed injection to the heal.
     pub length: Duration,
+    /// With a demand, planned faults wait for this one if the blast radius requires it. Without, they cause its
+    /// rejection.
+    pub demand: Option<Demand>,
     /// Receives the fault's ID in the events when it is admitted, or the reason why it is not. Dropping the receiver
     /// before that withdraws the request.
     pub reply: oneshot::Sender<Result<u32, Rejection>>,
@@ -37,7 +73,10 @@ pub struct Injection {
 /// Creates the channel for the commands of one or several consecutive drills.
 pub fn channel() -> (Controller, Commands) {
     let (stop, (sender, injections)) = (Stop::default(), mpsc::unbounded_channel());
-    (Controller { stop: stop.clone(), injections: sender }, Commands { stop, injections })
+    let (request_sender, requests) = mpsc::unbounded_channel();
+    let controller =
+        Controller { stop: stop.clone(), injections: sender, requests: request_sender };
+    (controller, Commands { stop, injections, requests, steering: Steering::None })
 }
 
 /// The sending end of the channel. Dropping it does not stop the drill.
@@ -45,6 +84,7 @@ pub fn channel() -> (Controller, Commands) {
 pub struct Controller {
     stop: Stop,
     injections: mpsc::UnboundedSender<Injection>,
+    requests: mpsc::UnboundedSender<Request>,
 }
 
 impl Controller {
@@ -63,9 +103,35 @@ impl Controller {
 
     /// Sends [`Command::Inject`], and waits for the decision.
     pub async fn inject(&self, fault: Spec, length: Duration) -> Result<u32, Rejection> {
+        self.demand(fault, length, None).await
+    }
+
+    /// Like [`Controller::inject`], and records who asked.
+    pub async fn demand(
+        &self,
+        fault: Spec,
+        length: Duration,
+        demand: Option<Demand>,
+    ) -> Result<u32, Rejection> {
         let (reply, decision) = oneshot::channel();
-        self.send(Command::Inject(Box::new(Injection { fault, length, reply })));
+        self.send(Command::Inject(Box::new(Injection { fault, length, demand, reply })));
         decision.await.unwrap_or(Err(Rejection::PlanEnded))
+    }
+
+    /// Requests an action, and waits until it is recorded. Before the load has started, the request waits for it.
+    pub async fn act(&self, kind: ActionKind, by: &str) -> Result<(), Rejection> {
+        if kind == ActionKind::Stop {
+            self.stop.request(format!("stopped by {by}"), Some(by.into()));
+            return Ok(());
+        }
+        let (reply, decision) = oneshot::channel();
+        let _ = self.requests.send(Request { kind, by: by.into(), reply });
+        decision.await.unwrap_or(Err(Rejection::PlanEnded))
+    }
+
+    /// Why the drill was stopped, unless a signal did that.
+    pub fn stop_reason(&self) -> Option<&str> {
+        self.stop.cause.get().map(|(reason, _)| reason.as_str())
     }
 
     /// Whether a command or the target has stopped the drill.
@@ -79,6 +145,9 @@ impl Controller {
 pub struct Commands {
     pub(crate) stop: Stop,
     pub(crate) injections: mpsc::UnboundedReceiver<Injection>,
+    pub(crate) requests: mpsc::UnboundedReceiver<Request>,
+    /// Whether people steer the drills.
+    pub steering: Steering,
 }
 
 impl Commands {
@@ -97,6 +166,7 @@ impl Commands {
         while let Ok(injection) = self.injections.try_recv() {
             let _ = injection.reply.send(Err(Rejection::PlanEnded));
         }
+        while self.requests.try_recv().is_ok() {}
     }
 }
 
@@ -106,4 +176,24 @@ pub(crate) struct Stop {
     pub soft: CancellationToken,
     /// Implies `soft`.
     pub hard: CancellationToken,
+    /// The reason, and the person who stopped the drill.
+    pub cause: Arc<OnceLock<(String, Option<String>)>>,
+}
+
+impl Stop {
+    /// Stops the drill as [`Command::Stop`] does, with a reason for the report.
+    pub fn request(&self, reason: String, by: Option<String>) {
+        if !self.soft.is_cancelled() {
+            let _ = self.cause.set((reason, by));
+        }
+        self.soft.cancel();
+    }
+
+    /// Describes why a drill ends early.
+    pub fn describe(&self, abort: &Abort) -> String {
+        match (abort, self.cause.get()) {
+            (Abort::Interrupted, Some((reason, _))) => reason.clone(),
+            _ => abort.to_string(),
+        }
+    }
 }

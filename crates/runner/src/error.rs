@@ -97,7 +97,7 @@ impl InvalidScenario {
     }
 }
 
-/// Why a fault that is not in the plan is not injected. The drill continues.
+/// Why an action is not taken, or a fault that is not in the plan is not injected. The drill continues.
 #[derive(Debug, thiserror::Error)]
 pub enum Rejection {
     /// The fault is invalid, exceeds the blast radius, or is not supported.
@@ -109,9 +109,37 @@ pub enum Rejection {
     /// A guard or the steady state objects.
     #[error("the system is not ready for a fault: {0}")]
     NotReady(String),
+    /// The action does not fit the state of this fault.
+    #[error("fault {} {state}", u64::from(*id) + 1)]
+    Fault {
+        /// The fault's position in the plan.
+        id: u32,
+        /// What is wrong with it.
+        state: &'static str,
+    },
+    /// The action does not fit the state of the plan.
+    #[error("{0}")]
+    Plan(&'static str),
     /// The drill takes no further faults.
     #[error("the drill has stopped, or its plan has ended")]
     PlanEnded,
+}
+
+/// Why a drill may not start now.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Refusal {
+    #[error("{halt}; allow drills again with `firedrill resume{option}`")]
+    Halted { halt: String, option: String },
+    #[error("{0}; to drill anyway, give --override REASON")]
+    Closed(#[from] firedrill_scenario::calendar::Closed),
+    #[error("another drill holds {nodes}: {holder}; to wait for it, give --wait DURATION")]
+    Locked { nodes: String, holder: String },
+    #[error("cannot read the stop switch and the locks of {scope}: {source}")]
+    Store { scope: String, source: firedrill_target::state_store::StoreError },
+    #[error("preflight: {0}")]
+    Preflight(String),
+    #[error("interrupted before the drill started")]
+    Interrupted,
 }
 
 /// Why a drill ends before its plan is complete.

@@ -9,8 +9,9 @@
 //! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | `assemble` | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
-//! | [`reports`], `log_excerpts`, `operator` | the page and the result in a run's folder |
+//! | [`reports`], [`live`], `log_excerpts`, [`operator`] | the page and the result in a run's folder |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
+//! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
 //! | [`journal`], [`watchdog`], [`takeover`] | heal when the runner cannot |
@@ -38,10 +39,11 @@ mod events;
 pub mod folder;
 pub mod journal;
 pub mod judge;
+pub mod live;
 mod log_excerpts;
 pub mod metrics;
 pub mod notify;
-mod operator;
+pub mod operator;
 mod prepare;
 pub mod programs;
 mod providers;
@@ -50,11 +52,12 @@ pub mod reports;
 mod run;
 pub mod runs;
 pub mod secrets;
+pub mod shared;
 pub mod takeover;
 pub mod traffic;
 pub mod watchdog;
 
-pub use control::{Command, Commands, Controller, Injection, channel};
+pub use control::{Command, Commands, Controller, Demand, Injection, Steering, channel};
 pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};

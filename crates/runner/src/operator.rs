@@ -6,23 +6,40 @@ use firedrill_target::provider::Prepared;
 /// The variables in which CI systems and `sudo` name a person.
 const PERSONS: [&str; 4] = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "BUILD_USER_ID", "SUDO_USER"];
 
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+fn account() -> (String, Option<String>) {
+    let id = rustix::process::geteuid().as_raw().to_string();
+    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let account = accounts.lines().find(|line| line.split(':').nth(2) == Some(&id));
+    let name = account.and_then(|line| line.split(':').next().map(String::from));
+    (id, name.or_else(|| variable("USER")))
+}
+
+/// The name of the person who runs this process, or else of its account.
+pub fn user() -> String {
+    let (id, name) = account();
+    PERSONS.into_iter().find_map(variable).or(name).unwrap_or(format!("uid {id}"))
+}
+
+/// The name of this machine.
+pub fn host() -> String {
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
+}
+
 pub(crate) fn origin(prepared: &Prepared) -> Origin {
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let github = || {
         let [server, repository, run] =
             ["GITHUB_SERVER_URL", "GITHUB_REPOSITORY", "GITHUB_RUN_ID"].map(variable);
         Some(format!("{}/{}/actions/runs/{}", server?, repository?, run?))
     };
-    let id = rustix::process::geteuid().as_raw().to_string();
-    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
-    let account = accounts.lines().find(|line| line.split(':').nth(2) == Some(&id));
-    let name = account.and_then(|line| line.split(':').next().map(String::from));
+    let (id, name) = account();
     Origin {
-        user: name
-            .or_else(|| variable("USER"))
-            .map_or(format!("uid {id}"), |name| format!("{name} (uid {id})")),
+        user: name.map_or(format!("uid {id}"), |name| format!("{name} (uid {id})")),
         on_behalf_of: PERSONS.into_iter().find_map(variable),
-        host: rustix::system::uname().nodename().to_string_lossy().into_owned(),
+        host: host(),
         job: github().or_else(|| variable("CI_JOB_URL")).or_else(|| variable("BUILD_URL")),
         system: prepared.platform.describe(),
     }

@@ -28,6 +28,8 @@ pub struct Overrides {
     pub set: Vec<(String, String)>,
     /// The configuration file. `None`: `firedrill.yaml`, if it exists.
     pub config: Option<PathBuf>,
+    /// The scenario's text, if it is not in a file.
+    pub source: Option<String>,
 }
 
 /// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
@@ -94,7 +96,11 @@ impl Runner {
         programs: &Programs,
     ) -> Result<Prepared, InvalidScenario> {
         let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
-        let mut scenario = read_scenario(file, overrides.config.as_deref(), &overrides.set)?;
+        let (config, set) = (overrides.config.as_deref(), &overrides.set);
+        let mut scenario = match &overrides.source {
+            Some(source) => parse_scenario(file, source, config, set),
+            None => read_scenario(file, config, set),
+        }?;
         let (source, set) = (scenario.sources.text().to_string(), scenario.sources.overrides());
         if let Some(kind) = overrides.target {
             scenario.retarget(kind).map_err(invalid)?;
@@ -164,12 +170,34 @@ pub fn read_scenario(
     config: Option<&Path>,
     set: &[(String, String)],
 ) -> Result<Scenario, InvalidScenario> {
-    let name = file.display().to_string();
-    let source =
-        encoding::read(file).map_err(|e| InvalidScenario::new(file, format!("{name}: {e}")))?;
+    let unreadable = |e| InvalidScenario::new(file, format!("{}: {e}", file.display()));
+    parse_scenario(file, &encoding::read(file).map_err(unreadable)?, config, set)
+}
+
+fn parse_scenario(
+    file: &Path,
+    source: &str,
+    config: Option<&Path>,
+    set: &[(String, String)],
+) -> Result<Scenario, InvalidScenario> {
+    let is_preflight = |path: &str| {
+        path.split(['.', '['])
+            .next()
+            .is_some_and(|key| key.trim().eq_ignore_ascii_case("preflight"))
+    };
     let config = config::find(config, file).map_err(|e| InvalidScenario::new(file, e))?;
-    let mut scenario = Scenario::configured(&name, &source, config.as_ref(), set)
-        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    // The pod of a drill gets its secrets through longer paths.
+    if let Some((path, _)) =
+        set.iter().find(|(path, _)| is_preflight(path) && !path.contains("webhook."))
+    {
+        return Err(InvalidScenario::new(
+            file,
+            format!("--set cannot change `{path}`; edit the file that has it"),
+        ));
+    }
+    let mut scenario =
+        Scenario::configured(&file.display().to_string(), source, config.as_ref(), set)
+            .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     find_certificates(&mut scenario, file);
     Ok(scenario)
 }

@@ -26,10 +26,9 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         hooks.chain(initialize.map(|command| &command.run)).map(|run| (run.place, &run.value));
     let hooks =
         hooks.chain(queries).map(|(place, argv)| (place, format!("it runs `{}`", argv.join(" "))));
-    let faults = scenario.faults.iter().flat_map(|step| {
-        let custom = step.faults.iter().filter(|fault| matches!(fault.value, Spec::Command(_)));
-        custom.map(|fault| (fault.place.or(step.place), "this fault is a program".to_string()))
-    });
+    let faults = scenario.all_faults().filter(|(_, fault)| matches!(fault.value, Spec::Command(_)));
+    let faults =
+        faults.map(|(place, fault)| (fault.place.or(place), "this fault is a program".to_string()));
     let checks = scenario.record_checks();
     let checks = checks.filter(|check| matches!(check.value, check::Spec::Exec(_)));
     let checks = checks.map(|check| (check.place, "this check is a program".to_string()));

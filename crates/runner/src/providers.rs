@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::error::RevertError;
 use firedrill_scenario::TargetKind;
 use firedrill_target::provider::Provider;
+use firedrill_target::state_store::{Scope, StateStore};
 use firedrill_target::{PlatformChange, TargetError};
 
 /// The targets that a runner can use.
@@ -21,6 +22,10 @@ impl Providers {
     pub(crate) fn get(&self, kind: TargetKind) -> Result<&dyn Provider, TargetError> {
         let provider = self.0.iter().find(|provider| provider.kind() == kind);
         provider.map(Arc::as_ref).ok_or(TargetError::NotBuilt(kind))
+    }
+
+    pub(crate) fn state_store(&self, scope: &Scope) -> Option<Arc<dyn StateStore>> {
+        self.0.iter().find_map(|provider| provider.state_store(scope))
     }
 
     /// Reverts changes of one kind of target, and returns their results in the same order.

@@ -64,6 +64,8 @@ impl Recorder {
             EventKind::GroupOperation { group, operation } => {
                 self.append(Entry::GroupOperation { group, operation })
             }
+            EventKind::Action(action) => self.append(Entry::Action(action)),
+            EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),
             EventKind::NodesReady(_)
             | EventKind::NotSteadyYet { .. }
@@ -71,6 +73,7 @@ impl Recorder {
             | EventKind::Injecting { .. }
             | EventKind::Healing { .. }
             | EventKind::Progress(_)
+            | EventKind::Status(_)
             | EventKind::ProbeProgress { .. }
             | EventKind::NotRecoveredYet { .. }
             | EventKind::Observing { .. }

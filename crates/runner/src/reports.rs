@@ -226,7 +226,7 @@ fn add_planned_changes(run: &mut Run, folder: &Path) {
     }
 }
 
-fn thresholds(scenario: &Scenario) -> Vec<Threshold> {
+pub(crate) fn thresholds(scenario: &Scenario) -> Vec<Threshold> {
     let mut all = vec![];
     let mut add = |probe: Option<&str>, words: &str, level: Option<Level>| {
         let Some(level) = level else { return };

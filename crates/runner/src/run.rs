@@ -3,19 +3,23 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
-use crate::control::Commands;
+use tokio_util::sync::CancellationToken;
+
+use crate::control::{Commands, Steering};
 use crate::drill::{self, Safety};
 use crate::error::Error;
-use crate::events::Subscriber;
+use crate::events::{Subscriber, subscribe};
 use crate::journal::{Journal, Undo};
 use crate::notify::Notifier;
+use crate::shared::{Permit, Rules};
 use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, log_excerpts, reports, runs, secrets};
 use firedrill_check::history::deliveries::DELIVERIES_FILE;
 use firedrill_check::history::run::{HISTORY_FILE, Run};
 use firedrill_check::history::{End, file};
-use firedrill_core::event::Event;
+use firedrill_core::event::{Event, EventKind};
 use firedrill_report::RunReport;
 use firedrill_scenario::TargetKind;
 use firedrill_target::provider::{Prepared, RunPaths};
@@ -33,12 +37,32 @@ pub struct RunOptions<'a> {
     pub subscribers: Vec<Subscriber>,
     /// See [`FolderHook`].
     pub on_folder: Option<FolderHook<'a>>,
+    /// Why the drill runs regardless of windows and blackouts.
+    pub override_reason: Option<String>,
+    /// How long to wait for nodes that another drill holds.
+    pub wait: Duration,
+    /// Whether faults that the scenario does not list can be requested, so that the drill locks all nodes.
+    pub takes_any_fault: bool,
 }
 
 impl RunOptions<'_> {
     /// Creates the options for a run in this folder.
     pub fn new(out: impl Into<PathBuf>) -> Self {
-        RunOptions { out: out.into(), metrics: None, subscribers: vec![], on_folder: None }
+        RunOptions {
+            out: out.into(),
+            metrics: None,
+            subscribers: vec![],
+            on_folder: None,
+            override_reason: None,
+            wait: Duration::ZERO,
+            takes_any_fault: false,
+        }
+    }
+
+    /// The remark on the override, for the record and the report.
+    fn note(&self) -> Option<String> {
+        let reason = self.override_reason.as_ref()?;
+        Some(format!("windows and blackouts were overridden: {reason}"))
     }
 
     /// Adds a subscriber.
@@ -56,29 +80,40 @@ impl Runner {
     pub async fn run(
         &self,
         prepared: &Prepared,
-        options: RunOptions<'_>,
+        mut options: RunOptions<'_>,
         commands: &mut Commands,
     ) -> RunReport {
         let mut notifier = Notifier::for_scenario(prepared);
-        let paths = match notifier.unusable.first() {
-            Some(reason) => Err(Error::Receiver(reason.clone())),
-            None => folder::create(prepared, &options.out, &self.binary),
+        let (mut permit, paths) =
+            match self.admit(prepared, &mut options, commands, &notifier).await {
+                Ok(admitted) => admitted,
+                Err(reason) => {
+                    commands.reject_waiting();
+                    return notifier.finish(not_run(prepared, &reason), &commands.stop.hard).await;
+                }
+            };
+        permit.attach(&paths.folder);
+        let (subscriber, faults) =
+            subscribe(|kind| matches!(kind, EventKind::Injecting { .. } | EventKind::Healed(_)));
+        options.subscribers.push(subscriber);
+        let (out, note, stop) = (options.out.clone(), options.note(), commands.stop.clone());
+        let end = CancellationToken::new();
+        let drill = async {
+            let _ends = end.drop_guard_ref();
+            self.drill(prepared, &paths, options, commands, &mut notifier).await
         };
-        let paths = match paths {
-            Ok(paths) => paths,
-            Err(error) => {
-                commands.reject_waiting();
-                let report = not_run(prepared, &error.to_string());
-                return notifier.finish(report, &commands.stop.hard).await;
-            }
-        };
-        let out = options.out.clone();
-        let drilled = self.drill(prepared, &paths, options, commands, &mut notifier).await;
+        let (drilled, _) = tokio::join!(
+            drill,
+            stop.hard.run_until_cancelled(permit.supervise(&stop, faults, &end))
+        );
         commands.reject_waiting();
-        let (report_of_run, run) = match drilled {
+        // After a second Ctrl-C, the watchdog may still heal, so the entry stays until it expires.
+        stop.hard.run_until_cancelled(permit.release()).await;
+        let (mut report_of_run, run) = match drilled {
             Ok(end) => judge::after_drill(prepared, &paths, &end),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
+        report_of_run.notes.extend(note);
         let report;
         (report, notifier.page) = save(prepared, &paths, report_of_run, run);
         if notifier.publishes() {
@@ -91,6 +126,37 @@ impl Runner {
         report
     }
 
+    /// Gets the permit, and creates the run's folder. `Err`: why the drill does not run.
+    async fn admit(
+        &self,
+        prepared: &Prepared,
+        options: &mut RunOptions<'_>,
+        commands: &Commands,
+        notifier: &Notifier,
+    ) -> Result<(Permit, RunPaths), String> {
+        if let Some(reason) = notifier.unusable.first() {
+            return Err(Error::Receiver(reason.clone()).to_string());
+        }
+        let is_open_ended = commands.steering == Steering::OpenEnded;
+        let rules = Rules {
+            ignores_calendar: options.override_reason.is_some(),
+            wait: options.wait,
+            length: if is_open_ended { Duration::ZERO } else { prepared.plan.load },
+            takes_any_fault: options.takes_any_fault,
+            stop: &commands.stop,
+        };
+        let permit = Permit::request(self, prepared, rules)
+            .await
+            .map_err(|why| format!("not run: {why}"))?;
+        match folder::create(prepared, &options.out, &self.binary) {
+            Ok(paths) => Ok((permit, paths)),
+            Err(error) => {
+                permit.release().await;
+                Err(error.to_string())
+            }
+        }
+    }
+
     async fn drill(
         &self,
         prepared: &Prepared,
@@ -99,6 +165,7 @@ impl Runner {
         commands: &mut Commands,
         notifier: &mut Notifier,
     ) -> Result<End, Error> {
+        let note = options.note();
         let RunOptions { metrics, mut subscribers, on_folder, .. } = options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
         let target = prepared.platform.create(prepared, paths)?;
@@ -106,7 +173,8 @@ impl Runner {
         if let Some(watchdog) = &safety.watchdog {
             notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
         }
-        let options = assemble::options(prepared, paths)?;
+        let mut options = assemble::options(prepared, paths)?;
+        options.notes.extend(note);
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::notify::{self, Endpoint, Note, Notifier, RunInfo};
 use crate::watchdog::{Runner, State};
-use crate::{Providers, journal, metrics, reports, runs, secrets};
+use crate::{Providers, journal, metrics, reports, runs, secrets, shared};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::notify::{Fault, Kind, Notice, Publication};
 use firedrill_report::{RunReport, Status};
@@ -40,6 +40,9 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
     if !left.is_empty() {
         let folder = folder.display();
         log(&format!("to try again: firedrill heal {folder}; or restore it by hand"));
+    }
+    if cause.is_lost() {
+        shared::release_after_loss(providers, folder);
     }
     runner.wait_for_report();
     match (Run::of(runner.notes(), log), runner.state()) {

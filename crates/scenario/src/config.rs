@@ -6,17 +6,19 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::calendar::{Blackout, Calendar, Window};
 use super::diagnostic::{CONFIG, ConfigFile, Diagnostic, Sources};
 use super::lines::lines;
 use super::notify::NotifySpec;
 use super::probes::ProbeSpec;
 use super::redact::{self, Redactions};
+use super::steering::Preflight;
 use super::tls::TlsOptions;
 use super::tree::{self, Ids, Node, SyntaxError, Value};
 use super::{ClientSpec, LeaderQuery, Scenario, lookalikes, outline, recover};
 use crate::fault::At;
 
-/// Probes and receivers for many scenarios.
+/// Probes, receivers and rules for many scenarios.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
@@ -26,6 +28,15 @@ pub struct Config {
     /// Receivers of notifications about each drill, in addition to those of the scenario.
     #[serde(default)]
     pub notify: Vec<At<NotifySpec>>,
+    /// Probes and webhooks that must allow each drill, in addition to those of the scenario.
+    #[serde(default)]
+    pub preflight: Vec<At<Preflight>>,
+    /// The times at which drills may run. Default: always.
+    #[serde(default)]
+    pub windows: Vec<Window>,
+    /// The times at which no drill may run.
+    #[serde(default)]
+    pub blackouts: Vec<Blackout>,
 }
 
 /// A configuration file with its tree.
@@ -69,21 +80,26 @@ impl Parsed {
         merge(scenario, outline::sections(&file.text, CONFIG, &["notify"], ids));
     }
 
-    /// Adds the entries to the tree of a scenario, and the text to its sources.
+    /// Adds the entries to the tree of a scenario, and the text to its sources. Returns the rest.
     pub(super) fn join(
         self,
         scenario: &mut Node,
         sources: &mut Sources,
-    ) -> Result<(), Vec<Diagnostic>> {
+    ) -> Result<Calendar, Vec<Diagnostic>> {
         let Parsed { file, redactions, root } = self;
         sources.push_config(&file.name, &file.text, redactions);
-        let root = root.map_err(|error| {
+        let mut root = root.map_err(|error| {
             let help = lookalikes::describe_near(&file.text, error.place.line);
             vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
-        recover::decode::<Config>(root.clone(), sources)?;
+        let Config { windows, blackouts, .. } = recover::decode(root.clone(), sources)?;
+        if let Value::Map(entries) = &mut root.value {
+            entries.retain(|entry| {
+                !["windows", "blackouts"].iter().any(|key| entry.key.eq_ignore_ascii_case(key))
+            });
+        }
         merge(scenario, root);
-        Ok(())
+        Ok(Calendar { windows, blackouts })
     }
 }
 
@@ -123,10 +139,11 @@ fn name(item: &Node) -> Option<&str> {
 
 /// Makes the paths of certificates in the configuration file independent of the current folder.
 pub(super) fn rebase(scenario: &mut Scenario) {
-    let Scenario { sources, probes, notify, .. } = scenario;
+    let Scenario { sources, probes, notify, preflight, .. } = scenario;
     let probe_tls = probes.iter_mut().map(|probe| (probe.place, probe.value.tls()));
     let receiver_tls = notify.iter_mut().map(|receiver| (receiver.place, receiver.value.tls()));
-    for (place, tls) in probe_tls.chain(receiver_tls) {
+    let preflight_tls = preflight.iter_mut().map(|question| (question.place, question.value.tls()));
+    for (place, tls) in probe_tls.chain(receiver_tls).chain(preflight_tls) {
         if let Some((folder, tls)) = sources.config_folder(place).zip(tls) {
             tls.paths().for_each(|path| *path = folder.join(&*path));
         }
@@ -159,6 +176,7 @@ impl Scenario {
         });
         let probes = self.probes.iter_mut().filter_map(|probe| probe.value.tls());
         let receivers = self.notify.iter_mut().filter_map(|receiver| receiver.value.tls());
-        client.chain(leaders).chain(probes).chain(receivers)
+        let preflight = self.preflight.iter_mut().filter_map(|question| question.value.tls());
+        client.chain(leaders).chain(probes).chain(receivers).chain(preflight)
     }
 }

@@ -17,7 +17,10 @@ impl Scenario {
         let nodes: Vec<&str> = inventory.ids().map(|node| node.as_str()).collect();
         let zones: Vec<&str> = inventory.zones().into_iter().collect();
         let names = Names { nodes, zones };
-        for spec in scenario.faults.iter_mut().flat_map(|step| &mut step.value.faults) {
+        let planned = scenario.faults.iter_mut().flat_map(|step| &mut step.value.faults);
+        for spec in
+            planned.chain(scenario.on_demand.iter_mut().map(|entry| &mut entry.value.inject))
+        {
             let Ok(mut json) = serde_json::to_value(&spec.value) else { continue };
             // A fault that is not changed keeps the positions of its names.
             if names.fault(&mut json)

@@ -21,6 +21,7 @@
 
 mod bounds;
 mod brokers;
+pub mod calendar;
 mod check;
 mod config;
 mod decode;
@@ -46,10 +47,12 @@ pub mod plan;
 mod probes;
 mod recover;
 mod redact;
+mod request;
 mod schema;
 mod secrets;
 mod starter;
 mod status;
+mod steering;
 mod step;
 mod suggest;
 mod target;
@@ -89,6 +92,7 @@ pub use schema::{config_schema, schema};
 pub use secrets::SecretField;
 pub use starter::{Starter, System, starter, template};
 pub use status::StatusCodes;
+pub use steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
 pub use step::{Step, When};
 pub use suggest::name_hint;
 pub use target::{
@@ -156,6 +160,22 @@ pub struct Scenario {
     /// The faults to inject.
     #[serde(default)]
     pub faults: Vec<At<Step>>,
+    /// Faults that are injected only if a person or a program asks for them.
+    #[serde(default)]
+    pub on_demand: Vec<At<OnDemand>>,
+    /// How much longer than its `for` a fault may last while the plan is held, and how long a requested fault without
+    /// `for` lasts. Default: 10m.
+    #[serde(default = "max_hold_default", deserialize_with = "bounds::positive_duration")]
+    pub max_hold: Span,
+    /// Hide the faults from the link for watching, until the drill has ended.
+    #[serde(default)]
+    pub blind: bool,
+    /// Only inject faults and prove them, so that neither a workload nor a probe is required.
+    #[serde(default)]
+    pub inject_only: bool,
+    /// Probes and webhooks that must allow the drill before it starts.
+    #[serde(default)]
+    pub preflight: Vec<At<Preflight>>,
     /// The requirements to check after the drill.
     #[serde(default)]
     pub checks: Vec<At<CheckSpec>>,
@@ -190,6 +210,14 @@ pub struct Scenario {
     #[serde(skip)]
     #[schemars(skip)]
     pub members: Groups,
+    /// The windows and blackouts. Only the configuration file sets them, so a scenario cannot widen them.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub calendar: calendar::Calendar,
+}
+
+fn max_hold_default() -> Span {
+    Span::secs(600)
 }
 
 fn recover_default() -> Span {
@@ -237,8 +265,9 @@ impl Scenario {
             let help = lookalikes::describe_near(source, error.place.line);
             vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
-        let configured = config.map_or(Ok(()), |config| config.join(&mut root, &mut sources));
-        let mut input_errors = configured.err().unwrap_or_default();
+        let configured = config.map(|config| config.join(&mut root, &mut sources)).transpose();
+        let (calendar, mut input_errors) =
+            configured.map_or_else(|errors| (None, errors), |ok| (ok, vec![]));
         for (path, value) in overrides {
             if let Err(diagnostic) =
                 overrides::apply(&mut root, path, value, &mut sources, &mut ids)
@@ -250,7 +279,7 @@ impl Scenario {
         let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
-                scenario.sources = sources;
+                (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
                 let checks = scenario.checks.iter_mut().zip(scopes);
                 checks.for_each(|(check, scope)| check.value.set_scope(scope));
                 config::rebase(&mut scenario);
@@ -263,6 +292,13 @@ impl Scenario {
                 Err(errors)
             }
         }
+    }
+
+    /// All faults that the steps can choose, and those on demand, each with the place of its entry.
+    pub fn all_faults(&self) -> impl Iterator<Item = (fault::Place, &At<fault::Spec>)> {
+        let planned =
+            self.faults.iter().flat_map(|step| step.faults.iter().map(|f| (step.place, f)));
+        planned.chain(self.on_demand.iter().map(|entry| (entry.place, &entry.value.inject)))
     }
 
     /// The checks of the record, in order. Leaves out other kinds of checks, which the caller must judge separately.

@@ -119,6 +119,10 @@ impl Scenario {
             let secrets = receiver.value.secrets().into_iter();
             found.extend(secrets.map(|(path, secret)| (format!("notify.{n}.{path}"), secret)));
         }
+        for (n, question) in self.preflight.iter_mut().enumerate() {
+            let secrets = question.value.secrets().into_iter();
+            found.extend(secrets.map(|(path, secret)| (format!("preflight.{n}.{path}"), secret)));
+        }
         let fields = found.into_iter();
         fields
             .map(|(path, secret)| SecretField {

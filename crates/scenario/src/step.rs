@@ -5,10 +5,15 @@ use serde::Deserialize;
 
 use crate::error::ValueError;
 use crate::fault::{At, Spec};
+use crate::steering::After;
 use firedrill_check::quantity::{Span, SpanRange};
 
+/// How long a step waits by default, in seconds: for a person, and for anything else.
+const CONFIRM_TIMEOUT: u64 = 30 * 60;
+const WAIT_TIMEOUT: u64 = 5 * 60;
+
 /// An entry of `faults`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(try_from = "RawStep")]
 pub struct Step {
     /// When to inject the fault.
@@ -17,6 +22,8 @@ pub struct Step {
     pub length: SpanRange,
     /// The possible faults. Each injection selects one of them randomly. Never empty.
     pub faults: Vec<At<Spec>>,
+    /// The hypothesis.
+    pub expect: Option<String>,
 }
 
 impl JsonSchema for Step {
@@ -29,10 +36,17 @@ impl JsonSchema for Step {
 }
 
 /// The injection times, relative to the beginning of the load.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum When {
     /// A single injection.
     At(Span),
+    /// A single injection after the previous step.
+    After {
+        /// What it waits for.
+        condition: After,
+        /// How long it may wait.
+        timeout: Span,
+    },
     /// Repeated injections.
     Every {
         /// Pause before each injection, counted from the end of the previous one, or from `from`.
@@ -44,12 +58,20 @@ pub enum When {
     },
 }
 
-/// Inject a single fault (`at`), or repeated faults (`every` and `until`).
+/// Inject a single fault (`at` or `after`), or repeated faults (`every` and `until`).
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(rename = "Step", deny_unknown_fields)]
 struct RawStep {
     /// Time of the injection, relative to the beginning of the load.
     at: Option<Span>,
+    /// Inject when the previous step is healed, and then: the steady state holds (`previous`), a probe meets its
+    /// limits, or a person confirms (`confirm`).
+    after: Option<After>,
+    /// End the drill as inconclusive if the step has waited this long. Only with `after`. Default: 5m, and 30m for
+    /// `confirm`.
+    timeout: Option<Span>,
+    /// A hypothesis, which people mark as confirmed or refuted.
+    expect: Option<String>,
     /// Pause before each injection, counted from the end of the previous fault, or from `from`. A range gives a
     /// random pause each time.
     every: Option<SpanRange>,
@@ -69,8 +91,17 @@ struct RawStep {
 impl TryFrom<RawStep> for Step {
     type Error = ValueError;
     fn try_from(raw: RawStep) -> Result<Self, ValueError> {
-        let RawStep { at, every, until, from, length, inject, choose } = raw;
+        let RawStep { at, after, timeout, expect, every, until, from, length, inject, choose } =
+            raw;
         let when = match (at, every, until, from) {
+            (None, None, None, None) if after.is_some() => {
+                let condition = after.unwrap_or(After::Previous);
+                let default =
+                    if condition == After::Confirm { CONFIRM_TIMEOUT } else { WAIT_TIMEOUT };
+                When::After { condition, timeout: timeout.unwrap_or(Span::secs(default)) }
+            }
+            _ if after.is_some() => return Err(ValueError::AfterWithTime),
+            _ if timeout.is_some() => return Err(ValueError::TimeoutWithoutAfter),
             (Some(at), None, None, None) => When::At(at),
             (Some(_), None, ..) => return Err(ValueError::PeriodWithoutEvery),
             (None, Some(every), Some(until), from) => {
@@ -97,6 +128,6 @@ impl TryFrom<RawStep> for Step {
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {
             return Err(ValueError::IntervalTooShort);
         }
-        Ok(Step { when, length, faults })
+        Ok(Step { when, length, faults, expect })
     }
 }

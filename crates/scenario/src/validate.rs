@@ -6,6 +6,7 @@ mod messages;
 mod operations;
 mod pods;
 mod probes;
+mod steering;
 mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.messages();
     rules.model_support();
     rules.probes();
+    rules.steering();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()
 }

@@ -17,6 +17,7 @@ pub mod provider;
 mod restore;
 pub mod restore_docker;
 pub mod restore_kubernetes;
+pub mod state_store;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::state_store::{Scope, StateStore};
 use crate::{PlatformChange, Refused, Target, TargetError};
 use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Port};
@@ -22,6 +23,10 @@ pub trait Provider: Debug + Send + Sync {
     /// there was nothing to revert. Blocks.
     fn revert(&self, _changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
         vec![]
+    }
+    /// The shared state of a scope on its platform, without connecting to it. `None`: the scope is of another platform.
+    fn state_store(&self, _scope: &Scope) -> Option<Arc<dyn StateStore>> {
+        None
     }
 }
 
@@ -76,6 +81,14 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// Creates the target of a run, without starting anything.
     fn create(&self, prepared: &Prepared, paths: &RunPaths)
     -> Result<Arc<dyn Target>, TargetError>;
+    /// Where it keeps the state that drills share. `None`: only on this machine.
+    fn scope(&self) -> Option<Scope> {
+        None
+    }
+    /// A name for the node that all drills in the scope agree on. `None`: the node belongs to this drill alone.
+    fn lock_name(&self, _node: &NodeId) -> Option<String> {
+        None
+    }
     /// Further remarks about the plan, for the user.
     fn notes(&self, _plan: &Plan) -> Vec<String> {
         vec![]

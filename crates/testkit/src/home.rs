@@ -77,6 +77,7 @@ impl Home {
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(crate::binary());
         command.args(arguments.split_whitespace()).current_dir(self.folder.path());
+        command.env("FIREDRILL_STATE_DIR", self.path("state"));
         command.env("TMPDIR", self.path("tmp")).stdin(Stdio::null());
         for name in ["CI", "GITHUB_ACTIONS", "FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"] {
             command.env_remove(name);

@@ -11,6 +11,7 @@
 )]
 #![allow(missing_docs, clippy::new_without_default)]
 
+pub mod api;
 pub mod certificates;
 pub mod connect_proxy;
 pub mod containers;

@@ -3,6 +3,7 @@
 pub mod check;
 pub mod internal;
 pub mod runs;
+pub mod steering;
 
 use std::path::PathBuf;
 
@@ -47,6 +48,22 @@ pub enum Command {
     Run(RunArgs),
     /// Show which faults a drill would inject, where and when, without running it
     Plan(PlanArgs),
+    /// Inject one fault into running containers or pods, prove it, and heal it
+    Inject(steering::InjectArgs),
+    /// List the nodes, zones and groups that a fault can select
+    Nodes(steering::NodeArgs),
+    /// Offer the live page and an HTTP API for faults, without a plan
+    Serve(steering::ServeArgs),
+    /// Print a job that runs drills on a schedule
+    Schedule(steering::ScheduleArgs),
+    /// Exit with 0 if a scheduled time has just passed, and otherwise with 3
+    Due(steering::DueArgs),
+    /// Stop all running drills, and block new ones
+    Halt(steering::HaltArgs),
+    /// Allow drills again after `halt`
+    Resume(steering::ScopeArgs),
+    /// Show running drills, their active faults, and the stop switch
+    Status(steering::StatusArgs),
     /// Check a recorded run again, offline
     Check(CheckArgs),
     /// Make the HTML page of a run
@@ -212,7 +229,7 @@ impl Variation {
     /// The same for the runner.
     pub fn overrides(&self) -> Overrides {
         let Variation { target, seed, set, config } = self.clone();
-        Overrides { target: target.map(Into::into), seed, set, config }
+        Overrides { target: target.map(Into::into), seed, set, config, source: None }
     }
 }
 
@@ -273,6 +290,13 @@ pub struct RunArgs {
     /// Write the results as metrics to FILE, for the textfile collector of Prometheus' node_exporter
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
+    /// Serve a page to watch and steer the drill, on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = steering::LOOPBACK)]
+    #[arg(value_parser = steering::address, conflicts_with_all = ["in_cluster", "repeat"])]
+    pub ui: Option<steering::Address>,
+    /// Windows and other drills.
+    #[command(flatten)]
+    pub permit: steering::PermitArgs,
     /// Run the drill as a job in the pods' cluster, and copy its output and records back
     #[arg(long)]
     pub in_cluster: bool,

@@ -171,6 +171,6 @@ pub struct NotifyArgs {
     pub config: Option<PathBuf>,
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn duration(text: &str) -> Result<Duration, &'static str> {
     parse_duration(text).ok_or("expected a duration with its unit, such as 12h or 90d")
 }

@@ -1,5 +1,8 @@
 //! `firedrill manifests`: prints the YAML with which a cluster runs its own drills, for `kubectl apply`.
 
+use std::path::PathBuf;
+
+use crate::cli::args::steering::ScheduleArgs;
 use crate::cli::args::{CronJobArgs, Manifests, ManifestsArgs, Variation};
 use crate::cli::display::{output, terminal};
 use crate::cli::exit::Exit;
@@ -13,6 +16,8 @@ use firedrill_runner::consent::Programs;
 use firedrill_runner::{Prepared, baseline, programs};
 use firedrill_scenario::{self as scenario, Target, plan};
 
+const NO_CLAIM: &str = "without --claim, the runs are deleted with their pods";
+
 pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
     let drill = match &args.what {
         Manifests::Rbac(drill) => drill,
@@ -22,19 +27,49 @@ pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
     // Printing the manifests does not require the drill's permissions.
     let prepared = runner().plan(&drill.scenario, &drill.variation.overrides(), &programs);
     let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
-    let (Target::Kubernetes(spec), Some(survey)) =
-        (&prepared.scenario.target.value, provider::survey_of(&prepared))
-    else {
-        let (file, found) = (prepared.file, prepared.scenario.target.kind());
-        let requirement = "manifests require";
-        return Err(UsageError::NotKubernetes { file, requirement, found }.into());
-    };
+    let (spec, survey) = cluster_of(&prepared)?;
     let text = match &args.what {
         Manifests::Rbac(_) => rbac(&prepared, spec, survey),
         Manifests::Cronjob(job) => cron_job(&prepared, spec, job)?,
     };
     terminal::data(&text)?;
     Ok(Exit::Pass)
+}
+
+/// The roles and the CronJob of each scenario. `None`: one is invalid, and the user knows.
+pub fn scheduled(
+    args: &ScheduleArgs,
+    files: &[PathBuf],
+    zone: &str,
+) -> Result<Option<String>, CliError> {
+    let variation = Variation { config: args.config.clone(), ..Variation::default() };
+    let mut documents = vec![];
+    for file in files {
+        let prepared =
+            runner().plan(file, &variation.overrides(), &Programs::allowed(args.allow_commands));
+        let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(None) };
+        let (spec, survey) = cluster_of(&prepared)?;
+        let mut drill = drill_in_cluster(&prepared, spec, args.image.as_ref(), &variation)?;
+        (drill.schedule, drill.time_zone) = (args.times.cron.to_string(), Some(zone.into()));
+        drill.claim.clone_from(&args.claim);
+        // The jobs start together, and take turns with their nodes.
+        drill.arguments.extend((files.len() > 1).then(|| "--wait=1h".into()));
+        documents.extend([rbac(&prepared, spec, survey), kubernetes::cron_job(&drill)]);
+    }
+    if args.claim.is_none() {
+        tracing::warn!("{NO_CLAIM}");
+    }
+    Ok(Some(documents.join("---\n")))
+}
+
+fn cluster_of(prepared: &Prepared) -> Result<(&scenario::Kubernetes, &Survey), UsageError> {
+    match (&prepared.scenario.target.value, provider::survey_of(prepared)) {
+        (Target::Kubernetes(spec), Some(survey)) => Ok((spec, survey)),
+        _ => {
+            let (file, found) = (prepared.file.clone(), prepared.scenario.target.kind());
+            Err(UsageError::NotKubernetes { file, requirement: "manifests require", found })
+        }
+    }
 }
 
 fn rbac(prepared: &Prepared, spec: &scenario::Kubernetes, survey: &Survey) -> String {
@@ -51,7 +86,7 @@ fn cron_job(
     let mut drill = drill_in_cluster(prepared, spec, job.image.as_ref(), &job.drill.variation)?;
     drill.schedule.clone_from(&job.schedule);
     if job.claim.is_none() {
-        tracing::warn!("without --claim, the runs are deleted with their pods");
+        tracing::warn!("{NO_CLAIM}");
     }
     drill.claim.clone_from(&job.claim);
     drill.resources = PodResources::for_drill(&job.requests, &job.limits);
@@ -104,6 +139,7 @@ pub fn drill_in_cluster(
         name: provider::object_name(&prepared.scenario.name),
         namespace: spec.namespace.clone(),
         schedule: String::new(),
+        time_zone: None,
         image,
         pull_policy: provider::pull_policy(spec).into(),
         scenario: prepared.source.clone(),

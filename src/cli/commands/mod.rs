@@ -6,6 +6,7 @@ pub mod check;
 pub mod compare;
 pub mod completions;
 pub mod guard;
+pub mod halt;
 pub mod heal;
 pub mod history;
 #[cfg(feature = "docker")]
@@ -22,6 +23,8 @@ pub mod plan;
 pub mod prune;
 pub mod report;
 pub mod run;
+pub mod schedule;
 pub mod schema;
 pub mod store;
+pub mod unplanned;
 pub mod watchdog;

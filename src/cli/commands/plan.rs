@@ -46,7 +46,13 @@ fn head(prepared: &Prepared) -> Head {
         digest: plan.digest(),
         nodes: nodes.map(|n| (n.id.to_string(), n.zone.clone())).collect(),
         shaping: prepared.shaping.clone(),
-        notes: [groups(prepared), prepared.notes.clone(), traffic::notes(prepared)].concat(),
+        notes: [
+            groups(prepared),
+            super::run::confirm::on_demand(scenario).collect(),
+            prepared.notes.clone(),
+            traffic::notes(prepared),
+        ]
+        .concat(),
         load: plan.load,
         real_traffic: scenario.workload.is_none(),
         probes: scenario.probes.iter().map(|probe| probe.name.to_string()).collect(),
@@ -59,7 +65,7 @@ fn rows(prepared: &Prepared) -> Vec<Row> {
         at: fault.at,
         until: fault.end(),
         fault: fault.fault.clone(),
-        what: fault.what().to_string(),
+        what: fault.gate.iter().fold(fault.what().into(), |what, gate| format!("{what} ({gate})")),
         line: fault.line,
     };
     prepared.plan.faults.iter().map(row).collect()

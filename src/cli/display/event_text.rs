@@ -13,7 +13,7 @@ use firedrill_report::{plain, plural};
 
 /// How important an event is to the user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Severity {
+pub enum Severity {
     /// The drill goes as planned.
     Plain,
     /// A fault was injected or healed.
@@ -24,7 +24,7 @@ pub(super) enum Severity {
 
 /// Formats an event as one line. `None`: the event only updates measurements. `real_traffic`: the drill has no
 /// workload.
-pub(super) fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, String)> {
+pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, String)> {
     let load = if real_traffic { "observation" } else { "load" };
     let (severity, text) = match event {
         EventKind::Started(start) => (Severity::Plain, describe_start(start)),
@@ -85,6 +85,9 @@ pub(super) fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severit
         EventKind::Healed(fault) => describe_change("healed", fault, fault.healed.as_ref()?),
         EventKind::Node(event) | EventKind::GroupMember { event, is_change: true, .. } => {
             describe_node(event)
+        }
+        EventKind::Action(action) => {
+            (Severity::Change, firedrill_report::actions::describe(action))
         }
         EventKind::Aborting(why) => (Severity::Alarm, format!("ABORTING: {why}")),
         EventKind::LoadEnded(_) => (Severity::Plain, format!("{load} ends")),
@@ -173,7 +176,7 @@ fn describe_node(NodeEvent { node, kind, .. }: &NodeEvent) -> (Severity, String)
 }
 
 /// Formats the latest samples of all probes: `login ok, replicas 3`.
-pub(super) fn samples(latest: &[(String, SampleValue)]) -> String {
+pub fn samples(latest: &[(String, SampleValue)]) -> String {
     let sample = |(name, value): &(String, SampleValue)| match value {
         SampleValue::Number(figure) => format!("{name} {}", Level::Number(0.0).show(*figure)),
         SampleValue::Holds => format!("{name} ok"),
@@ -188,12 +191,12 @@ pub(super) fn samples(latest: &[(String, SampleValue)]) -> String {
 }
 
 /// Minutes and seconds: `1:05`.
-pub(super) fn clock(span: Duration) -> String {
+pub fn clock(span: Duration) -> String {
     format!("{}:{:02}", span.as_secs() / 60, span.as_secs() % 60)
 }
 
 /// `0.42 ms`, `12 ms`, `1.2 s`.
-pub(super) fn millis(span: Duration) -> String {
+pub fn millis(span: Duration) -> String {
     let ms = span.as_secs_f64() * 1e3;
     match ms {
         ms if ms < 10.0 => format!("{ms:.2} ms"),
@@ -202,6 +205,6 @@ pub(super) fn millis(span: Duration) -> String {
     }
 }
 
-pub(super) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     plain(text).replace(['\n', '\t'], " ")
 }

@@ -1,8 +1,9 @@
 //! Shows a drill on a terminal: a status view of a few lines at the bottom, and above it, in the scroll-back, a line
 //! for each event.
 //!
-//! Invariant: the terminal never needs to be restored. The view uses neither raw mode (Ctrl-C still sends a signal)
-//! nor the alternate screen, and keeps the cursor visible. The terminal still works after the runner is killed.
+//! Invariant: the terminal still works after the runner is killed. The view uses neither raw mode (Ctrl-C still sends a
+//! signal) nor the alternate screen, and keeps the cursor visible. Its keys turn off echo and line editing, which a
+//! shell turns on again when a signal ends a program.
 
 use parking_lot::Mutex;
 use std::io::{self, Write};
@@ -22,18 +23,20 @@ use tokio::sync::mpsc::error::TryRecvError;
 
 use firedrill_core::event::Event;
 
-use super::event_text::{Severity, describe};
+use super::event_text::{Severity, describe, one_line};
 use super::lines::Lines;
 use super::logs::Logs;
 use super::state::State;
 use super::terminal::Show;
 use super::view;
+use crate::cli::steering::keys::Keys;
 
 /// Minimum time between two redraws.
 const REDRAW: Duration = Duration::from_millis(100);
 
 /// Minimum terminal size for the view, in columns and rows. Smaller terminals get plain lines.
-const SMALLEST: (u16, u16) = (40, view::HEIGHT + 2);
+const SMALLEST: (u16, u16) = (40, view::HEIGHT + KEY_LINES + 2);
+const KEY_LINES: u16 = 2;
 
 /// Whether the view is on the screen. Locked while drawing.
 static ON_SCREEN: Mutex<bool> = Mutex::new(false);
@@ -65,10 +68,11 @@ pub fn spawn(
     events: UnboundedReceiver<Event>,
     show: Show,
     logs: &Logs,
+    keys: Option<Keys>,
 ) -> io::Result<JoinHandle<()>> {
     let logs = logs.clone();
     std::thread::Builder::new().name("show".into()).spawn(move || match show {
-        Show::Live => live(events, &logs),
+        Show::Live => live(events, &logs, keys),
         Show::Lines => lines(events),
         Show::Nothing => drain(events),
     })
@@ -85,7 +89,7 @@ fn lines(mut events: UnboundedReceiver<Event>) {
     }
 }
 
-fn live(events: UnboundedReceiver<Event>, logs: &Logs) {
+fn live(events: UnboundedReceiver<Event>, logs: &Logs, keys: Option<Keys>) {
     // A drill that cannot start has no events, and gets no view.
     while events.is_empty() {
         if events.is_closed() && events.is_empty() {
@@ -95,7 +99,8 @@ fn live(events: UnboundedReceiver<Event>, logs: &Logs) {
     }
     let fits = ratatui::crossterm::terminal::size()
         .is_ok_and(|(columns, rows)| columns >= SMALLEST.0 && rows >= SMALLEST.1);
-    let options = TerminalOptions { viewport: Viewport::Inline(view::HEIGHT) };
+    let height = view::HEIGHT + keys.as_ref().map_or(0, |_| KEY_LINES);
+    let options = TerminalOptions { viewport: Viewport::Inline(height) };
     let backend = CrosstermBackend::new(io::stderr());
     let terminal = fits.then(|| Terminal::with_options(backend, options));
     let Some(Ok(terminal)) = terminal else { return lines(events) };
@@ -103,9 +108,10 @@ fn live(events: UnboundedReceiver<Event>, logs: &Logs) {
     let log_lines = logs.divert();
     install_panic_hook();
     *ON_SCREEN.lock() = true;
-    let mut screen = Screen { terminal, colour };
+    let mut screen = Screen { terminal, colour, keys };
     let rest = screen.show(events, &log_lines);
     screen.leave();
+    drop(screen);
     logs.restore();
     for line in log_lines.try_iter() {
         let _ = io::stderr().write_all(&line);
@@ -120,6 +126,7 @@ fn live(events: UnboundedReceiver<Event>, logs: &Logs) {
 struct Screen<B: Backend> {
     terminal: Terminal<B>,
     colour: bool,
+    keys: Option<Keys>,
 }
 
 impl<B: Backend> Screen<B> {
@@ -150,6 +157,7 @@ impl<B: Backend> Screen<B> {
                 let text = firedrill_report::plain(&String::from_utf8_lossy(&line));
                 traces.push((Severity::Alarm, text.trim_end().to_string()));
             }
+            self.keys.iter_mut().for_each(Keys::poll);
             let on_screen = ON_SCREEN.lock();
             if !*on_screen {
                 return Some(events);
@@ -187,7 +195,10 @@ impl<B: Backend> Screen<B> {
     fn draw(&mut self, state: &State) -> Result<(), B::Error> {
         self.terminal.draw(|frame| {
             let area = frame.area();
-            let lines = view::lines(state, usize::from(area.width), self.colour);
+            let mut lines = view::lines(state, usize::from(area.width), self.colour);
+            lines.extend(
+                self.keys.iter().flat_map(Keys::lines).map(|text| Line::from(one_line(&text))),
+            );
             // Setting a position keeps the cursor visible. After the text, an echoed `^C` does not overwrite
             // anything.
             let behind = lines.last().map_or(0, |line| line.width() + 1);

@@ -1,6 +1,6 @@
 //! Everything that reaches the terminal: results, logs, and the events of a drill.
 
-mod event_text;
+pub mod event_text;
 mod lines;
 pub mod live;
 pub mod logs;

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::event_text::{hook_name, one_line, samples};
+use firedrill_check::history::action::{Action, ActionKind};
 use firedrill_check::history::run::Stage;
 use firedrill_check::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::event::{Event, EventKind, Progress, Start};
+use firedrill_core::status::Status;
 
 /// The phase in which faults wait for the steady state.
 const GETTING_READY: &str = "getting ready";
@@ -75,6 +77,8 @@ pub(super) struct State {
     pub rates: VecDeque<f64>,
     /// The latest samples of all probes, if the drill has no workload.
     pub observed: Option<String>,
+    /// The state of the plan, if people may steer it.
+    pub status: Option<Status>,
 }
 
 impl State {
@@ -109,6 +113,10 @@ impl State {
                     _ => FaultState::Healed(*at, *at),
                 });
             }
+            EventKind::Action(Action { kind: ActionKind::Skip { fault }, .. }) => {
+                self.faults.retain(|other| other.planned.id != *fault);
+            }
+            EventKind::Status(status) => self.status = Some((**status).clone()),
             EventKind::Node(event) => self.node(event),
             EventKind::Progress(progress) => {
                 self.rates.push_back(progress.rate);

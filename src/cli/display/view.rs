@@ -42,7 +42,8 @@ fn head(state: &State, width: usize) -> String {
         Some(_) => format!("{} / {}", clock(state.elapsed()), clock(state.load)),
         None => clock(state.now.since(Default::default())),
     };
-    let right = format!("{}  {time}", state.phase);
+    let is_held = state.status.as_ref().is_some_and(|status| status.is_held);
+    let right = format!("{}  {time}", if is_held { "HELD" } else { state.phase });
     let room = width.saturating_sub(right.chars().count() + 2);
     let left = fit(&left, room);
     fit(&format!("{left:<room$}  {right}"), width)
@@ -112,7 +113,12 @@ fn active(state: &State, width: usize) -> Vec<(bool, String)> {
         .min_by_key(|f| f.planned.planned_at);
     if let Some(next) = next.filter(|_| all.len() < ACTIVE) {
         let left = next.planned.planned_at.saturating_sub(state.elapsed());
-        all.push((false, format!("  next in {}: {}", clock(left), next.what)));
+        let status = state.status.as_ref().and_then(|status| status.next.as_ref());
+        let when = match status.map(|next| (&next.waits, next.due_in)) {
+            Some((Some(why), _)) => format!("waits ({why})"),
+            status => format!("in {}", clock(status.map_or(left, |(_, due_in)| due_in))),
+        };
+        all.push((false, format!("  next {when}: {}", next.what)));
     }
     all.resize(ACTIVE, (false, String::new()));
     all.into_iter().map(|(alarm, text)| (alarm, fit(&text, width))).collect()

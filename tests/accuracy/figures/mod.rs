@@ -55,7 +55,19 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     };
     let effect = Binding::Known(effect);
     let (fault, written, after) = ("kill".into(), None, None);
-    PlannedFault { id: 0, fault, line: 1, at, length, draw: 0, effect, written, after }
+    PlannedFault {
+        gate: None,
+        expect: None,
+        id: 0,
+        fault,
+        line: 1,
+        at,
+        length,
+        draw: 0,
+        effect,
+        written,
+        after,
+    }
 }
 
 /// Runs one drill, from the steady state to the final reads.

@@ -1,4 +1,4 @@
-//! A site with Jira and Confluence, as Cloud or as Data Center. It refuses what the documentation says that they refuse.
+//! A site with Jira and Confluence, as Cloud or as Data Center. It refuses what they are documented to refuse.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -67,6 +67,8 @@ codes! {
         FoundEmpty "found-empty",
         /// An operation read a value before its write began.
         FutureRead "future-read",
+        /// A person marked the hypothesis of a fault as refuted.
+        HypothesisRefuted "hypothesis-refuted",
         /// Two reads show the elements of a list in different orders.
         IncompatibleOrder "incompatible-order",
         /// Several messages are at one offset of a log.
@@ -185,6 +187,8 @@ codes! {
         CheckProgramFailed "check-program-failed",
         /// The check was not run, because its program is not allowed.
         CheckRefused "check-refused",
+        /// A person healed a fault before its planned duration was over.
+        FaultCutShort "fault-cut-short",
         /// A fault was not healed.
         FaultNotHealed "fault-not-healed",
         /// A fault was not injected.
@@ -193,6 +197,8 @@ codes! {
         FaultNotMeasured "fault-not-measured",
         /// The measurements do not prove an injection or a heal.
         FaultNotProven "fault-not-proven",
+        /// A person skipped a fault.
+        FaultSkipped "fault-skipped",
         /// Another fault was active until the end.
         FaultsOverlap "faults-overlap",
         /// The check reached its limit of time, memory or steps.

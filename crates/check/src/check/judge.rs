@@ -14,7 +14,8 @@ use super::scope::{Scope, ScopedCheck};
 use super::spec::Spec;
 use super::validity::overload;
 use super::{
-    Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, guards, injection, validity,
+    Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, actions, guards, injection,
+    validity,
 };
 use crate::history::Record;
 use crate::history::run::Run;
@@ -113,6 +114,7 @@ fn judge_parts(
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
+    run.iter().for_each(|run| actions::apply(run, &mut cases));
     judge_regressions(record, checks, &mut cases);
     Judgement::of(cases)
 }

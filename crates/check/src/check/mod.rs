@@ -93,6 +93,7 @@
 //! # Ok::<(), firedrill_check::history::foreign::LineError>(())
 //! ```
 
+pub mod actions;
 mod alert;
 mod api_reads;
 mod availability;

@@ -3,6 +3,7 @@
 //! [`Record`] is the form in memory, [`file`](mod@file) the form on disk. A record contains facts only; checks derive
 //! the verdicts.
 
+pub mod action;
 pub mod deliveries;
 mod detail;
 pub mod encoding;

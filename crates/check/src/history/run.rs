@@ -5,6 +5,7 @@
 //! know.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -12,6 +13,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::action::Action;
 use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
@@ -44,6 +46,10 @@ pub struct Run {
     pub subscriptions: Option<Subscriptions>,
     /// What the injections changed on each node. Runs of earlier releases do not have this.
     pub changes: Vec<NodeChange>,
+    /// What people did during the drill, in order.
+    pub actions: Vec<Action>,
+    /// What people expect of the faults, by their positions in the plan.
+    pub hypotheses: BTreeMap<u32, String>,
 }
 
 /// What a fault changed on one node.
@@ -214,6 +220,10 @@ pub enum Entry {
     Requests(Vec<String>),
     /// What an injection changed.
     Changes(Vec<NodeChange>),
+    /// An action.
+    Action(Action),
+    /// The position of a fault in the plan, and its hypothesis.
+    Hypothesis(u32, String),
 }
 
 impl From<Record> for Run {
@@ -227,6 +237,8 @@ impl From<Record> for Run {
             requests: vec![],
             subscriptions: None,
             changes: vec![],
+            actions: vec![],
+            hypotheses: BTreeMap::new(),
         }
     }
 }
@@ -289,6 +301,8 @@ impl Run {
             }
             Entry::Requests(names) => self.requests = names,
             Entry::Changes(changes) => self.changes.extend(changes),
+            Entry::Action(action) => self.actions.push(action),
+            Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }
     }
 

@@ -30,7 +30,7 @@ pub(super) fn pods(spec: &Kubernetes, ports: &Ports) -> PodSelection {
 }
 
 pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Needs {
-    let faults = scenario.faults.iter().flat_map(|step| step.faults.iter());
+    let faults = scenario.all_faults().map(|(_, fault)| fault);
     let controller_groups = faults.filter_map(|fault| fault.controller_group());
     Needs {
         clients: match spec.clients {

@@ -85,7 +85,10 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
     json!({
         "number": fault.id + 1,
         "what": fault.what,
-        "plan": format!("Planned at {at} for {length}, in line {} of the scenario.", fault.line),
+        "plan": match fault.line {
+            0 => format!("Requested during the drill, for at most {length}."),
+            line => format!("Planned at {at} for {length}, in line {line} of the scenario."),
+        },
         "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
         "injected": fault.injected.as_ref().map(applied),
         "healed": fault.healed.as_ref().map(applied),

@@ -5,7 +5,7 @@
 //! | `summary` | the verdict, and the checks with their evidence |
 //! | `audit` | who changed what, and the proofs |
 //! | `axis`, `chart`, `lane` | the geometry of the timeline |
-//! | `timeline`, `load`, `nodes`, `probes` | its rows |
+//! | `timeline`, `load`, `nodes`, `probes`, `people` | its rows |
 //!
 //! Invariant: every text passes through [`render`], which redacts and escapes it. No template marks a text of a user
 //! or a server as safe, except for the rows that Confluence returns for its own page.
@@ -20,6 +20,7 @@ mod chart;
 mod lane;
 mod load;
 mod nodes;
+mod people;
 mod probes;
 mod row;
 mod summary;
@@ -48,11 +49,15 @@ const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
 /// Longer texts are cut, in bytes.
 const TEXT_MAX: usize = 4_000;
 
-const TEMPLATES: [(&str, &str); 7] = [
+const TEMPLATES: [(&str, &str); 11] = [
     ("base.html", include_str!("templates/base.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
     ("history.html", include_str!("templates/history.html")),
+    ("live.html", include_str!("templates/live.html")),
+    ("live_state.html", include_str!("templates/live_state.html")),
+    ("live.css", include_str!("templates/live.css")),
+    ("live.js", include_str!("templates/live.js")),
     ("wiki.xml", include_str!("templates/wiki.xml")),
     ("page.css", include_str!("templates/page.css")),
     ("timeline.js", include_str!("templates/timeline.js")),
@@ -83,6 +88,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "limit": limit,
             "summary": summary::summary(page, limit),
             "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
+            "responses": page.run.map(people::responses),
             "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;
@@ -91,6 +97,24 @@ pub fn page(page: Page) -> Result<String, ReportError> {
         }
     }
     Ok(text)
+}
+
+/// Renders the frame of the live page, which has no data.
+pub fn live_frame() -> Result<String, ReportError> {
+    render("live.html", &json!({}))
+}
+
+/// Renders the parts of the live page that show the current state. `live_state.html` describes the context.
+pub fn live_state(context: &serde_json::Value) -> Result<String, ReportError> {
+    render("live_state.html", context)
+}
+
+/// Renders only the timeline of a page. Empty, if nothing was observed.
+pub fn live_timeline(page: Page) -> Result<String, ReportError> {
+    match page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2])) {
+        Some(timeline) => render("timeline.html", &json!({"timeline": timeline})),
+        None => Ok(String::new()),
+    }
 }
 
 /// The name of a run's page as an attachment.

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
 use super::row::{Row, active_time};
-use super::{Page, load, nodes, probes, summary};
+use super::{Page, load, nodes, people, probes, summary};
 use crate::Status;
 use firedrill_check::check::key_figures::{Metric, RecoveryTime};
 use firedrill_check::check::spec::Since;
@@ -34,6 +34,7 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize) -> Option<Timeline> 
     let lanes = [
         Lane::captioned("Faults", faults),
         Lane::captioned("Recovery", recoveries.collect()),
+        Lane::captioned("People", people::bars(&axis, run)),
         Lane::captioned("Problems", problems(&axis, page, run)),
     ];
     let mut rows: Vec<Row> =
@@ -51,6 +52,7 @@ fn axis(run: &Run) -> Option<Axis> {
     let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
     let subscribers = run.subscriptions.iter().flat_map(|all| &all.subscribers);
     let times = load
+        .chain(run.actions.iter().map(|action| action.at))
         .chain(record.dropped.iter().copied())
         .chain(changes.flat_map(|change| [change.issued, change.effective]))
         .chain(probes::measured(record).map(|sample| sample.at))

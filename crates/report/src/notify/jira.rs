@@ -204,9 +204,11 @@ async fn has_passed(session: &Session, key: &str) -> bool {
 
 /// The result in wiki markup. All texts of users and servers are in blocks without markup.
 fn details(report: &RunReport) -> String {
-    let without_paths = RunReport { folder: None, page: None, seed: None, ..report.clone() };
+    let mut without_paths = RunReport { folder: None, page: None, seed: None, ..report.clone() };
+    // A long description must not take the place of the evidence.
+    let description = shorten(&std::mem::take(&mut without_paths.description), TEXT_MAX / 10);
     let result = text::render(&[without_paths], Detail::Summary, Colour::No);
-    let about = [&report.description, &html::sentence(report)].map(|text| one_line(text));
+    let about = [&description, &html::sentence(report)].map(|text| one_line(text));
     let mut markup = block(&format!("{}\n\n{result}", about.join("\n")), TEXT_MAX);
     let repeat = crate::commands::repeat(report);
     if !repeat.is_empty() {

@@ -20,7 +20,7 @@ fn credentials(auth: &Auth) -> Option<web::Auth> {
 }
 
 /// How to reach a server and to log in.
-pub(super) fn access(
+pub(crate) fn access(
     auth: &Option<At<Auth>>,
     headers: &BTreeMap<String, At<Secret>>,
     tls: &Option<TlsOptions>,

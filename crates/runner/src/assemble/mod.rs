@@ -10,6 +10,9 @@ mod messages;
 mod mysql;
 mod probes;
 
+pub(crate) use access::access;
+pub(crate) use probes::single as single_probe;
+
 use std::sync::Arc;
 use std::time::Duration;
 

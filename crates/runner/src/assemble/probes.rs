@@ -32,10 +32,7 @@ pub(super) fn create(
 ) -> Result<Vec<Probing>, Error> {
     let create = |spec: &At<ProbeSpec>| {
         let name = spec.name.value.clone();
-        // A program of the configuration file runs in that file's folder.
-        let folder = scenario.sources.config_folder(spec.place);
-        let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
-        let probe = probe(spec, folder, paths);
+        let probe = probe(scenario, spec, &paths.binary, Some(&paths.run));
         let probe = probe.map_err(|source| Error::Probe { name: name.clone(), source })?;
         let probe = probe.ok_or_else(|| Error::ProbeWithoutSource(name.clone()))?;
         let every = spec.every.map_or_else(|| interval(spec, scenario, plan), |every| every.0);
@@ -65,18 +62,27 @@ fn interval(probe: &ProbeSpec, scenario: &Scenario, plan: &Plan) -> Duration {
     allowed.min().map_or(INTERVAL, |allowed| (allowed / 4).clamp(INTERVAL_MIN, INTERVAL))
 }
 
+/// Creates the probe with this name, outside a run.
+pub(crate) fn single(
+    scenario: &Scenario,
+    name: &str,
+    binary: &Path,
+) -> Result<Arc<dyn Probe>, Cause> {
+    let spec = scenario.probes.iter().find(|spec| *spec.name == name).ok_or("it does not exist")?;
+    Ok(probe(scenario, spec, binary, None)?.ok_or("it has no source")?)
+}
+
 fn probe(
-    spec: &ProbeSpec,
-    folder: Option<&Path>,
-    paths: &RunPaths,
+    scenario: &Scenario,
+    spec: &At<ProbeSpec>,
+    binary: &Path,
+    run: Option<&str>,
 ) -> Result<Option<Arc<dyn Probe>>, Cause> {
     if let Some(source) = &spec.command {
-        let guard = Some(paths.binary.clone());
-        let env = CommandEnv {
-            folder: folder.map(Path::to_path_buf),
-            run: Some(paths.run.clone()),
-            guard,
-        };
+        // A program of the configuration file runs in that file's folder.
+        let folder = scenario.sources.config_folder(spec.place);
+        let folder = folder.filter(|folder| !folder.as_os_str().is_empty()).map(Path::to_path_buf);
+        let env = CommandEnv { folder, run: run.map(String::from), guard: Some(binary.into()) };
         let argv = source.run.value.clone().into();
         return Ok(Some(Arc::new(Program { argv, timeout: source.timeout.0, env })));
     }

@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use super::Drill;
 use super::timeline::{Timeline, planned_span};
-use crate::control::Injection;
+use crate::control::{Demand, Injection};
 use crate::error::Rejection;
+use firedrill_check::history::Time;
+use firedrill_check::history::action::ActionKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Condition;
 use firedrill_core::event::EventKind;
@@ -62,25 +64,49 @@ impl Drill {
         timeline: &mut Timeline,
         spec: &Spec,
         length: Duration,
+        demand: Option<Demand>,
     ) -> Result<u32, Rejection> {
-        // The figures exclude the time after the plan, so they would miss this fault's outage.
-        if timeline.end_of_plan.is_some() {
-            return Err(Rejection::PlanEnded);
-        }
         let now = self.clock.now();
-        let mut at = now.since(timeline.origin);
-        if !timeline.has_injected {
-            at = at.max(self.options.steady.window);
-        } else if let Some(objection) = self.objection(timeline.last_change(), now) {
-            return Err(Rejection::NotReady(objection));
-        }
-        let id = timeline.faults.len() as u32;
-        let fault = Unplanned { spec, id, at, length };
+        let due = self.earliest_start(timeline, now)?;
+        let (id, at) = (timeline.faults.len() as u32, timeline.elapsed(now) + due.since(now));
         let prepared = self.options.admission.as_ref().ok_or(Rejection::PlanEnded)?;
-        for fault in plan_fault(prepared, &timeline.remaining(now), &fault)? {
+        let others = match demand {
+            None => timeline.remaining(now),
+            Some(_) => {
+                let requested =
+                    timeline.queued().filter(|f| timeline.requested.contains_key(&f.id));
+                let all = timeline.active().chain(requested.filter(|fault| fault.after.is_none()));
+                all.map(|other| PlannedFault { at, length, ..other.clone() }).collect()
+            }
+        };
+        for fault in plan_fault(prepared, &others, &Unplanned { spec, id, at, length })? {
             self.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
-            timeline.add_unplanned(fault, prepared.scenario.recover.0);
+            if let Some(Demand { name, by, expect }) = &demand {
+                timeline.is_steered = true;
+                self.record_action(
+                    Some(by),
+                    ActionKind::Inject { fault: fault.id, name: name.clone() },
+                );
+                if let Some(text) = expect.clone().filter(|_| fault.id == id) {
+                    self.emit(EventKind::Hypothesis { id, text });
+                }
+            }
+            let due = due + fault.at.saturating_sub(at);
+            timeline.add_unplanned(fault, due);
         }
         Ok(id)
+    }
+
+    /// When a fault may start that is requested now.
+    pub(super) fn earliest_start(&self, timeline: &Timeline, now: Time) -> Result<Time, Rejection> {
+        // The figures exclude the time after the plan, so they would miss this fault's outage.
+        if timeline.end_of_plan.is_some() || timeline.is_finishing {
+            return Err(Rejection::PlanEnded);
+        }
+        if !timeline.has_injected {
+            return Ok(now.max(timeline.counts_from + self.measured_window()));
+        }
+        self.objection(timeline.last_change(), now)
+            .map_or(Ok(now), |why| Err(Rejection::NotReady(why)))
     }
 }

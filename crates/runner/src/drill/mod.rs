@@ -8,8 +8,10 @@
 //! of probes have their samples (`observation`). Guards and the steady state decide before each fault whether it may
 //! start (`readiness`).
 
+mod actions;
 mod admission;
 mod cleanup;
+mod gates;
 pub mod groups;
 pub mod guard;
 mod hooks;
@@ -27,6 +29,7 @@ mod recovery;
 mod samples;
 mod schedule;
 mod stages;
+mod status;
 pub mod subscribers;
 mod timeline;
 
@@ -46,6 +49,7 @@ use crate::providers::Providers;
 use crate::record::Recorder;
 use crate::watchdog::Watchdog;
 use firedrill_check::check::{RunCheck, spec};
+use firedrill_check::history::action::{Action, ActionKind};
 use firedrill_check::history::file::HistoryError;
 use firedrill_check::history::run::GroupRecord;
 use firedrill_check::history::{End, Header, Time};
@@ -192,6 +196,10 @@ pub async fn run(
     };
     let bus = Arc::new(Bus::new(clock, Recorder::create(&options.folder, &start)?, subscribers));
     bus.emit(EventKind::Started(Box::new(start)));
+    for fault in &options.plan.faults {
+        let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
+        fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));
+    }
     let checker = options.live_checker.take().map(|checker| live_checker::start(checker, clock));
     let (checker, alarm) = checker.unzip();
     let drill = Drill {
@@ -211,7 +219,8 @@ pub async fn run(
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
-    let end = End { at: clock.now(), aborted: aborted.map(|abort| abort.to_string()), left_behind };
+    let aborted = aborted.map(|abort| drill.stop.describe(&abort));
+    let end = End { at: clock.now(), aborted, left_behind };
     drill.bus.emit_at(end.at, EventKind::Ended(end.clone()));
     Ok(end)
 }
@@ -262,6 +271,10 @@ struct Drill {
 impl Drill {
     fn emit(&self, kind: EventKind) {
         self.bus.emit(kind);
+    }
+
+    fn record_action(&self, by: Option<&str>, kind: ActionKind) {
+        self.emit(EventKind::Action(Action::new(self.clock.now(), by.map(String::from), kind)));
     }
 
     /// Records how to revert a change before it is made, and returns the entry's ID.

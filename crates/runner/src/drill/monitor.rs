@@ -37,6 +37,7 @@ pub struct Monitor {
 #[derive(Debug, Default)]
 struct Figures {
     total: Counts,
+    last_success: Time,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
     /// The kind of each operation of the load that is in flight, by ID.
@@ -139,6 +140,11 @@ impl Monitor {
         kinds.len() < 2 || kinds.values().all(has_recovered)
     }
 
+    /// When an operation last succeeded.
+    pub fn last_success(&self) -> Time {
+        self.figures().last_success
+    }
+
     /// The current statistics.
     pub fn progress(&self, elapsed: Duration) -> Progress {
         let now = self.clock.now();
@@ -169,6 +175,9 @@ impl Monitor {
     fn count(&self, at: Time, counts: Counts, latency: Option<Duration>) {
         let mut figures = self.figures();
         figures.total.add(counts);
+        if counts.ok > 0 {
+            figures.last_success = figures.last_success.max(at);
+        }
         let bucket = bucket_of(at);
         match figures.buckets.back_mut() {
             // Other threads may report times slightly older than the newest bucket.

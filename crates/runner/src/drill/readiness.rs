@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{Drill, guard};
+use firedrill_check::check::spec;
 use firedrill_check::history::{Steady, Time};
 use firedrill_check::quantity::Ratio;
 
@@ -41,16 +42,28 @@ impl Drill {
     /// Returns why a probe of the steady state does not meet its limits. `changed`: the last injection or heal, which
     /// the probe has to show already.
     pub(super) fn unsteady_probe(&self, changed: Option<Time>, now: Time) -> Option<String> {
-        self.options.steady_probes.iter().find_map(|limits| {
-            self.samples.with(&limits.name, |series| {
-                let last = series.readings.last().map(|(at, _)| *at);
-                let is_stale = changed.is_some_and(|changed| last < Some(changed + series.lag()));
-                let stale = || {
-                    format!("probe {} may still show the time before the last change", limits.name)
-                };
-                series.missed(limits, now).or_else(|| is_stale.then(stale))
-            })
+        self.options.steady_probes.iter().find_map(|limits| self.missed_since(limits, changed, now))
+    }
+
+    /// Returns why a probe does not meet these limits, or does not yet show the time after `changed`.
+    pub(super) fn missed_since(
+        &self,
+        limits: &spec::Probe,
+        changed: Option<Time>,
+        now: Time,
+    ) -> Option<String> {
+        self.samples.with(&limits.name, |series| {
+            let last = series.readings.last().map(|(at, _)| *at);
+            let is_stale = changed.is_some_and(|changed| last < Some(changed + series.lag()));
+            let stale =
+                || format!("probe {} may still show the time before the last change", limits.name);
+            series.missed(limits, now).or_else(|| is_stale.then(stale))
         })
+    }
+
+    /// How long clients must have worked for their steady state to be known.
+    pub(super) fn measured_window(&self) -> Duration {
+        self.options.workload.as_ref().map_or(Duration::ZERO, |_| self.options.steady.window)
     }
 
     /// Returns why a fault that is not the first one may not start now. `changed`: the last injection or heal.

@@ -13,8 +13,9 @@ use super::groups::Systems;
 use super::reconcile::Reconciler;
 use super::timeline::Timeline;
 use super::{Drill, Options, observation, recovery};
-use crate::control::{Commands, Injection};
+use crate::control::{Commands, Injection, Request, Steering};
 use crate::error::{Abort, GroupError};
+use firedrill_check::history::action::ActionKind;
 use firedrill_check::history::{Change, END_OF_PLAN, LoadSpan, Sample, SampleValue, Time};
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::event::EventKind;
@@ -57,11 +58,19 @@ impl Drill {
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let mut timeline = Timeline::new(&self.options.plan, *counts_from);
+        timeline.is_open_ended = commands.steering == Steering::OpenEnded;
+        if let Some(prepared) = &self.options.admission {
+            let scenario = &prepared.scenario;
+            (timeline.max_hold, timeline.recover) = (scenario.max_hold.0, scenario.recover.0);
+        }
         let mut changes: Changes = FuturesUnordered::new();
         let result = self
             .follow_plan(reconciler, systems, inventory, &mut timeline, &mut changes, commands)
             .await;
         *counts_from = timeline.counts_from;
+        if let (Err(Abort::Interrupted), Some((_, Some(by)))) = (&result, self.stop.cause.get()) {
+            self.record_action(Some(by), ActionKind::Stop);
+        }
         // Changes in progress are completed first, then all active faults are healed.
         let heal = async {
             while let Some(done) = changes.next().await {
@@ -96,7 +105,8 @@ impl Drill {
         loop {
             let next = timeline.next();
             let is_idle = next.is_none() && changes.is_empty() && admission.is_empty();
-            let complete = is_idle && self.clock.now() >= timeline.end;
+            let is_open = timeline.is_open_ended || timeline.held_since.is_some();
+            let complete = is_idle && !is_open && self.clock.now() >= timeline.end;
             if complete && !self.waits_for_recovery(timeline) && !self.waits_for_samples(timeline) {
                 return Ok(());
             }
@@ -111,20 +121,29 @@ impl Drill {
                 Some(done) = changes.next(), if !changes.is_empty() => {
                     self.complete_change(timeline, done);
                 }
+                Some(Request { kind, by, reply }) = commands.requests.recv() => {
+                    if !reply.is_closed() {
+                        let _ = reply.send(self.act(timeline, kind, &by));
+                    }
+                }
                 Some(injection) = commands.injections.recv(), if admission.is_empty() => {
                     admission.push(self.prepare_unplanned(injection, timeline.faults.len() as u32));
                 }
                 Some((injection, prepared)) = admission.next(), if !admission.is_empty() => {
-                    let Injection { fault, length, reply } = injection;
+                    let Injection { fault, length, demand, reply } = injection;
                     // A caller that is gone cannot learn of the fault, and may request it again.
                     if !reply.is_closed() {
-                        let id = prepared.and_then(|()| self.admit(timeline, &fault, length));
+                        let admit = |()| self.admit(timeline, &fault, length, demand);
+                        let id = prepared.and_then(admit);
                         let _ = reply.send(id);
                     }
                 }
                 _ = tick.tick() => {
                     ticks += 1;
                     self.tick(load_start, timeline.counts_from, ticks)?;
+                    if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
+                        self.emit(EventKind::Status(Box::new(self.status(timeline))));
+                    }
                 }
             }
         }
@@ -188,11 +207,19 @@ impl Drill {
         changes: &mut Changes<'a>,
     ) -> Result<(), Abort> {
         let now = self.clock.now();
-        while let Some((_, id)) = timeline.heals.first().copied().filter(|(at, _)| *at <= now) {
-            timeline.heals.pop_first();
+        let due: Vec<_> = timeline.heal_times().filter(|(at, _)| *at <= now).collect();
+        for (_, id) in due {
+            timeline.heals.retain(|(_, other)| *other != id);
+            if timeline.is_held(id) {
+                self.record_action(None, ActionKind::HoldExpired { fault: id });
+            }
             changes.push(Box::pin(self.heal(reconciler, id)));
         }
-        while let Some(fault) = timeline.pending.front().filter(|f| timeline.origin + f.at <= now) {
+        while let Some((_, position)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
+            if !self.pass_gate(timeline, position, TICK)? {
+                continue;
+            }
+            let fault = &timeline.pending[position];
             let (id, is_due) = (fault.id, timeline.turn(fault).is_some_and(|at| at <= now));
             if timeline.waits_for_unplanned(fault) {
                 timeline.shift(TICK);
@@ -210,7 +237,7 @@ impl Drill {
             {
                 return self.postpone(timeline, id, why);
             }
-            let Some(fault) = timeline.pending.pop_front() else { break };
+            let Some(fault) = timeline.pending.remove(position) else { break };
             if is_due {
                 (timeline.waited, timeline.has_injected) = (Duration::ZERO, true);
                 self.options.probes.iter().for_each(|probing| probing.probe.mark_faults_started());
@@ -263,7 +290,7 @@ impl Drill {
             return self.postpone(timeline, id, why).map(|()| false);
         }
         if steady.held && std::mem::take(&mut timeline.unsteady) {
-            timeline.postpone(now.since(timeline.origin));
+            timeline.restart(now, self.options.steady.window);
             return Ok(false);
         }
         if let Some(silent) = silent.filter(|_| load_held && dead.is_empty()) {
@@ -326,12 +353,14 @@ impl Drill {
                 self.emit(EventKind::Healed(Box::new(span.clone())));
                 let mut healed = self.healed.lock();
                 *healed = (*healed).max(Some(healed_at));
-                timeline.extend_recovery(healed_at);
+                timeline.extend_recovery(id, healed_at);
                 timeline.finished.insert(id);
             }
             Kind::Injection(effect) => {
                 self.samples.request_all();
-                timeline.heals.insert((change.effective + span.planned_for, id));
+                let is_released = timeline.released.contains(&id);
+                let length = if is_released { Duration::ZERO } else { span.planned_for };
+                timeline.heals.insert((change.effective + length, id));
                 (span.what, span.nodes) = (effect.what, effect.victims);
                 span.injected = Some(change);
                 let (fault, conditions) = (Box::new(span.clone()), Some(effect.conditions));

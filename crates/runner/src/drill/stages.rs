@@ -56,7 +56,7 @@ impl Drill {
     }
 
     fn announce_abort<T>(&self, result: Result<T, Abort>) -> Result<T, Abort> {
-        result.inspect_err(|abort| self.emit(EventKind::Aborting(abort.to_string())))
+        result.inspect_err(|abort| self.emit(EventKind::Aborting(self.stop.describe(abort))))
     }
 
     /// Runs the stages that need the nodes. The caller shuts the nodes down.

@@ -33,7 +33,8 @@ pub fn not_started(
 async fn notify_one(mut report: RunReport, overrides: &Overrides) -> RunReport {
     let file = Path::new(&report.file);
     // A pipe cannot be read again.
-    let source = file.is_file().then(|| encoding::read(file).ok()).flatten().unwrap_or_default();
+    let read = || file.is_file().then(|| encoding::read(file).ok())?;
+    let source = overrides.source.clone().or_else(read).unwrap_or_default();
     let config = match overrides.config.as_deref() {
         Some(named) if !named.is_file() => None,
         named => config::find(named, file).ok().flatten(),

@@ -146,6 +146,10 @@ pub enum RuleError {
     // Drills without a workload
     #[error("expected a `workload`, or `probes` that observe the system, found none")]
     NothingObserved,
+    #[error("another fault on demand has the name `{0}`")]
+    DuplicateOnDemand(String),
+    #[error("expected either `probe` with its limits, or `webhook`")]
+    ProbeOrWebhook,
     /// The message of `firedrill_check`.
     #[error("{0}")]
     CheckWithoutWorkload(String),

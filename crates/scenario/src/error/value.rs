@@ -41,9 +41,25 @@ pub enum ValueError {
     #[error("`{revert}` reverts `{command}`, which is missing")]
     RevertWithoutCommand { command: &'static str, revert: &'static str },
 
+    // Windows and blackouts
+    #[error("unknown time zone `{0}`; expected a name such as Europe/Berlin or UTC")]
+    UnknownTimeZone(String),
+    #[error("expected a time from 00:00 to 24:00, such as 09:30, found `{0}`")]
+    InvalidTimeOfDay(String),
+    #[error("expected a day of the week, such as mon or mon-fri, found `{0}`")]
+    UnknownDay(String),
+    #[error("expected a date such as 2026-12-20, or 2026-12-20 18:00, found `{0}`")]
+    InvalidDate(String),
+    #[error("this blackout ends before it begins")]
+    EmptyBlackout,
+
     // Entries of `faults`
-    #[error("missing field `at` (or `every` and `until`)")]
+    #[error("missing field `at` (or `after`, or `every` and `until`)")]
     MissingTime,
+    #[error("expected either `after` or a time (`at`, `every`, `from`, `until`), found both")]
+    AfterWithTime,
+    #[error("`timeout` needs `after`")]
+    TimeoutWithoutAfter,
     #[error("expected either `at` or `every`, found both")]
     BothAtAndEvery,
     #[error("`until` and `from` require `every`, not `at`")]

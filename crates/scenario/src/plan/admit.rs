@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use super::PlannedFault;
+use super::blast::{Footprint, excess};
 use super::build::{UnsupportedReason, add_fault};
+use super::footprint::footprint;
 use crate::Scenario;
-use crate::error::NotAdmitted;
+use crate::error::{NotAdmitted, PlanError};
 use crate::fault::Spec;
 use firedrill_check::inventory::Inventory;
 
@@ -48,6 +52,47 @@ pub fn admit(
         (fault.id, fault.after) = (number, (number > id).then(|| number - 1));
     }
     Ok(faults)
+}
+
+/// Describes a fault whose nodes are not selected yet: its name, and the fields that are set.
+pub fn describe(spec: &Spec) -> String {
+    fn flow(value: &Value) -> String {
+        let is_set =
+            |value: &Value| !value.is_null() && value != &json!([]) && value != &json!(false);
+        match value {
+            Value::Object(fields) => {
+                let fields = fields.iter().filter(|(_, value)| is_set(value));
+                let fields: Vec<_> =
+                    fields.map(|(key, value)| format!("{key}: {}", flow(value))).collect();
+                format!("{{{}}}", fields.join(", "))
+            }
+            Value::Array(all) => {
+                format!("[{}]", all.iter().map(flow).collect::<Vec<_>>().join(", "))
+            }
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        }
+    }
+    let written = serde_json::to_value(spec).unwrap_or_default();
+    let fields = written.as_object().and_then(|outer| outer.values().next());
+    format!("{} {}", spec.name(), fields.map(flow).unwrap_or_default())
+}
+
+/// Why a fault may not start at this time of the plan, while others are active. The plan does not show that if times
+/// have changed.
+pub fn exceeds_blast_radius(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    active: &[&PlannedFault],
+    (fault, at): (&PlannedFault, Duration),
+) -> Option<PlanError> {
+    let now = |fault: &PlannedFault| Footprint {
+        at,
+        end: Duration::MAX,
+        ..footprint(fault, &fault.possible_effects(inventory))
+    };
+    let others: Vec<Footprint> = active.iter().map(|other| now(other)).collect();
+    excess(&now(fault), &others, &scenario.blast_radius, inventory, &scenario.members)
 }
 
 #[cfg(test)]

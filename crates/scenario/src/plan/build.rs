@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use serde::Deserialize;
-
 use super::blast::{Footprint, excess};
+use super::footprint::footprint;
 use super::groups;
 use super::possible::{all_leaders, sample_effects};
-use super::{BIND, Binding, Omitted, Plan, PlannedFault, StoredSpec};
+use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec};
 use crate::error::PlanError;
 use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Selector, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
@@ -42,6 +41,13 @@ pub fn build(
     builder.errors.extend(groups::check(scenario, &inventory));
     for (index, step) in scenario.faults.iter().enumerate() {
         builder.step(index, step);
+    }
+    for entry in &scenario.on_demand {
+        let fault =
+            (&entry.inject.value, 0, Duration::ZERO, entry.length.unwrap_or(scenario.max_hold).0);
+        if let Err(error) = add_fault(scenario, &inventory, seed, unsupported, &[], fault) {
+            builder.refuse(entry.inject.place, error);
+        }
     }
     let load = builder.load();
     if !builder.errors.is_empty() {
@@ -99,27 +105,6 @@ pub(super) fn add_fault(
         Some((_, error)) => Err(error),
         None => Ok(builder.planned.drain(others.len()..).map(|planned| planned.fault).collect()),
     }
-}
-
-fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
-    let written = match &fault.effect {
-        Binding::Late { written, .. } => Some(written),
-        Binding::Known(_) => fault.written.as_ref(),
-    };
-    let spec = written.and_then(|written| Spec::deserialize(&written.fault).ok());
-    let has_two_sides = spec.is_some_and(|spec| spec.has_two_sides());
-    // Leaders that lead to the same nodes count once.
-    let victims: BTreeSet<BTreeSet<_>> =
-        effects.iter().map(|effect| effect.victims.iter().cloned().collect()).collect();
-    let sides = effects.iter().filter(|_| has_two_sides).map(|effect| {
-        (effect.victims.iter().cloned().collect(), effect.conditions.keys().cloned().collect())
-    });
-    let what = match fault.line {
-        0 => format!("{} (unplanned)", fault.what()),
-        line => format!("{} (line {line})", fault.what()),
-    };
-    let (victims, sides) = (victims.into_iter().collect(), sides.collect());
-    Footprint { at: fault.at, end: fault.end(), victims, sides, what }
 }
 
 /// The combined condition of each node over all possible effects.
@@ -254,6 +239,13 @@ impl<'a> Builder<'a> {
             let order = (index, turn);
             self.occurrence(Occurrence { order, at, length, spec, line, is_random });
         }
+        let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
+        for (turn, Planned { fault, .. }) in of_step.enumerate() {
+            fault.expect.clone_from(&step.expect);
+            if let (0, When::After { condition, timeout }) = (turn, &step.when) {
+                fault.gate = Some(Gate::new(condition, *timeout));
+            }
+        }
     }
 
     /// Rejects a fault that cannot affect these nodes, even if this seed does not select it.
@@ -294,6 +286,11 @@ impl<'a> Builder<'a> {
         let mut span = |range: SpanRange| draw.span(range).0;
         match step.when {
             When::At(at) => vec![(at.0, span(step.length))],
+            When::After { .. } => {
+                let previous = self.planned.iter().filter(|planned| planned.order.0 + 1 == index);
+                let end = previous.map(|planned| planned.fault.end()).max();
+                vec![(end.unwrap_or(self.scenario.steady_state.window.0), span(step.length))]
+            }
             When::Every { every, from, until } => {
                 let mut times = vec![];
                 let mut previous_end = from.0;
@@ -380,8 +377,20 @@ impl<'a> Builder<'a> {
             }
             _ => None,
         };
-        let planned =
-            PlannedFault { id: 0, fault, line, at, length, draw, effect, written, after: None };
+        let (id, after, gate, expect) = (0, None, None, None);
+        let planned = PlannedFault {
+            id,
+            fault,
+            line,
+            at,
+            length,
+            draw,
+            effect,
+            written,
+            after,
+            gate,
+            expect,
+        };
         let possible_effects = self.possible_effects(spec, &planned);
         let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))
         {

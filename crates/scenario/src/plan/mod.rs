@@ -16,6 +16,8 @@
 mod admit;
 mod blast;
 mod build;
+mod footprint;
+mod gate;
 mod groups;
 mod possible;
 
@@ -29,8 +31,9 @@ use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::Condition;
 
 pub use crate::error::{BindError, NotAdmitted, PlanError};
-pub use admit::{Unplanned, admit};
+pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
 pub use build::{FAULTS_MAX, UnsupportedReason, build};
+pub use gate::{Gate, GateCondition};
 pub use possible::{PossibleFault, possible_faults};
 
 /// The faults of a drill with their times and nodes.
@@ -78,6 +81,12 @@ pub struct PlannedFault {
     /// The fault that must be healed before this one. The planned pause between them is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<u32>,
+    /// What it waits for. `at` is then its earliest time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gate: Option<Gate>,
+    /// Its hypothesis.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expect: Option<String>,
 }
 
 /// A fault as written in the scenario.
@@ -137,7 +146,7 @@ impl StoredSpec {
 
 impl PlannedFault {
     /// Its effect, or one for each node that may be the leader.
-    fn possible_effects(&self, inventory: &Inventory) -> Vec<Effect> {
+    pub fn possible_effects(&self, inventory: &Inventory) -> Vec<Effect> {
         match &self.effect {
             Binding::Known(effect) => vec![effect.clone()],
             Binding::Late { written, .. } => {

@@ -22,9 +22,9 @@ pub struct PossibleFault {
 /// All faults in the scenario, including those that a seed may leave out. Skips faults that cannot affect these
 /// nodes, because [`build`](super::build) reports them.
 pub fn possible_faults(scenario: &Scenario, inventory: &Inventory) -> Vec<PossibleFault> {
-    let faults = scenario.faults.iter().flat_map(|step| {
-        step.faults.iter().map(|spec| (spec, spec.place.file_line().or(step.place.file_line())))
-    });
+    let faults = scenario
+        .all_faults()
+        .map(|(place, spec)| (spec, spec.place.file_line().or(place.file_line())));
     let all = faults.filter_map(|(spec, line)| {
         let effects = sample_effects(spec, scenario, inventory, 0).ok()?;
         let conditions = effects.into_iter().flat_map(|effect| effect.conditions.into_values());

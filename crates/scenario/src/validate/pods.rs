@@ -71,8 +71,7 @@ impl Rules<'_> {
 
     /// Checks that `scale` and `rollout-restart` each change one controller. Planning refuses nodes without one.
     fn controller_faults(&mut self, sets: &[(Option<&str>, PodSet)]) {
-        let steps = self.scenario.faults.iter();
-        for (step, fault) in steps.flat_map(|step| step.faults.iter().map(move |f| (step, f))) {
+        for (place, fault) in self.scenario.all_faults() {
             let Some(group) = Spec::controller_group(fault) else { continue };
             let sets = sets.iter().filter(|(name, _)| group.is_none() || *name == group);
             let found: Vec<_> = sets.map(|(_, set)| set.controller()).collect();
@@ -87,7 +86,7 @@ impl Rules<'_> {
                 }
                 _ => continue,
             };
-            self.refuse(fault.place.or(step.place), RuleError::Pod(error));
+            self.refuse(fault.place.or(place), RuleError::Pod(error));
         }
     }
 }

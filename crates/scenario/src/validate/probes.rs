@@ -61,7 +61,7 @@ impl Rules<'_> {
         }
     }
 
-    fn probe_exists(&mut self, place: Place, name: &str, known: &[&str]) {
+    pub(super) fn probe_exists(&mut self, place: Place, name: &str, known: &[&str]) {
         if !known.contains(&name) {
             let known = known.iter().map(ToString::to_string).collect();
             self.refuse(place, RuleError::UnknownProbe { name: name.into(), known });
@@ -78,7 +78,12 @@ impl Rules<'_> {
     }
 
     /// Checks the login and the TLS options of the probe or receiver at `place`.
-    fn access(&mut self, place: Place, auth: Option<&At<Auth>>, tls: Option<&TlsOptions>) {
+    pub(super) fn access(
+        &mut self,
+        place: Place,
+        auth: Option<&At<Auth>>,
+        tls: Option<&TlsOptions>,
+    ) {
         if let Some(auth) = auth
             && let Err(error) = auth.validate()
         {

@@ -13,7 +13,7 @@ impl Rules<'_> {
             return;
         }
         let has_alert = scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)));
-        if scenario.probes.is_empty() && !has_alert {
+        if scenario.probes.is_empty() && !has_alert && !scenario.inject_only {
             return self.refuse(Place::default(), RuleError::NothingObserved);
         }
         for check in scenario.workload_checks().filter(|check| check.needs_clients()) {
@@ -36,7 +36,7 @@ impl Rules<'_> {
         for (field, place) in fields.into_iter().filter(|(_, place)| place.is_known()) {
             self.refuse(place, RuleError::SteadyStateWithoutWorkload { field });
         }
-        let faults = scenario.faults.iter().flat_map(|step| &step.faults);
+        let faults = scenario.all_faults().map(|(_, fault)| fault);
         for fault in faults.filter(|fault| fault.leaders().contains(&None)) {
             self.refuse(fault.place, RuleError::LeaderWithoutWorkload { fault: fault.name() });
         }

@@ -112,7 +112,7 @@ fn connect(from: Option<&str>, address: &str, port: u16) -> Output {
 pub struct Nodes {
     pub home: Home,
     /// The project's name, if the test started it.
-    project: Option<String>,
+    pub project: Option<String>,
 }
 
 /// The first three octets of a random network. Random, because several test programs may share an engine.

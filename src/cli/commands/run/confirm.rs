@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 
 use crate::cli::args::Verbosity;
-use crate::cli::{CliError, terminal};
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_check::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Prepared, not_run};
-use firedrill_scenario::Target;
+use firedrill_scenario::plan::{self, GateCondition, PlannedFault};
+use firedrill_scenario::{GuardSpec, Scenario, Target};
 
 /// Whether to ask the user before a drill.
 fn asks(yes: bool) -> bool {
@@ -24,6 +26,15 @@ pub fn programs(yes: bool) -> Programs {
     if asks(yes) { Programs::asking(ask) } else { Programs::allowed(true) }
 }
 
+/// Fails if a step of the drill waits for a person.
+pub fn needs_nobody(prepared: &Prepared) -> Result<(), CliError> {
+    let mut gates = prepared.plan.faults.iter().filter_map(|fault| fault.gate.as_ref());
+    match gates.any(|gate| gate.condition == GateCondition::Confirm) {
+        true => Err(UsageError::NobodyConfirms(prepared.file.clone()).into()),
+        false => Ok(()),
+    }
+}
+
 /// The report of a drill that the user declined.
 pub fn declined(prepared: &Prepared) -> RunReport {
     not_run(prepared, "not run: the drill was not confirmed")
@@ -33,6 +44,17 @@ pub fn declined(prepared: &Prepared) -> RunReport {
 /// `declined` before asking, so that the reports are correct even if the program is killed at the prompt.
 pub fn to_drill(
     drills: &[&Prepared],
+    yes: bool,
+    verbosity: Verbosity,
+    declined: impl FnOnce() -> Result<(), CliError>,
+) -> Result<bool, CliError> {
+    to_drill_until(drills, None, yes, verbosity, declined)
+}
+
+/// Like [`to_drill`]. `until`: what ends the drills, if their plans do not.
+pub fn to_drill_until(
+    drills: &[&Prepared],
+    until: Option<&str>,
     yes: bool,
     verbosity: Verbosity,
     declined: impl FnOnce() -> Result<(), CliError>,
@@ -48,7 +70,7 @@ pub fn to_drill(
         let at = all.iter().position(|summary| summary.file == prepared.file);
         let at = at.unwrap_or(all.len());
         if at == all.len() {
-            all.push(summary(prepared));
+            all.push(summary(prepared, until));
         }
         all[at].runs += 1;
         for fault in &prepared.plan.faults {
@@ -69,7 +91,20 @@ pub fn to_drill(
 }
 
 /// Summarises a scenario's faults for the question. The caller counts the runs.
-fn summary(prepared: &Prepared) -> Impact {
+fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
+    let Prepared { scenario, plan, .. } = prepared;
+    let planned = |fault: &PlannedFault| {
+        let start =
+            fault.gate.as_ref().map_or(format!("at {}", Span(fault.at)), ToString::to_string);
+        format!(
+            "{}: {start}, for {}{}",
+            fault.what(),
+            until.map_or("", |_| "at most "),
+            Span(fault.length)
+        )
+    };
+    let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
+    let duration = format!("{}{}", Span(plan.load), if has_gates { ", and the waits" } else { "" });
     Impact {
         scenario: prepared.scenario.name.clone(),
         file: prepared.file.clone(),
@@ -77,6 +112,35 @@ fn summary(prepared: &Prepared) -> Impact {
         place: prepared.platform.describe(),
         nodes: prepared.plan.inventory.nodes().iter().map(|node| node.id.to_string()).collect(),
         faults: BTreeMap::new(),
+        victims: plan.faults.iter().map(planned).chain(on_demand(scenario)).collect(),
+        duration: until.map_or(duration, |until| format!("until {until}")),
+        guards: scenario.guards.iter().map(|guard| describe_guard(guard)).collect(),
         notes: prepared.notes.clone(),
     }
+}
+
+/// Describes each fault on demand.
+pub fn on_demand(scenario: &Scenario) -> impl Iterator<Item = String> {
+    scenario.on_demand.iter().map(|fault| {
+        let (what, length) =
+            (plan::describe(&fault.inject.value), fault.length.unwrap_or(scenario.max_hold));
+        format!("{what}: on demand as {}, for at most {length}", fault.name)
+    })
+}
+
+fn describe_guard(GuardSpec { abort_when: guard, .. }: &GuardSpec) -> String {
+    let subject = guard
+        .probe
+        .as_ref()
+        .map_or("availability".into(), |probe| format!("probe {}", probe.value));
+    let below = guard
+        .availability
+        .map(|limit| limit.to_string())
+        .or(guard.below.map(|limit| limit.to_string()));
+    let limits = [
+        below.map(|limit| format!("below {limit}")),
+        guard.above.map(|limit| format!("above {limit}")),
+    ];
+    let limits = limits.into_iter().flatten().reduce(|a, b| format!("{a} or {b}"));
+    format!("{subject} is {} for {}", limits.unwrap_or("failing".into()), guard.length)
 }

@@ -84,6 +84,11 @@ fn run_job(
     let verbose = (0..verbosity.verbose).map(|_| "-v".to_string());
     drill.arguments.extend(verbose.chain(verbosity.quiet.then(|| "-q".to_string())));
     drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
+    confirm::needs_nobody(&prepared)?;
+    drill
+        .arguments
+        .extend(args.permit.override_reason.iter().map(|reason| format!("--override={reason}")));
+    drill.arguments.extend(args.permit.wait.map(|wait| format!("--wait={}s", wait.as_secs())));
     // The metrics of earlier drills are here, so this process adds those of the report.
     let wants_json = args.json.is_some() || args.metrics.is_some();
     let reports = [(args.junit.is_some(), "--junit", JUNIT), (wants_json, "--json", JSON)];
@@ -105,7 +110,7 @@ fn run_job(
     let runtime = Runtime::multi_thread()?;
     runtime.block_on(async {
         let (controller, commands) = firedrill_runner::channel();
-        signals::forward_to(controller)?;
+        signals::forward_to(controller, false)?;
         let job = tokio::select! {
             biased;
             () = commands.stopped_now() => return Ok(Exit::Inconclusive),

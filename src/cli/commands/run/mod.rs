@@ -1,26 +1,27 @@
 //! `firedrill run`: reads and plans all scenarios, then runs the drills one after another, and reports all.
 
-mod confirm;
+pub mod confirm;
 #[cfg(feature = "kubernetes")]
 pub mod in_cluster;
+pub mod launch;
 mod not_started;
-mod signals;
+pub mod signals;
 
 use std::fs;
 
+use self::launch::Launch;
+use crate::cli::UsageError;
 use crate::cli::args::{RunArgs, Verbosity};
 use crate::cli::display::logs::Logs;
-use crate::cli::display::{live, output, terminal};
+use crate::cli::display::terminal::Show;
+use crate::cli::display::{output, terminal};
 use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
 use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
 use firedrill_runner::{
-    Commands, Error, InvalidScenario, Prepared, RunOptions, Runner, missing_program, not_run,
-    notify, scenario_files,
+    InvalidScenario, Prepared, Runner, missing_program, not_run, notify, scenario_files,
 };
-
-const LOG_FILE: &str = "firedrill.log";
 
 /// Runs all scenarios. Rewrites the reports before and after each run; until a run ends, its report says that the
 /// runner died. If the reports cannot be written, no further drill starts, but the results so far still count.
@@ -32,6 +33,12 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let usage_error = |e: CliError| not_started::report_error(CliError::invalid(e), &args);
     outputs.write(&[], Exit::Inconclusive).map_err(usage_error)?;
     let (drills, invalid) = prepare_all(&runner, &args).map_err(usage_error)?;
+    let show = terminal::show(verbosity);
+    if args.ui.is_some() && drills.len() > 1 {
+        return Err(usage_error(UsageError::Expected("one scenario with --ui").into()));
+    } else if args.ui.is_none() && show != Show::Live {
+        drills.iter().try_for_each(|drill| confirm::needs_nobody(drill)).map_err(usage_error)?;
+    }
     // An invalid scenario does not prevent the others from running.
     let reports = invalid.iter().map(output::invalid).collect();
     let mut done = notify::not_started(reports, &args.variation.overrides())?;
@@ -51,14 +58,19 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         e
     };
     outputs.write(&done, exit(&done)).map_err(report_all)?;
-    if !confirm::to_drill(&possible, args.yes, verbosity, write_declined).map_err(report_all)? {
+    let is_open_ended = args.ui.is_some()
+        && drills.iter().all(|d| d.plan.faults.is_empty() && d.scenario.duration.is_none());
+    let until = is_open_ended.then_some("somebody finishes it");
+    if !confirm::to_drill_until(&possible, until, args.yes, verbosity, write_declined)
+        .map_err(report_all)?
+    {
         return Ok(Exit::Invalid);
     }
     fs::create_dir_all(&args.out)
         .map_err(|e| report_all(CliError::invalid(CliError::write(&args.out, e))))?;
     let runtime = Runtime::multi_thread()?;
     let (controller, mut commands) = firedrill_runner::channel();
-    runtime.block_on(async { signals::forward_to(controller.clone()) })?;
+    runtime.block_on(async { signals::forward_to(controller.clone(), is_open_ended) })?;
     let mut output_error: Option<CliError> = None;
     for drill in &drills {
         let is_stopped = controller.is_stopped();
@@ -68,7 +80,9 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
             output_error = outputs.write(&so_far, Exit::Inconclusive).err();
         }
         let notified = |report| runtime.block_on(notify::not_run(drill, report, &commands));
-        let report = if is_stopped {
+        let report = if let Some(reason) = controller.stop_reason() {
+            notified(not_run(drill, &format!("not run: {reason}")))
+        } else if is_stopped {
             not_run(drill, "interrupted before the drill started")
         } else if let Some(error) = &output_error {
             notified(not_run(drill, &format!("not started: {error}")))
@@ -76,7 +90,27 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
             let report = RunReport::skipped(&drill.scenario.name, &drill.file, &missing);
             notified(report.with_target(&drill.plan.target))
         } else {
-            runtime.block_on(run_one(&runner, drill, &args, verbosity, logs, &mut commands))
+            let launch = Launch {
+                runner: &runner,
+                drill,
+                controller: &controller,
+                out: &args.out,
+                permit: &args.permit,
+                metrics: args.metrics.clone(),
+                ui: args.ui.as_ref(),
+                is_open_ended,
+                takes_any_fault: false,
+                show,
+                logs,
+            };
+            runtime
+                .block_on(launch.run(&mut commands, vec![], async |_, _| ()))
+                .map(|(report, ())| report)
+                .unwrap_or_else(|error| {
+                    let report = not_run(drill, &error.to_string());
+                    output_error = Some(error);
+                    runtime.block_on(notify::not_run(drill, report, &commands))
+                })
         };
         let printed = terminal::data(&output::text(&report, verbosity)).map_err(CliError::from);
         done.push(report);
@@ -112,34 +146,4 @@ fn prepare_all(
         }
     }
     Ok((drills, invalid))
-}
-
-/// Runs one drill, shows its events, and logs to its folder.
-async fn run_one(
-    runner: &Runner,
-    drill: &Prepared,
-    args: &RunArgs,
-    verbosity: Verbosity,
-    logs: &Logs,
-    commands: &mut Commands,
-) -> RunReport {
-    let (subscriber, events) = firedrill_runner::subscribe(|kind| !kind.is_measurement());
-    let display = match live::spawn(events, terminal::show(verbosity), logs) {
-        Ok(display) => display,
-        Err(e) => {
-            let reason = format!("cannot start the thread for the live view: {e}");
-            return notify::not_run(drill, not_run(drill, &reason), commands).await;
-        }
-    };
-    let mut log = None;
-    let mut options = RunOptions::new(&args.out).with_subscriber(subscriber);
-    options.metrics = args.metrics.clone();
-    options.on_folder = Some(Box::new(|folder| {
-        let path = folder.join(LOG_FILE);
-        log = Some(logs.to_file(&path).map_err(|source| Error::Write { path, source })?);
-        Ok(())
-    }));
-    let report = runner.run(drill, options, commands).await;
-    let _ = display.join(); // a panic in the view was already printed
-    report
 }

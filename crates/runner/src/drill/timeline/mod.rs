@@ -38,6 +38,24 @@ pub(super) struct Timeline {
     pub extended: bool,
     /// When the load would have ended, if it continues only for probes.
     pub end_of_plan: Option<Time>,
+    /// When the faults are due that do not follow the plan's time: unplanned ones, and those that a person started.
+    pub requested: BTreeMap<u32, Time>,
+    /// Since when the plan's time stands still. `origin`, `end` and `heals` move when it continues.
+    pub held_since: Option<Time>,
+    /// The faults whose heals a person has requested.
+    pub released: BTreeSet<u32>,
+    /// How much a hold may lengthen a fault.
+    pub max_hold: Duration,
+    /// The time that the system gets after a fault on demand.
+    pub recover: Duration,
+    /// Whether people have changed times, so that the plan no longer guarantees the blast radius.
+    pub is_steered: bool,
+    /// Whether the load continues until a person ends it.
+    pub is_open_ended: bool,
+    /// Whether a person has ended it.
+    pub is_finishing: bool,
+    /// The planned fault that waits, why, and for how long it has waited at its gate.
+    pub blocked: Option<(u32, String, Duration)>,
 }
 
 impl Timeline {
@@ -60,6 +78,15 @@ impl Timeline {
             rest: plan.load.saturating_sub(last),
             extended: false,
             end_of_plan: None,
+            requested: BTreeMap::new(),
+            held_since: None,
+            released: BTreeSet::new(),
+            max_hold: Duration::ZERO,
+            recover: Duration::ZERO,
+            is_steered: false,
+            is_open_ended: false,
+            is_finishing: false,
+            blocked: None,
             spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
         }
     }
@@ -71,14 +98,108 @@ impl Timeline {
     }
 
     pub fn next(&self) -> Option<Time> {
-        let injection = self.pending.front().map(|f| self.origin + f.at);
-        let heal = self.heals.first().map(|(at, _)| *at);
-        injection.into_iter().chain(heal).min()
+        let injection = self.next_fault().map(|(at, _)| at);
+        injection.into_iter().chain(self.heal_times().map(|(at, _)| at)).min()
+    }
+
+    /// The plan's time.
+    pub fn elapsed(&self, now: Time) -> Duration {
+        self.held_since.unwrap_or(now).since(self.origin)
+    }
+
+    pub fn is_planned(&self, id: u32) -> bool {
+        (id as usize) < self.planned
+    }
+
+    fn due(&self, fault: &PlannedFault) -> Time {
+        self.requested.get(&fault.id).copied().unwrap_or(self.origin + fault.at)
+    }
+
+    /// When the next fault is due, and its position in `pending`.
+    pub fn next_fault(&self) -> Option<(Time, usize)> {
+        let may_start = |id| self.held_since.is_none() || self.requested.contains_key(id);
+        let all = self.pending.iter().enumerate().filter(|(_, fault)| may_start(&fault.id));
+        all.map(|(at, fault)| (self.due(fault), at)).min()
+    }
+
+    /// Whether a hold keeps this fault active.
+    pub fn is_held(&self, id: u32) -> bool {
+        self.held_since.is_some() && self.is_planned(id) && !self.released.contains(&id)
+    }
+
+    fn injected_at(&self, id: u32) -> Option<Time> {
+        Some(self.spans.get(&id)?.injected.as_ref()?.effective)
+    }
+
+    /// The latest time of a fault's heal.
+    fn heal_limit(&self, id: u32) -> Time {
+        let length = self.spans.get(&id).map(|span| span.planned_for).unwrap_or_default();
+        self.injected_at(id).unwrap_or_default() + length + self.max_hold
+    }
+
+    /// When the active faults are healed, unless people act.
+    pub fn heal_times(&self) -> impl Iterator<Item = (Time, u32)> {
+        let time = |&(at, id)| (if self.is_held(id) { self.heal_limit(id) } else { at }, id);
+        self.heals.iter().map(time)
+    }
+
+    /// Ends a hold, and moves the rest of the plan by its length.
+    pub fn resume(&mut self, now: Time) {
+        let Some(since) = self.held_since else { return };
+        let moved = |&(at, id): &(Time, u32)| {
+            let held_for = now.since(since.max(self.injected_at(id).unwrap_or(since)));
+            (if self.is_held(id) { (at + held_for).min(self.heal_limit(id)) } else { at }, id)
+        };
+        self.heals = self.heals.iter().map(moved).collect();
+        self.held_since = None;
+        self.delay_plan(now.since(since));
+    }
+
+    /// Heals a fault now, or as soon as it is injected.
+    pub fn release(&mut self, id: u32, now: Time) {
+        self.released.insert(id);
+        self.heals = self
+            .heals
+            .iter()
+            .map(|&(at, other)| (if other == id { now } else { at }, other))
+            .collect();
+    }
+
+    /// The faults that have not started.
+    pub fn queued(&self) -> impl Iterator<Item = &PlannedFault> {
+        self.pending.iter().chain(&self.waiting)
+    }
+
+    /// The faults that have started, and are not completely healed.
+    pub fn active(&self) -> impl Iterator<Item = &PlannedFault> {
+        let queued: BTreeSet<u32> = self.queued().map(|fault| fault.id).collect();
+        self.faults
+            .iter()
+            .filter(move |f| !self.finished.contains(&f.id) && !queued.contains(&f.id))
+    }
+
+    /// Leaves out a fault that has not started. Those that follow it then follow its predecessor.
+    pub fn skip(&mut self, id: u32) {
+        let before = self.queued().find(|fault| fault.id == id).and_then(|fault| fault.after);
+        self.pending.retain(|fault| fault.id != id);
+        self.waiting.retain(|fault| fault.id != id);
+        self.finished.insert(id);
+        let queued = self.pending.iter_mut().chain(&mut self.waiting);
+        queued.filter(|fault| fault.after == Some(id)).for_each(|fault| fault.after = before);
+        std::mem::take(&mut self.waiting).into_iter().for_each(|fault| self.reschedule(fault));
+    }
+
+    /// Starts the plan's time again, as if the load had just begun. Requested faults are due after `window`.
+    pub fn restart(&mut self, now: Time, window: Duration) {
+        self.waited += self.elapsed(now);
+        self.delay_plan(now.since(self.origin));
+        self.held_since = self.held_since.map(|_| now);
+        self.requested.values_mut().for_each(|due| *due = now + window);
     }
 
     /// When the fault may be injected, if it follows another one. `None`: the other one is not healed yet.
     pub fn turn(&self, fault: &PlannedFault) -> Option<Time> {
-        let planned = self.origin + fault.at;
+        let planned = self.due(fault);
         let Some(before) = fault.after.and_then(|id| self.spans.get(&id)) else {
             return Some(planned);
         };
@@ -98,9 +219,12 @@ impl Timeline {
 
     /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
     /// system gets the full recovery time again.
-    pub fn extend_recovery(&mut self, healed: Time) {
-        if self.end.since(healed) < self.rest.mul_f64(0.9) {
-            self.end = healed + self.rest;
+    pub fn extend_recovery(&mut self, id: u32, healed: Time) {
+        let is_demanded = self.is_steered && !self.is_planned(id);
+        let rest = if is_demanded || self.is_finishing { self.recover } else { self.rest };
+        let healed = self.held_since.map_or(healed, |since| since.min(healed));
+        if self.end.since(healed) < rest.mul_f64(0.9) {
+            self.end = healed + rest;
         }
     }
 
@@ -110,6 +234,7 @@ impl Timeline {
             Some(at) => {
                 // The fault no longer depends on another one.
                 (fault.at, fault.after) = (at.since(self.origin), None);
+                self.requested.entry(fault.id).and_modify(|due| *due = at);
                 let place = self.pending.partition_point(|other| other.at <= fault.at);
                 self.pending.insert(place, fault);
             }
@@ -124,6 +249,14 @@ impl Timeline {
 
     /// Moves all faults that have not started, and the end.
     pub fn shift(&mut self, by: Duration) {
+        self.requested.values_mut().for_each(|due| *due = *due + by);
+        if self.held_since.is_none() {
+            self.delay_plan(by);
+        }
+    }
+
+    /// Moves the planned faults that have not started, and the end.
+    pub fn delay_plan(&mut self, by: Duration) {
         self.origin = self.origin + by;
         self.end = self.end + by;
     }
@@ -149,13 +282,16 @@ impl Timeline {
             .collect()
     }
 
-    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. `recover`:
-    /// that time, if the plan has no faults.
-    pub fn add_unplanned(&mut self, fault: PlannedFault, recover: Duration) {
+    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. A person may
+    /// heal it earlier, so in a steered drill only its heal extends the load.
+    pub fn add_unplanned(&mut self, fault: PlannedFault, due: Time) {
         if self.faults.is_empty() {
-            self.rest = recover;
+            self.rest = self.recover;
         }
-        self.end = self.end.max(self.origin + fault.end() + self.rest);
+        if !self.is_steered {
+            self.end = self.end.max(due + fault.length + self.rest);
+        }
+        self.requested.insert(fault.id, due);
         self.spans.insert(fault.id, planned_span(&fault));
         self.faults.push(fault.clone());
         let place = self.pending.partition_point(|other| other.at <= fault.at);
@@ -167,9 +303,12 @@ impl Timeline {
     pub fn waits_for_unplanned(&self, fault: &PlannedFault) -> bool {
         let is_queued = |id| self.pending.iter().chain(&self.waiting).any(|other| other.id == id);
         let mut unplanned = self.faults.iter().skip(self.planned);
-        unplanned.any(|other| {
-            other.end() <= fault.at && !self.finished.contains(&other.id) && !is_queued(other.id)
-        })
+        !self.is_steered
+            && unplanned.any(|other| {
+                other.end() <= fault.at
+                    && !self.finished.contains(&other.id)
+                    && !is_queued(other.id)
+            })
     }
 }
 
@@ -193,86 +332,4 @@ pub(super) fn planned_span(fault: &PlannedFault) -> FaultSpan {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use firedrill_check::history::Change;
-
-    fn second(at: u64) -> Time {
-        Time(at * 1_000_000_000)
-    }
-
-    fn changed(at: u64) -> Change {
-        let (at, evidence) = (second(at), vec![]);
-        Change { issued: at, effective: at, measured: at, evidence, unproven: None }
-    }
-
-    /// Two faults of 2 s each, with 3 s between the end of the first and the start of the second.
-    fn timeline() -> Timeline {
-        let plan = r#"{"scenario": "s", "seed": 1, "target": "local", "inventory": [], "load": {"secs": 20, "nanos": 0},
-            "faults": [
-                {"id": 0, "fault": "kill", "line": 1, "at": {"secs": 5, "nanos": 0}, "length": {"secs": 2, "nanos": 0},
-                    "effect": {"known": {"what": "", "victims": [], "conditions": {}}}},
-                {"id": 1, "fault": "kill", "line": 1, "at": {"secs": 10, "nanos": 0}, "length": {"secs": 2, "nanos": 0},
-                    "effect": {"known": {"what": "", "victims": [], "conditions": {}}}, "after": 0}
-            ]}"#;
-        let plan: Plan = serde_json::from_str(plan).unwrap();
-        let mut timeline = Timeline::new(&plan, second(100));
-        timeline.pending.pop_front();
-        timeline
-    }
-
-    #[test]
-    fn dependent_fault_waits_for_heal_and_planned_pause() {
-        let mut timeline = timeline();
-        let fault = timeline.pending.pop_front().unwrap();
-        assert_eq!(timeline.turn(&fault), None);
-        timeline.reschedule(fault);
-        assert!(timeline.next().is_none() && timeline.waiting.len() == 1);
-        timeline.spans.get_mut(&0).unwrap().healed = Some(changed(130));
-        timeline.release_dependents(0);
-        assert_eq!((timeline.next(), timeline.waiting.len()), (Some(second(133)), 0));
-        // Once rescheduled, the fault is not postponed again.
-        let fault = timeline.pending.pop_front().unwrap();
-        assert_eq!(timeline.turn(&fault), Some(second(133)));
-    }
-
-    #[test]
-    fn fault_with_a_late_heal_counts_as_active() {
-        let mut timeline = timeline();
-        timeline.spans.get_mut(&0).unwrap().injected = Some(changed(106));
-        let times = |timeline: &Timeline, now| -> Vec<(u128, u128)> {
-            let faults = timeline.remaining(second(now));
-            faults.iter().map(|fault| (fault.at.as_nanos(), fault.end().as_nanos())).collect()
-        };
-        let s = 1_000_000_000;
-        assert_eq!(times(&timeline, 107), [(7 * s, 8 * s), (10 * s, 12 * s)]);
-        assert_eq!(times(&timeline, 111), [(11 * s, 11 * s + 1), (11 * s, 13 * s)]);
-        timeline.finished.insert(0);
-        assert_eq!(times(&timeline, 111), [(11 * s, 13 * s)]);
-    }
-
-    #[test]
-    fn unplanned_fault_holds_later_ones_back_and_extends_the_load() {
-        let mut timeline = timeline();
-        let unplanned =
-            |id, at| PlannedFault { id, at: Duration::from_secs(at), ..timeline.faults[0].clone() };
-        let (early, late) = (unplanned(2, 7), unplanned(3, 19));
-        timeline.add_unplanned(early, Duration::ZERO);
-        assert_eq!((timeline.pending.pop_front().unwrap().id, timeline.end), (2, second(120)));
-        assert!(timeline.waits_for_unplanned(&timeline.pending[0]));
-        timeline.finished.insert(2);
-        assert!(!timeline.waits_for_unplanned(&timeline.pending[0]));
-        timeline.add_unplanned(late, Duration::ZERO);
-        assert_eq!(timeline.end, second(129));
-    }
-
-    #[test]
-    fn late_heal_extends_recovery_time() {
-        let ends = |healed: u64| {
-            let mut timeline = timeline();
-            timeline.extend_recovery(second(healed));
-            timeline.end
-        };
-        assert_eq!([ends(112), ends(114), ends(140)], [second(120), second(122), second(148)]);
-    }
-}
+mod tests;

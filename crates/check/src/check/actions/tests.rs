@@ -1,0 +1,69 @@
+//! Tests of the verdicts of steered drills.
+
+use super::*;
+use crate::check::{Budget, judge_all};
+use crate::history::{Change, Evidence, Record};
+
+fn second(at: u64) -> Time {
+    Time(at * 1_000_000_000)
+}
+
+/// Three faults of 10 s, at 10 s, at 30 s and never. Each has a hypothesis.
+fn judged(actions: &[(u64, ActionKind)]) -> Vec<Case> {
+    let change = |at: u64| {
+        let (at, evidence) =
+            (second(at), vec![Evidence { node: "n1".into(), measured: "m".into() }]);
+        Change { issued: at, effective: at, measured: at, evidence, unproven: None }
+    };
+    let fault = |(id, at): (u32, Option<u64>)| FaultSpan {
+        id,
+        fault: "kill".into(),
+        what: "kill n1".into(),
+        line: 7,
+        nodes: vec![],
+        planned_at: Duration::ZERO,
+        planned_for: Duration::from_secs(10),
+        injected: at.map(change),
+        healed: at.map(|at| change(at + 10)),
+    };
+    let faults = [(0, Some(10)), (1, Some(30)), (2, None)].map(fault).into();
+    let mut run = Run::from(Record { faults, ..Record::of_operations("register", vec![]) });
+    run.hypotheses = (0..3).map(|id| (id, "nobody is logged out".into())).collect();
+    let action =
+        |(at, kind): &(u64, ActionKind)| Action::new(second(*at), Some("ops".into()), kind.clone());
+    run.actions = actions.iter().map(action).collect();
+    judge_all(&run, &[], Budget::default(), &|_| None).cases
+}
+
+pub(in crate::check) fn all() -> Vec<Finding> {
+    let cases = judged(&[
+        (12, ActionKind::Heal { fault: 0 }),
+        (13, ActionKind::Hypothesis { fault: 0, confirmed: true }),
+        (14, ActionKind::Hypothesis { fault: 0, confirmed: false }),
+        (45, ActionKind::Heal { fault: 1 }),
+        (46, ActionKind::Skip { fault: 2 }),
+        (47, ActionKind::Hypothesis { fault: 2, confirmed: true }),
+    ]);
+    cases
+        .into_iter()
+        .filter(|case| !matches!(case.kind, CaseKind::Drill | CaseKind::Injection))
+        .map(|c| c.finding)
+        .collect()
+}
+
+#[test]
+fn skipped_and_shortened_faults_are_not_survived() {
+    let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
+    insta::assert_snapshot!(lines.collect::<String>(), @"");
+}
+
+#[test]
+fn marks_belong_to_the_latest_fault() {
+    use ActionKind::{Fixed, Noticed};
+    let cases = judged(&[(5, Noticed), (14, Noticed), (16, Noticed), (37, Fixed)]);
+    let injections = cases.iter().filter(|case| case.kind == CaseKind::Injection);
+    let times = injections.map(|c| {
+        ["time_to_detect_ms", "time_to_mitigate_ms"].map(|n| c.finding.figures.get(n).copied())
+    });
+    assert_eq!(times.collect::<Vec<_>>(), [[Some(4e3), None], [None, Some(7e3)], [None, None]]);
+}

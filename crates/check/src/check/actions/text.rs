@@ -1,0 +1,24 @@
+//! The sentences about the actions of people.
+
+use std::time::Duration;
+
+use crate::history::FaultSpan;
+use crate::history::action::Action;
+use crate::quantity::Span;
+
+fn by(action: &Action) -> String {
+    format!("by {} at {}", action.by.as_deref().unwrap_or("firedrill"), action.at)
+}
+
+pub(super) fn hypothesis(expected: &str, action: &Action, confirmed: bool) -> String {
+    format!("\"{expected}\": {} {}", if confirmed { "confirmed" } else { "refuted" }, by(action))
+}
+
+pub(super) fn skipped(fault: &FaultSpan, action: &Action) -> String {
+    format!("{}: skipped {}, so it was not tested", fault.what, by(action))
+}
+
+pub(super) fn cut_short(fault: &FaultSpan, action: &Action, length: Duration) -> String {
+    let (length, planned) = (length.as_secs_f64(), Span(fault.planned_for));
+    format!("{}: healed {}, after {length:.1} s of the planned {planned}", fault.what, by(action))
+}

@@ -1,0 +1,67 @@
+//! Describes what people did during a drill.
+
+use firedrill_check::check::actions::response;
+use firedrill_check::history::action::{Action, ActionKind};
+use firedrill_check::history::run::Run;
+
+use crate::run::EventReport;
+
+/// Describes an action in one line, without its time.
+pub fn describe(action: &Action) -> String {
+    let by = action.by.as_deref().unwrap_or("firedrill");
+    let number = |id: &u32| u64::from(*id) + 1;
+    let text = match &action.kind {
+        ActionKind::Hold => format!("{by} holds the plan"),
+        ActionKind::Continue => format!("{by} continues the plan"),
+        ActionKind::Skip { fault } => format!("{by} skips fault {}", number(fault)),
+        ActionKind::InjectNow { fault } => format!("{by} starts fault {} now", number(fault)),
+        ActionKind::Inject { fault, name } => {
+            format!("{by} requests {name} as fault {}", number(fault))
+        }
+        ActionKind::Heal { fault } => format!("{by} heals fault {}", number(fault)),
+        ActionKind::Finish => format!("{by} finishes the drill"),
+        ActionKind::Stop => format!("{by} heals everything and stops the drill"),
+        ActionKind::Note { text } => format!("{by}: {text}"),
+        ActionKind::Hypothesis { fault, confirmed } => {
+            let verb = if *confirmed { "confirms" } else { "refutes" };
+            format!("{by} {verb} the hypothesis of fault {}", number(fault))
+        }
+        ActionKind::Noticed => format!("{by}: we noticed it"),
+        ActionKind::Fixed => format!("{by}: we fixed it"),
+        ActionKind::HoldExpired { fault } => {
+            format!("fault {} has reached its longest duration", number(fault))
+        }
+        ActionKind::WaitEnded { fault, is_met: true, .. } => {
+            format!("the condition of fault {} is met", number(fault))
+        }
+        ActionKind::WaitEnded { fault, why, .. } => {
+            format!("the wait of fault {} has timed out: {why}", number(fault))
+        }
+        _ => format!("{by} acts"),
+    };
+    crate::plain::one_line(&text)
+}
+
+/// The actions as events of a report, with the times to detect and to mitigate.
+pub(crate) fn events(run: &Run) -> Vec<EventReport> {
+    let actions =
+        run.actions.iter().map(|a| EventReport { at_s: a.at.as_secs_f64(), what: describe(a) });
+    let responses =
+        run.record.faults.iter().filter(|_| !run.actions.is_empty()).flat_map(|fault| {
+            let times = response(run, fault);
+            [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
+                |(verb, time)| {
+                    let what = format!(
+                        "fault {}: time to {verb} {:.1} s",
+                        fault.number(),
+                        time?.as_secs_f64()
+                    );
+                    Some(EventReport {
+                        at_s: (fault.injected.as_ref()?.effective + time?).as_secs_f64(),
+                        what,
+                    })
+                },
+            )
+        });
+    actions.chain(responses.flatten()).collect()
+}

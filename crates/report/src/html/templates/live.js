@@ -1,0 +1,116 @@
+// Keeps the live page current, and sends its actions. The token is in the fragment, which browsers never send.
+
+/**
+ * @template {Element} T
+ * @param {string} selector
+ * @param {new () => T} type
+ * @returns {T}
+ */
+function find(selector, type) {
+  const found = document.querySelector(selector);
+  if (!(found instanceof type)) throw new Error(`the page has no ${selector}`);
+  return found;
+}
+
+const headers = { authorization: `Bearer ${location.hash.slice(1)}`, "content-type": "application/json" };
+const [nameInput, noteInput] = ["by", "text"].map((name) => find(`[name=${name}]`, HTMLInputElement));
+const [message, dialog] = [find("#message", HTMLElement), find("dialog", HTMLDialogElement)];
+const LOST = "No connection to firedrill, so this page is out of date. If the drill has ended, its folder has the report.";
+
+/** @param {string} text */
+function showMessage(text) {
+  message.textContent = text;
+  message.hidden = !text;
+}
+
+/**
+ * Makes the children of `old` equal to those of `next`. An element whose attributes differ is replaced, so a click
+ * that began on one action never ends on another.
+ * @param {Node} old
+ * @param {Node} next
+ */
+function update(old, next) {
+  const [before, after] = [[...old.childNodes], [...next.childNodes]];
+  after.forEach((node, at) => {
+    if (!before[at]) old.appendChild(node);
+    else if (before[at].cloneNode().isEqualNode(node.cloneNode())) update(before[at], node);
+    else before[at].replaceWith(node);
+  });
+  before.slice(after.length).forEach((node) => node.remove());
+}
+
+/** @returns {Promise<boolean>} Whether there is more to show. */
+async function refresh() {
+  const response = await fetch("view", { headers, signal: AbortSignal.timeout(10_000) });
+  /** @type {{error?: string, report?: string, parts?: string, controls?: boolean}} */
+  const view = await response.json();
+  if (view.error) {
+    showMessage(view.error);
+  } else if (view.report) {
+    document.open();
+    document.write(view.report);
+    document.close();
+  } else {
+    for (const part of new DOMParser().parseFromString(view.parts ?? "", "text/html").body.children) {
+      update(find(`#${part.id}`, HTMLElement), part);
+    }
+    document.querySelectorAll(".control").forEach((element) => element.toggleAttribute("hidden", !view.controls));
+    if (message.textContent === LOST) showMessage("");
+    return true;
+  }
+  return false;
+}
+
+/**
+ * @param {string} method
+ * @param {string} path
+ * @param {object} body
+ * @returns {Promise<boolean>} Whether the action was taken.
+ */
+async function send(method, path, body) {
+  showMessage("");
+  try {
+    const by = nameInput.value.trim() || "browser";
+    const response = await fetch(path, { method, headers, body: JSON.stringify({ ...body, by }) });
+    if (!response.ok) showMessage(`Not done: ${(await response.json()).error}`);
+    return response.ok;
+  } catch {
+    showMessage(LOST);
+    return false;
+  }
+}
+
+/**
+ * @param {string} question
+ * @returns {Promise<boolean>}
+ */
+function ask(question) {
+  find("#question", HTMLElement).textContent = question;
+  dialog.returnValue = "";
+  dialog.showModal();
+  return new Promise((resolve) => dialog.addEventListener("close", () => resolve(dialog.returnValue === "yes"), { once: true }));
+}
+
+document.addEventListener("click", async ({ target }) => {
+  const { action, demand, question } = target instanceof HTMLButtonElement ? target.dataset : {};
+  if (question && !(await ask(question))) return;
+  if (action) await send("POST", "actions", JSON.parse(action));
+  if (demand) await send("PUT", `faults/${encodeURIComponent(demand)}`, {});
+});
+find(".people", HTMLFormElement).addEventListener("submit", async (event) => {
+  event.preventDefault();
+  if (await send("POST", "actions", { action: "note", text: noteInput.value })) noteInput.value = "";
+});
+nameInput.value = localStorage.getItem("name") ?? "";
+nameInput.addEventListener("change", () => localStorage.setItem("name", nameInput.value));
+window.addEventListener("hashchange", () => location.reload());
+
+// The server delays each answer. Unlike a timer, this loop keeps its speed in a background tab.
+for (let hasMore = true; hasMore; ) {
+  try {
+    hasMore = await refresh();
+  } catch {
+    showMessage(LOST);
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+  }
+}

@@ -1,0 +1,102 @@
+//! Applies the actions of people to the plan. An action is recorded only if it takes effect.
+
+use super::Drill;
+use super::timeline::Timeline;
+use crate::error::Rejection;
+use firedrill_check::history::Time;
+use firedrill_check::history::action::ActionKind;
+use firedrill_scenario::plan::{NotAdmitted, PlannedFault};
+
+impl Drill {
+    pub(super) fn act(
+        &self,
+        timeline: &mut Timeline,
+        kind: ActionKind,
+        by: &str,
+    ) -> Result<(), Rejection> {
+        let now = self.clock.now();
+        let require = |holds: bool, why| holds.then_some(()).ok_or(Rejection::Plan(why));
+        match kind {
+            ActionKind::Hold => {
+                require(timeline.held_since.is_none(), "the plan is already held")?;
+                require(
+                    timeline.end_of_plan.is_none() && !timeline.is_finishing,
+                    "the plan has ended",
+                )?;
+                (timeline.held_since, timeline.is_steered) = (Some(now), true);
+            }
+            ActionKind::Continue => {
+                require(timeline.held_since.is_some(), "the plan is not held")?;
+                timeline.resume(now);
+            }
+            ActionKind::Skip { fault } => {
+                queued(timeline, fault)?;
+                timeline.skip(fault);
+            }
+            ActionKind::InjectNow { fault } => self.inject_now(timeline, fault, now)?,
+            ActionKind::Heal { fault } => {
+                if !timeline.active().any(|active| active.id == fault)
+                    || timeline.released.contains(&fault)
+                {
+                    return Err(Rejection::Fault { id: fault, state: "is not active" });
+                }
+                timeline.release(fault, now);
+            }
+            ActionKind::Finish => {
+                require(timeline.is_open_ended, "this drill ends with its plan; stop it instead")?;
+                self.finish(timeline, by, now);
+            }
+            ActionKind::Hypothesis { fault, .. } => {
+                if timeline.spans.get(&fault).is_none_or(|span| span.injected.is_none()) {
+                    return Err(Rejection::Fault { id: fault, state: "has not been injected" });
+                }
+            }
+            ActionKind::Noticed | ActionKind::Fixed | ActionKind::Note { .. } => {}
+            _ => return Err(Rejection::Plan("only the drill itself takes this action")),
+        }
+        self.record_action(Some(by), kind);
+        Ok(())
+    }
+
+    /// Starts a planned fault before its time, or without the condition of its step. The other faults keep their times.
+    fn inject_now(&self, timeline: &mut Timeline, id: u32, now: Time) -> Result<(), Rejection> {
+        let fault = queued(timeline, id)?.clone();
+        if timeline.requested.contains_key(&id) {
+            return Err(Rejection::Fault { id, state: "is already requested" });
+        } else if timeline.turn(&fault).is_none() {
+            return Err(Rejection::Fault { id, state: "follows a fault that is not healed yet" });
+        }
+        let due = self.earliest_start(timeline, now)?;
+        self.excess(timeline, &fault, now).map_or(Ok(()), |error| Err(NotAdmitted::Plan(error)))?;
+        for fault in timeline.pending.iter_mut().filter(|fault| fault.id == id) {
+            (fault.gate, fault.after) = (None, None);
+        }
+        timeline.requested.insert(id, due);
+        timeline.is_steered = true;
+        Ok(())
+    }
+
+    fn finish(&self, timeline: &mut Timeline, by: &str, now: Time) {
+        timeline.resume(now);
+        for fault in timeline.queued().map(|fault| fault.id).collect::<Vec<_>>() {
+            timeline.skip(fault);
+            self.record_action(Some(by), ActionKind::Skip { fault });
+        }
+        let active = timeline.active().map(|fault| fault.id);
+        for fault in active.filter(|id| !timeline.released.contains(id)).collect::<Vec<_>>() {
+            timeline.release(fault, now);
+            self.record_action(Some(by), ActionKind::Heal { fault });
+        }
+        (timeline.is_open_ended, timeline.is_finishing) = (false, true);
+        timeline.end = timeline.last_change().map_or(now, |at| at + timeline.recover);
+    }
+}
+
+fn queued(timeline: &Timeline, id: u32) -> Result<&PlannedFault, Rejection> {
+    let state = if timeline.spans.contains_key(&id) {
+        "has started, or was skipped"
+    } else {
+        "does not exist"
+    };
+    timeline.queued().find(|fault| fault.id == id).ok_or(Rejection::Fault { id, state })
+}

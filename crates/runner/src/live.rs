@@ -1,0 +1,91 @@
+//! The timeline and the checks of a drill that is still running, from its record.
+
+use std::path::Path;
+
+use crate::{assemble, reports};
+use firedrill_check::check::{self, Budget, CaseKind, RunCheck, Spec, Verdict};
+use firedrill_check::history::action::ActionKind;
+use firedrill_check::history::run::{Run, find_history};
+use firedrill_check::history::{End, Time};
+use firedrill_check::inventory::Inventory;
+use firedrill_report::RunReport;
+use firedrill_report::html::{self, Page};
+use firedrill_scenario::Scenario;
+
+/// A check as far as the record goes.
+#[derive(Debug, Clone)]
+pub struct LiveCheck {
+    /// Its name.
+    pub name: String,
+    /// Its verdict so far, and its figures. `None`: it is only judged at the end.
+    pub result: Option<(Verdict, String)>,
+}
+
+/// What the record shows so far.
+#[derive(Debug, Clone, Default)]
+pub struct Snapshot {
+    /// The timeline, as HTML.
+    pub timeline: String,
+    /// The same without anything that tells the faults, if the scenario is `blind`.
+    pub blind_timeline: String,
+    /// The checks.
+    pub checks: Vec<LiveCheck>,
+}
+
+/// Whether a check takes little time, and says something before the final reads.
+fn is_quick(check: &RunCheck) -> bool {
+    let spec = check.as_record().map(|check| &check.spec);
+    matches!(
+        spec,
+        Some(
+            Spec::Recovery(_)
+                | Spec::Availability(_)
+                | Spec::Latency(_)
+                | Spec::Probe(_)
+                | Spec::Alert(_)
+        )
+    )
+}
+
+/// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
+pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
+    let (mut run, _) = Run::read_intact(&find_history(folder)?).ok()?;
+    run.record.load.iter_mut().for_each(|load| load.ended = load.ended.or(Some(now)));
+    run.record.end.get_or_insert(End { at: now, aborted: None, left_behind: vec![] });
+    let all = assemble::checks(scenario);
+    let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
+    let judgement = check::judge_all(&run, &quick, Budget::default(), &|_| None);
+    let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
+    let checks = scenario.checks.iter().zip(&all).map(|(written, check)| {
+        let finding = is_quick(check).then(|| cases.next()).flatten().map(|case| &case.finding);
+        let result = finding.map(|finding| (finding.verdict, finding.summary.clone()));
+        LiveCheck { name: written.scope().qualify(written.name()), result }
+    });
+    let checks = checks.collect();
+    let report = RunReport::from_run(&run, &judgement, None).with_key_figures(
+        &run.record,
+        &quick,
+        &judgement,
+    );
+    let mut report = RunReport { cases: vec![], ..report };
+    let thresholds = reports::thresholds(scenario);
+    let render = |report: &RunReport, run: &Run| {
+        let page =
+            Page { report, run: Some(run), thresholds: &thresholds, logs: &[], warnings: &[] };
+        html::live_timeline(page).unwrap_or_default()
+    };
+    let timeline = render(&report, &run);
+    (run.record.faults, run.record.header.inventory, report.recoveries) =
+        (vec![], Inventory::default(), vec![]);
+    run.actions.retain(|action| is_public(&action.kind));
+    let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
+    Some(Snapshot { timeline, blind_timeline, checks })
+}
+
+/// Whether people who must not know the faults may see this action.
+pub fn is_public(action: &ActionKind) -> bool {
+    matches!(
+        action,
+        ActionKind::Note { .. } | ActionKind::Noticed | ActionKind::Fixed | ActionKind::Stop
+    )
+}

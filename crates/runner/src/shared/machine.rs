@@ -1,0 +1,96 @@
+//! The shared state of this machine, as files in a folder that all users may write to.
+//!
+//! Files are replaced by renaming and read without following links, so no user can make another one touch other files.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+use rustix::fs::{Mode, OFlags};
+
+use firedrill_target::state_store::{StateStore, StoreError, Stored};
+
+const FOLDER: &str = "/var/tmp/firedrill";
+const FOLDER_VARIABLE: &str = "FIREDRILL_STATE_DIR";
+const HALT_FILE: &str = "halt.json";
+const ENTRY_PREFIX: &str = "drill-";
+const FILE_MAX: u64 = 1 << 20;
+
+#[derive(Debug)]
+pub(super) struct MachineStore(PathBuf);
+
+impl MachineStore {
+    pub fn new() -> MachineStore {
+        let named = std::env::var_os(FOLDER_VARIABLE).filter(|folder| !folder.is_empty());
+        MachineStore(named.map_or(FOLDER.into(), PathBuf::from))
+    }
+
+    fn read(&self, name: &str) -> io::Result<Option<String>> {
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = match rustix::fs::open(self.0.join(name), flags, Mode::empty()) {
+            Err(rustix::io::Errno::NOENT) => return Ok(None),
+            opened => File::from(opened?),
+        };
+        let mut bytes = vec![];
+        file.take(FILE_MAX).read_to_end(&mut bytes)?;
+        Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    fn write(&self, name: &str, text: Option<&str>) -> io::Result<()> {
+        if text.is_some() && !self.0.exists() {
+            fs::create_dir_all(&self.0)?;
+            fs::set_permissions(&self.0, Permissions::from_mode(0o777))?;
+        }
+        if self.0.is_symlink() {
+            return Err(io::Error::new(ErrorKind::PermissionDenied, "it is a link"));
+        }
+        let Some(text) = text else {
+            let removed = fs::remove_file(self.0.join(name));
+            return removed
+                .or_else(|e| if e.kind() == ErrorKind::NotFound { Ok(()) } else { Err(e) });
+        };
+        let new = self.0.join(format!(".{:016x}", rand::random::<u64>()));
+        let mut file = File::create_new(&new)?;
+        let written = file.write_all(text.as_bytes());
+        let written = written.and_then(|()| file.set_permissions(Permissions::from_mode(0o644)));
+        written
+            .and_then(|()| fs::rename(&new, self.0.join(name)))
+            .inspect_err(|_| drop(fs::remove_file(&new)))
+    }
+
+    fn answer<'a, T: Send + 'a>(&self, result: io::Result<T>) -> Stored<'a, T> {
+        let result = result.map_err(|error| {
+            let text =
+                format!("{}: {error}; {FOLDER_VARIABLE} names another folder", self.0.display());
+            match error.kind() {
+                ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => {
+                    StoreError::Forbidden(text)
+                }
+                _ => StoreError::Failed(text),
+            }
+        });
+        Box::pin(std::future::ready(result))
+    }
+}
+
+impl StateStore for MachineStore {
+    fn halt(&self) -> Stored<'_, Option<String>> {
+        self.answer(self.read(HALT_FILE))
+    }
+
+    fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()> {
+        self.answer(self.write(HALT_FILE, text))
+    }
+
+    fn entries(&self) -> Stored<'_, Vec<String>> {
+        let files = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let names = files.filter_map(|file| file.file_name().into_string().ok());
+        let names = names.filter(|name| name.starts_with(ENTRY_PREFIX));
+        self.answer(Ok(names.filter_map(|name| self.read(&name).ok()?).collect()))
+    }
+
+    fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()> {
+        self.answer(self.write(&format!("{ENTRY_PREFIX}{id}.json"), text))
+    }
+}

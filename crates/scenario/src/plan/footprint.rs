@@ -1,0 +1,31 @@
+//! The nodes that a planned fault can affect, for the blast radius.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+
+use super::blast::Footprint;
+use super::{Binding, PlannedFault};
+use crate::fault::{Effect, Spec};
+
+/// `effects` are all that the fault can have.
+pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
+    let written = match &fault.effect {
+        Binding::Late { written, .. } => Some(written),
+        Binding::Known(_) => fault.written.as_ref(),
+    };
+    let spec = written.and_then(|written| Spec::deserialize(&written.fault).ok());
+    let has_two_sides = spec.is_some_and(|spec| spec.has_two_sides());
+    // Leaders that lead to the same nodes count once.
+    let victims: BTreeSet<BTreeSet<_>> =
+        effects.iter().map(|effect| effect.victims.iter().cloned().collect()).collect();
+    let sides = effects.iter().filter(|_| has_two_sides).map(|effect| {
+        (effect.victims.iter().cloned().collect(), effect.conditions.keys().cloned().collect())
+    });
+    let what = match fault.line {
+        0 => format!("{} (unplanned)", fault.what()),
+        line => format!("{} (line {line})", fault.what()),
+    };
+    let (victims, sides) = (victims.into_iter().collect(), sides.collect());
+    Footprint { at: fault.at, end: fault.end(), victims, sides, what }
+}

@@ -1,0 +1,62 @@
+//! The state that drills share across processes and machines: a stop switch, and an entry for each running drill.
+//!
+//! A store keeps texts, and the runner gives them their meaning.
+
+use std::fmt::Debug;
+
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+
+use crate::restore_kubernetes::Which;
+
+/// Where the state is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Scope {
+    /// On this machine.
+    Machine,
+    /// In the Docker engine at this address, or else in that of the `docker` command.
+    Engine(Option<String>),
+    /// In a namespace of a cluster.
+    Namespace(Which),
+}
+
+impl std::fmt::Display for Scope {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        match self {
+            Scope::Machine => write!(f, "this machine"),
+            Scope::Engine(None) => write!(f, "the Docker engine"),
+            Scope::Engine(Some(address)) => write!(f, "the Docker engine {address}"),
+            Scope::Namespace(which) => write!(f, "namespace {}", which.namespace),
+        }
+    }
+}
+
+/// Why a store cannot be read or written.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// The account lacks a permission.
+    #[error("{0}")]
+    Forbidden(String),
+    /// Any other reason.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// The result of a request to a store.
+pub type Stored<'a, T> = BoxFuture<'a, Result<T, StoreError>>;
+
+/// The shared state of one scope. A read sees all writes that have returned before it.
+pub trait StateStore: Debug + Send + Sync {
+    /// The text of the stop switch, if it is set.
+    fn halt(&self) -> Stored<'_, Option<String>>;
+    /// Sets the switch, or with `None` clears it.
+    fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()>;
+    /// The texts of all entries. One that is being replaced may appear twice.
+    fn entries(&self) -> Stored<'_, Vec<String>>;
+    /// Creates or replaces an entry, or with `None` removes it. An ID has only letters and digits.
+    fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()>;
+    /// Ends the drills that the platform runs, except those on these hosts, and describes each.
+    fn end_other_drills<'a>(&'a self, _hosts: &'a [String]) -> Stored<'a, Vec<String>> {
+        Box::pin(async { Ok(vec![]) })
+    }
+}

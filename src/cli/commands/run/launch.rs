@@ -1,0 +1,95 @@
+//! Runs one drill with its terminal view, its log and its live page.
+
+use std::path::{Path, PathBuf};
+
+use crate::cli::CliError;
+use crate::cli::args::steering::{Address, PermitArgs};
+use crate::cli::display::live;
+use crate::cli::display::logs::Logs;
+use crate::cli::display::terminal::{self, Show};
+use crate::cli::steering::keys::Keys;
+use crate::cli::steering::{Server, Session};
+use firedrill_report::RunReport;
+use firedrill_report::html::{self, Page};
+use firedrill_runner::{
+    Commands, Controller, Error, Prepared, RunOptions, Runner, Steering, Subscriber,
+};
+
+const LOG_FILE: &str = "firedrill.log";
+
+/// A drill and how to run it.
+pub struct Launch<'a> {
+    pub runner: &'a Runner,
+    pub drill: &'a Prepared,
+    pub controller: &'a Controller,
+    pub out: &'a Path,
+    pub permit: &'a PermitArgs,
+    pub metrics: Option<PathBuf>,
+    /// The address of the live page, if there is one.
+    pub ui: Option<&'a Address>,
+    /// Whether the drill continues until it is told to finish.
+    pub is_open_ended: bool,
+    /// Whether the API takes faults that the scenario does not list.
+    pub takes_any_fault: bool,
+    pub show: Show,
+    pub logs: &'a Logs,
+}
+
+impl Launch<'_> {
+    /// Runs the drill and `companion` side by side, until both have ended. `Err`: the drill has not started.
+    pub async fn run<T>(
+        self,
+        commands: &mut Commands,
+        mut subscribers: Vec<Subscriber>,
+        companion: impl AsyncFnOnce(&Session, Option<&Server>) -> T,
+    ) -> Result<(RunReport, T), CliError> {
+        let (session, for_session) =
+            Session::start(self.drill, self.controller.clone(), self.takes_any_fault);
+        let server = match self.ui {
+            Some(address) => Some(Server::start(address, session.clone()).await?),
+            None => None,
+        };
+        server.iter().for_each(|server| terminal::say(&server.links()));
+        let keys = (self.show == Show::Live).then(|| Keys::new(session.clone()));
+        commands.steering = match self.is_open_ended {
+            true => Steering::OpenEnded,
+            false if keys.is_some() || server.is_some() => Steering::Plan,
+            false => Steering::None,
+        };
+        let (for_display, events) = firedrill_runner::subscribe(|kind| !kind.is_measurement());
+        let display = live::spawn(events, self.show, self.logs, keys);
+        let display =
+            display.map_err(|e| CliError::of("cannot start the thread for the live view", e))?;
+        subscribers.extend([for_session, for_display]);
+        let mut log = None;
+        let options = RunOptions {
+            metrics: self.metrics,
+            subscribers,
+            on_folder: Some(Box::new(|folder| {
+                let (path, _) = (folder.join(LOG_FILE), session.folder.set(folder.into()));
+                log =
+                    Some(self.logs.to_file(&path).map_err(|source| Error::Write { path, source })?);
+                Ok(())
+            })),
+            override_reason: self.permit.override_reason.clone(),
+            wait: self.permit.wait.unwrap_or_default(),
+            takes_any_fault: self.takes_any_fault,
+            ..RunOptions::new(self.out)
+        };
+        let drill = self.runner.run(self.drill, options, commands);
+        let (report, output) = tokio::join!(drill, companion(&session, server.as_ref()));
+        let _ = display.join(); // a panic in the view was already printed
+        if let Some(server) = server {
+            server.finish(page(&report)).await;
+        }
+        Ok((report, output))
+    }
+}
+
+/// The page of a run. One that did not start has none in a folder.
+fn page(report: &RunReport) -> String {
+    let saved = report.page.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
+    let short =
+        || html::page(Page { report, run: None, thresholds: &[], logs: &[], warnings: &[] }).ok();
+    saved.or_else(short).unwrap_or_default()
+}

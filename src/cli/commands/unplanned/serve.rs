@@ -1,0 +1,91 @@
+//! `firedrill serve`: a drill without a plan, whose faults come from the API, optionally while a command runs.
+
+use std::ffi::OsString;
+use std::os::unix::process::ExitStatusExt;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::process::Command;
+
+use super::setup::{self, Drill};
+use crate::cli::args::Verbosity;
+use crate::cli::args::steering::ServeArgs;
+use crate::cli::display::logs::Logs;
+use crate::cli::display::terminal::Show;
+use crate::cli::exit::Exit;
+use crate::cli::steering::{Server, Session};
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_check::history::action::ActionKind;
+
+/// How long the command may take to end after SIGTERM.
+const STOP_LIMIT: Duration = Duration::from_secs(10);
+
+pub fn serve(args: ServeArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, CliError> {
+    let has_command = !args.command.is_empty();
+    let drill = Drill {
+        args: &args.drill,
+        until: Some(if has_command { "the command ends" } else { "Ctrl-C" }),
+        ends_by_signal: !has_command,
+        listen: Some(&args.listen),
+        // The terminal belongs to the command.
+        show: if verbosity.quiet || has_command && verbosity.verbose == 0 {
+            Show::Nothing
+        } else {
+            Show::Lines
+        },
+        verbosity,
+        logs,
+    };
+    let companion = async |session: &Session, server: Option<&Server>| {
+        let ((program, arguments), server) = args.command.split_first().zip(server)?;
+        session.wait_for(|state| state.has_load_started).await.then_some(())?;
+        let code = run_command(program, arguments, session, server).await;
+        let _ = session.act(ActionKind::Finish, "firedrill").await;
+        code.transpose()
+    };
+    let ended = drill.run(setup::scenario("serve", &args.drill.nodes, None), vec![], companion)?;
+    let Some((report, code)) = ended else { return Ok(Exit::Invalid) };
+    terminal::say(setup::result(&report, verbosity).trim_end());
+    match (setup::exit(&report), code) {
+        (Exit::NotRestored, _) => Ok(Exit::NotRestored),
+        (_, Some(Err(error))) => Err(error),
+        (_, Some(Ok(code))) if code != 0 => std::process::exit(code),
+        (exit, _) => Ok(exit),
+    }
+}
+
+/// Returns the exit code as a shell does. `None`: the drill was aborted, so the command was stopped.
+async fn run_command(
+    program: &OsString,
+    arguments: &[OsString],
+    session: &Session,
+    server: &Server,
+) -> Result<Option<i32>, CliError> {
+    let cannot =
+        |source| UsageError::CannotRun { program: program.to_string_lossy().into(), source };
+    let mut command = Command::new(program);
+    command
+        .args(arguments)
+        .env("FIREDRILL_URL", server.url())
+        .env("FIREDRILL_TOKEN", server.control_token());
+    let mut child = command.kill_on_drop(true).spawn().map_err(cannot)?;
+    tokio::select! {
+        biased;
+        status = child.wait() => return Ok(Some(status.map_err(cannot).map(exit_code)?)),
+        is_aborting = session.wait_for(|state| state.is_aborting) => {
+            // If a person has finished the drill, the command still decides the result.
+            if !is_aborting {
+                return Ok(Some(child.wait().await.map_err(cannot).map(exit_code)?));
+            }
+        }
+    }
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id as i32)) {
+        let _ = kill_process(pid, Signal::TERM);
+    }
+    let _ = tokio::time::timeout(STOP_LIMIT, child.wait()).await;
+    Ok(None)
+}
+
+fn exit_code(status: std::process::ExitStatus) -> i32 {
+    status.code().unwrap_or(128 + status.signal().unwrap_or_default())
+}

@@ -1,0 +1,148 @@
+//! Makes a scenario from the arguments that select nodes, and runs it.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::cli::args::Verbosity;
+use crate::cli::args::steering::{Address, NodeArgs, UnplannedArgs};
+use crate::cli::commands::run::launch::Launch;
+use crate::cli::commands::run::{confirm, signals};
+use crate::cli::display::logs::Logs;
+use crate::cli::display::output;
+use crate::cli::display::terminal::Show;
+use crate::cli::exit::Exit;
+use crate::cli::steering::{Server, Session};
+use crate::cli::{CliError, runner};
+use firedrill_core::runtime::Runtime;
+use firedrill_report::{COMMAND_LINE, RunReport, Status};
+use firedrill_runner::{InvalidScenario, Overrides, Prepared, Subscriber};
+
+/// The file's name and the overrides of a scenario with these nodes. `faults`: its steps, as YAML.
+pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (PathBuf, Overrides) {
+    let mut overrides =
+        Overrides { set: args.set.clone(), config: args.config.clone(), ..Overrides::default() };
+    if let Some(file) = &args.scenario {
+        let set =
+            [("faults", faults.unwrap_or("[]")), ("duration", "null"), ("inject_only", "true")];
+        overrides.set.splice(0..0, set.map(|(path, value)| (path.into(), value.into())));
+        return (file.clone(), overrides);
+    }
+    let NodeArgs {
+        project, containers, selector, deployment, statefulset, namespace, context, ..
+    } = args;
+    let image = args.agent_image.as_ref().map(ToString::to_string);
+    let has_pods =
+        [deployment, statefulset, namespace, context, &image].iter().any(|o| o.is_some());
+    let (kind, mut target) = match has_pods {
+        true => (
+            "kubernetes",
+            json!({
+                "namespace": namespace, "context": context, "agent_image": image,
+                "selector": selector, "deployment": deployment, "statefulset": statefulset,
+            }),
+        ),
+        false => (
+            "docker",
+            json!({
+                "project": project,
+                "containers": Some(containers).filter(|all| !all.is_empty()),
+                "selector": selector.as_ref().map(|labels| Vec::from_iter(labels.split(','))),
+            }),
+        ),
+    };
+    target
+        .as_object_mut()
+        .into_iter()
+        .for_each(|fields| fields.retain(|_, value| *value != Value::Null));
+    let faults = faults.map(|faults| format!("faults:\n{faults}\n")).unwrap_or_default();
+    overrides.source = Some(format!(
+        "name: {name}\ntarget:\n  {kind}: {target}\ninject_only: true\nrecover: 0s\n{faults}"
+    ));
+    (COMMAND_LINE.into(), overrides)
+}
+
+/// How to run a drill of `inject` or `serve`.
+pub(super) struct Drill<'a> {
+    pub args: &'a UnplannedArgs,
+    /// What ends it, if its plan does not.
+    pub until: Option<&'a str>,
+    /// Whether Ctrl-C is its regular end.
+    pub ends_by_signal: bool,
+    /// The address of the API, which takes any fault.
+    pub listen: Option<&'a Address>,
+    pub show: Show,
+    pub verbosity: Verbosity,
+    pub logs: &'a Logs,
+}
+
+impl Drill<'_> {
+    /// Plans the scenario, asks, and runs it next to `companion`. `None`: it is invalid or declined, and the user knows.
+    pub fn run<T>(
+        self,
+        (file, overrides): (PathBuf, Overrides),
+        subscribers: Vec<Subscriber>,
+        companion: impl AsyncFnOnce(&Session, Option<&Server>) -> T,
+    ) -> Result<Option<(RunReport, T)>, CliError> {
+        let Drill { args, until, ends_by_signal, listen, show, verbosity, logs } = self;
+        let Ok(mut drill) = prepare(&file, &overrides, args.yes).inspect_err(output::print_errors)
+        else {
+            return Ok(None);
+        };
+        let any = format!(
+            "the API can inject any fault into these nodes, each for at most {}",
+            drill.scenario.max_hold
+        );
+        drill.notes.extend(listen.map(|_| any));
+        if !confirm::to_drill_until(&[&drill], until, args.yes, verbosity, || Ok(()))? {
+            return Ok(None);
+        }
+        let (runtime, (controller, mut commands)) =
+            (Runtime::multi_thread()?, firedrill_runner::channel());
+        let launch = Launch {
+            runner: &runner(),
+            drill: &drill,
+            controller: &controller,
+            out: &args.out,
+            permit: &args.permit,
+            metrics: None,
+            ui: listen,
+            is_open_ended: until.is_some(),
+            takes_any_fault: listen.is_some(),
+            show,
+            logs,
+        };
+        runtime.block_on(async {
+            signals::forward_to(controller.clone(), ends_by_signal)?;
+            launch.run(&mut commands, subscribers, companion).await.map(Some)
+        })
+    }
+}
+
+fn prepare(file: &Path, overrides: &Overrides, yes: bool) -> Result<Prepared, InvalidScenario> {
+    let drill = runner().prepare(file, overrides, &confirm::programs(yes))?;
+    let reachable = drill.platform.check_reachable(&drill);
+    reachable.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    Ok(drill)
+}
+
+/// The exit code. Without checks the verdict is inconclusive, but the command has done its work if all is proven.
+pub(super) fn exit(report: &RunReport) -> Exit {
+    let is_proven = report.cases.iter().all(|case| case.status == Status::Pass);
+    match is_proven && report.aborted.is_none() && report.left_behind.is_empty() {
+        true => Exit::Pass,
+        false => Exit::of(std::slice::from_ref(report)),
+    }
+}
+
+/// The whole result if it has checks or problems, and otherwise only where it is.
+pub(super) fn result(report: &RunReport, verbosity: Verbosity) -> String {
+    let has_checks =
+        report.cases.iter().any(|case| case.kind == firedrill_check::check::CaseKind::Check);
+    match (&report.page, exit(report)) {
+        (Some(page), Exit::Pass) if !has_checks => {
+            format!("restored; report: {}\n", firedrill_report::plain(page))
+        }
+        _ => output::text(report, verbosity),
+    }
+}

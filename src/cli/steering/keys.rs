@@ -1,0 +1,251 @@
+//! The keys of the terminal view.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
+use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
+use tokio::runtime::Handle;
+
+use super::session::{RequestError, Session};
+use super::state::FaultState;
+use firedrill_check::history::action::ActionKind;
+use firedrill_runner::operator;
+use firedrill_scenario::FaultRequest;
+
+const HELP: [&str; 2] = [
+    "h hold  c continue  s skip  i inject now  o on demand  e heal  q heal all, stop",
+    "n note  d we noticed it  f we fixed it  m mark the hypothesis",
+];
+
+/// What a line of input is for.
+#[derive(Debug, Clone)]
+enum Question {
+    /// `y` takes this action.
+    Confirm(ActionKind),
+    /// `y` injects the fault on demand with this name.
+    Inject(String),
+    Demand,
+    Heal,
+    Note,
+    Hypothesis(u32),
+}
+
+/// Turns keys into actions. While it exists, the terminal passes on each key, and does not echo it.
+#[derive(Debug)]
+pub struct Keys {
+    session: Arc<Session>,
+    runtime: Handle,
+    /// The open question, its text, and the answer so far.
+    prompt: Option<(Question, String, String)>,
+    /// Why the last key had no effect.
+    remark: Arc<Mutex<String>>,
+    original: Option<Termios>,
+}
+
+impl Keys {
+    /// Must be called within a runtime.
+    pub fn new(session: Arc<Session>) -> Keys {
+        Keys {
+            session,
+            runtime: Handle::current(),
+            prompt: None,
+            remark: Arc::default(),
+            original: None,
+        }
+    }
+
+    /// Handles the keys that were pressed. Never waits.
+    pub fn poll(&mut self) {
+        // The kernel stops a background process that reads from its terminal.
+        if termios::tcgetpgrp(io::stdin()) != Ok(rustix::process::getpgrp()) {
+            return;
+        }
+        // A shell resets the modes when the process is suspended. Ctrl-C still sends its signal.
+        if let Ok(mut modes) = termios::tcgetattr(io::stdin())
+            && modes.local_modes.contains(LocalModes::ICANON)
+        {
+            self.original.get_or_insert_with(|| modes.clone());
+            modes.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+            modes.special_codes[SpecialCodeIndex::VMIN] = 1;
+            // What was typed before the view appeared is not meant as keys.
+            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Flush, &modes);
+            while event::poll(Duration::ZERO).unwrap_or(false) && event::read().is_ok() {}
+        }
+        while event::poll(Duration::ZERO).unwrap_or(false) {
+            match event::read() {
+                Ok(Event::Key(key)) if (key.modifiers - KeyModifiers::SHIFT).is_empty() => {
+                    self.press(key.code)
+                }
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+    }
+
+    /// The two lines below the view.
+    pub fn lines(&self) -> [String; 2] {
+        let finish =
+            if self.session.state.borrow().status.is_open_ended { "  x finish" } else { "" };
+        match (&self.prompt, self.remark.lock().as_str()) {
+            (Some((_, text, answer)), _) => [text.clone(), format!("Enter or Esc > {answer}")],
+            (None, "") => [HELP[0].into(), format!("{}{finish}", HELP[1])],
+            (None, remark) => [HELP[0].into(), format!("not done: {remark}")],
+        }
+    }
+
+    fn press(&mut self, key: KeyCode) {
+        self.remark.lock().clear();
+        let result = match (self.prompt.take(), key) {
+            (None, KeyCode::Char(key)) => self.command(key),
+            (Some((question, _, answer)), KeyCode::Enter) => self.answer(question, answer.trim()),
+            (None, _) | (_, KeyCode::Esc) => Ok(()),
+            (Some(mut prompt), key) => {
+                match key {
+                    KeyCode::Char(key) => prompt.2.push(key),
+                    KeyCode::Backspace => drop(prompt.2.pop()),
+                    _ => {}
+                }
+                self.prompt = Some(prompt);
+                Ok(())
+            }
+        };
+        *self.remark.lock() += result.err().unwrap_or_default();
+    }
+
+    fn command(&mut self, key: char) -> Result<(), &'static str> {
+        let state = self.session.state.borrow();
+        let next = || {
+            let next = state.status.next.as_ref().and_then(|next| state.faults.get(&next.fault));
+            next.map(|fault| (fault.span.id, &fault.span.what)).ok_or("no fault is planned")
+        };
+        let (question, text) = match key {
+            'h' => return self.act(ActionKind::Hold),
+            'c' => return self.act(ActionKind::Continue),
+            'd' => return self.act(ActionKind::Noticed),
+            'f' => return self.act(ActionKind::Fixed),
+            'q' => return self.act(ActionKind::Stop),
+            'x' => {
+                (Question::Confirm(ActionKind::Finish), "[y/N] Heal all faults, and finish?".into())
+            }
+            'n' => (Question::Note, "Note".into()),
+            's' => next().map(|(fault, what)| {
+                (Question::Confirm(ActionKind::Skip { fault }), format!("[y/N] Skip {what}?"))
+            })?,
+            'i' => next().map(|(fault, what)| {
+                (
+                    Question::Confirm(ActionKind::InjectNow { fault }),
+                    format!("[y/N] Inject now: {what}?"),
+                )
+            })?,
+            'o' => {
+                let names = self
+                    .session
+                    .on_demand
+                    .iter()
+                    .zip(1..)
+                    .map(|((f, _), n)| format!("{n} {}", f.name));
+                let names = names
+                    .reduce(|a, b| format!("{a}, {b}"))
+                    .ok_or("the scenario has no fault on demand")?;
+                (Question::Demand, format!("Which one? {names}"))
+            }
+            'e' => {
+                let active = state
+                    .faults
+                    .values()
+                    .filter(|f| matches!(f.state, FaultState::Active | FaultState::Unproven));
+                match &Vec::from_iter(active)[..] {
+                    [] => return Err("no fault is active"),
+                    [only] => (
+                        Question::Confirm(ActionKind::Heal { fault: only.span.id }),
+                        format!("[y/N] Heal {}?", only.span.what),
+                    ),
+                    all => {
+                        let all =
+                            all.iter().map(|f| format!("{} {}", f.span.number(), f.span.what));
+                        (
+                            Question::Heal,
+                            format!("Heal which one? {}", Vec::from_iter(all).join(", ")),
+                        )
+                    }
+                }
+            }
+            'm' => {
+                let all = state.faults.values().filter_map(|f| {
+                    Some((f, f.span.injected.as_ref()?.effective, f.expect.as_ref()?))
+                });
+                let latest = all.max_by_key(|(fault, at, _)| (fault.confirmed.is_none(), *at));
+                let (fault, _, expected) = latest.ok_or("no injected fault has a hypothesis")?;
+                (Question::Hypothesis(fault.span.id), format!("[y/n] Is it true? {expected}"))
+            }
+            _ => return Ok(()),
+        };
+        self.prompt = Some((question, text, String::new()));
+        Ok(())
+    }
+
+    fn answer(&mut self, question: Question, answer: &str) -> Result<(), &'static str> {
+        let position = answer.parse::<u32>().ok().and_then(|number| number.checked_sub(1));
+        let position = position.ok_or("expected one of the numbers");
+        match (question, answer.to_lowercase().as_str()) {
+            (Question::Confirm(action), "y" | "yes") => self.act(action),
+            (Question::Inject(name), "y" | "yes") => {
+                let (session, by) = (self.session.clone(), Some(operator::user()));
+                self.spawn(async move {
+                    session
+                        .inject(&name, FaultRequest { by, ..FaultRequest::default() })
+                        .await
+                        .map(drop)
+                })
+            }
+            (Question::Hypothesis(fault), answer @ ("y" | "yes" | "n" | "no")) => {
+                self.act(ActionKind::Hypothesis { fault, confirmed: answer.starts_with('y') })
+            }
+            (Question::Note, _) if !answer.is_empty() => {
+                self.act(ActionKind::Note { text: answer.into() })
+            }
+            (Question::Heal, _) => self.act(ActionKind::Heal { fault: position? }),
+            (Question::Demand, _) => {
+                let (fault, what) = self
+                    .session
+                    .on_demand
+                    .get(position? as usize)
+                    .ok_or("no fault has this number")?;
+                let text =
+                    format!("[y/N] Inject {what}, for at most {}?", self.session.length(fault));
+                self.prompt = Some((Question::Inject(fault.name.clone()), text, String::new()));
+                Ok(())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn act(&self, action: ActionKind) -> Result<(), &'static str> {
+        let session = self.session.clone();
+        self.spawn(async move { session.act(action, &operator::user()).await })
+    }
+
+    fn spawn(
+        &self,
+        request: impl Future<Output = Result<(), RequestError>> + Send + 'static,
+    ) -> Result<(), &'static str> {
+        let remark = self.remark.clone();
+        self.runtime.spawn(async move {
+            request.await.map_err(|error| *remark.lock() = error.to_string())
+        });
+        Ok(())
+    }
+}
+
+impl Drop for Keys {
+    fn drop(&mut self) {
+        if let Some(modes) = &self.original
+            && termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpgrp())
+        {
+            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Flush, modes);
+        }
+    }
+}

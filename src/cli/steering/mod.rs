@@ -1,0 +1,20 @@
+//! Lets people and programs watch and steer a running drill.
+//!
+//! | module | content |
+//! |---|---|
+//! | `state` | the nodes and faults, from the drill's events |
+//! | `session` | the actions, which the page, the API and the keys share |
+//! | `server`, `access`, `view` | the HTTP API, who may use it, and the page |
+//! | `keys` | the keys of the terminal view |
+//!
+//! Invariant: the drill only appends events to a queue. Nothing here can delay it.
+
+mod access;
+pub mod keys;
+mod server;
+mod session;
+mod state;
+mod view;
+
+pub use server::Server;
+pub use session::Session;

@@ -1,0 +1,124 @@
+//! People inject faults into containers and steer their drills; drills respect each other and the stop switch.
+
+use std::process::Command;
+
+use firedrill_testkit::api::{Api, assert_steering, steered_faults};
+use firedrill_testkit::containers::{Nodes, docker, engine};
+use firedrill_testkit::{Home, eventually};
+use rustix::process::Signal;
+
+fn inject(home: &Home, nodes: &Nodes, fault: &str, more: &str) -> Command {
+    let mut command =
+        home.command(&format!("inject --project {} {more}", nodes.project.as_ref().unwrap()));
+    command.arg(fault);
+    command
+}
+
+#[test]
+fn containers_are_steered_and_restored_after_a_kill() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    nodes.scenario(&steered_faults("n2", "n1"));
+    let before = nodes.snapshot("n2");
+    let mut drill = nodes.home.start("run s.yaml --ui");
+    assert_steering(&mut drill, || nodes.snapshot("n2").contains("drop"));
+    drill.signal(Signal::KILL);
+    nodes.assert_no_run_containers();
+    nodes.home.assert_nothing_left();
+    assert_eq!(nodes.snapshot("n2"), before);
+    assert!(
+        !nodes
+            .home
+            .run("status --engine")
+            .expect(0, &[])
+            .out
+            .contains(&drill.child.id().to_string())
+    );
+}
+
+#[test]
+fn two_drills_never_strike_the_same_container() {
+    if !engine() {
+        return;
+    }
+    let (nodes, other) = (Nodes::running(""), Home::new());
+    let is_paused = |node| {
+        docker(&format!("inspect --format {{{{.State.Paused}}}} {}", nodes.container(node)))
+            .contains("true")
+    };
+    other
+        .run(&format!("nodes --project {}", nodes.project.as_ref().unwrap()))
+        .expect(0, &["n1", "n3"]);
+    let mut first = nodes.home.start_command(inject(&nodes.home, &nodes, "pause: {nodes: n1}", ""));
+    first.wait_for("Enter or Ctrl-C heals");
+    assert!(is_paused("n1"));
+    let second = |fault, more| other.start_command(inject(&other, &nodes, fault, more));
+    let holder = format!("(process {})", first.child.id());
+    second("kill: {nodes: n1}", "--for 1s")
+        .end()
+        .expect(3, &["not run: another drill holds", &holder]);
+    second("pause: {nodes: n2}", "--for 1s").end().expect(0, &["fault 1: healed"]);
+    let mut waiting = second("partition: {isolate: n1}", "--for 1s --wait 5m");
+    waiting.wait_for("waiting, because another drill holds");
+    first.interrupt().expect(0, &["fault 1: healed"]);
+    waiting.end().expect(0, &["fault 1: injected", "fault 1: healed"]);
+    assert!(!is_paused("n1"));
+    nodes.assert_no_run_containers();
+}
+
+#[test]
+fn serve_heals_when_its_command_is_killed() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    let mut server = nodes
+        .home
+        .start(&format!("serve --project {} -- sleep 1234", nodes.project.as_ref().unwrap()));
+    Api::of(&mut server, "control").call("PUT /faults/cut", "partition: {isolate: n2}", 200);
+    assert!(nodes.snapshot("n2").contains("drop"));
+    let command =
+        nodes.home.processes().into_iter().find(|(_, command)| command.starts_with("sleep 1234"));
+    rustix::process::kill_process(command.unwrap().0, Signal::KILL).unwrap();
+    server.end().expect(137, &["restored"]);
+    assert!(!nodes.snapshot("n2").contains("drop"));
+    nodes.assert_no_run_containers();
+}
+
+/// The switch of the engine stops all other tests.
+mod exclusive {
+    use super::*;
+
+    struct Resume(Home);
+
+    impl Drop for Resume {
+        fn drop(&mut self) {
+            self.0.run("resume --engine");
+        }
+    }
+
+    #[test]
+    fn switch_of_the_engine_reaches_other_machines() {
+        if !engine() {
+            return;
+        }
+        // Each home has its own switch for the machine.
+        let (nodes, other) = (Nodes::running(""), Resume(Home::new()));
+        let start =
+            || nodes.home.start_command(inject(&nodes.home, &nodes, "pause: {nodes: n1}", ""));
+        let mut drill = start();
+        drill.wait_for("Enter or Ctrl-C heals");
+        eventually("the fault is listed", || {
+            let status = other.0.run("status").out;
+            status.contains("active: pause n1").then_some(()).ok_or(status)
+        });
+        other
+            .0
+            .run("halt --reason INC-7")
+            .expect(0, &["the Docker engine: halted", "stopping inject"]);
+        drill.end().expect(3, &["fault 1: healed", "INC-7"]);
+        start().end().expect(3, &["not run: halted by"]);
+    }
+}

@@ -1,0 +1,139 @@
+//! The live page in two browsers, the keys in a terminal, and who may use the API.
+
+use std::io::Write;
+use std::process::Command;
+
+use super::{home_with, result};
+use firedrill_testkit::api::Api;
+use firedrill_testkit::{Home, eventually, repository};
+
+fn is_installed(program: &str) -> bool {
+    let exists = std::path::Path::new(program).exists() || std::env::var_os("CI").is_some();
+    if !exists {
+        println!("skipped: {program} is not installed");
+    }
+    exists
+}
+
+#[test]
+fn browser_leads_a_game_day_while_another_one_watches() {
+    if !is_installed("/usr/bin/chromium") {
+        return;
+    }
+    assert!(
+        Command::new(repository().join(".ci/javascript"))
+            .arg("install")
+            .status()
+            .unwrap()
+            .success()
+    );
+    let (home, scenario) = (Home::new(), repository().join("scenarios/game-day/game-day.yaml"));
+    let set = "--set blind=true --set recover=2s --set steady_state.success=20% --set steady_state.rate=10%";
+    let mut drill =
+        home.start(&format!("run {} --ui {set} --set faults.1.for=1s", scenario.display()));
+    let mut browser = Command::new("node");
+    browser.arg(repository().join("tests/fixtures/game-day.cjs"));
+    browser.args(["control", "watch"].map(|name| Api::of(&mut drill, name).link()));
+    browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));
+    assert_eq!(home.start_command(browser).end().expect(0, &[]).out, "");
+    let expected =
+        ["refuted by facilitator", "skipped by facilitator", "time to detect", "time to mitigate"];
+    drill.end().expect(1, &expected);
+    home.run(&format!("check {}", home.run_folder().display())).expect(1, &expected);
+    home.assert_nothing_left();
+}
+
+#[test]
+fn only_the_control_token_acts_and_blind_watchers_see_no_fault() {
+    let home = home_with(
+        "  - {at: 1s, for: 5m, inject: {pause: {nodes: n1}}, expect: all-is-well}\nblind: true\n",
+    );
+    let mut drill = home.start("run s.yaml --ui");
+    let [watch, control] = ["watch", "control"].map(|name| Api::of(&mut drill, name));
+    let stop = r#"{"action": "stop"}"#;
+    let own = control.headers();
+    for (headers, status) in [
+        (watch.headers(), 403),
+        (format!("Host: {}", control.host), 401),
+        (format!("{own}x"), 401),
+        (format!("{own}\r\nOrigin: http://other.example"), 403),
+        (own.replace("127.0.0.1", "other.example"), 403),
+    ] {
+        assert_eq!(control.send("POST /actions", &headers, stop).0, status, "{headers}");
+    }
+    control.call("PUT /faults/any", "kill: {nodes: all}", 403);
+    // A client that reads nothing delays nothing.
+    let mut stalled = std::net::TcpStream::connect(&control.host).unwrap();
+    write!(stalled, "GET /events HTTP/1.1\r\n{own}\r\n\r\n").unwrap();
+    control.wait_for(1, "active");
+    eventually("the timeline has the fault", || {
+        let view = control.call("GET /view", "", 200).to_string();
+        view.contains("bar fault").then_some(()).ok_or(view)
+    });
+    watch.call("GET /faults", "", 403);
+    let events = std::thread::spawn({
+        let watch = watch.clone();
+        move || watch.send("GET /events", &watch.headers(), "").1
+    });
+    let seen = ["GET /view", "GET /nodes"]
+        .map(|request| watch.call(request, "", 200).to_string())
+        .concat();
+    assert!(seen.contains("Successful operations"), "{seen}");
+    control.act("stop", 1);
+    let seen = seen + &events.join().unwrap();
+    for secret in [
+        "pause n1",
+        "node paused",
+        "bar paused",
+        "\"paused\"",
+        "bar fault",
+        "all-is-well",
+        "fault 1",
+    ] {
+        assert!(!seen.contains(secret), "{secret}: {seen}");
+    }
+    drill.end().expect(3, &["stopped by ops"]);
+}
+
+#[test]
+fn keys_steer_the_drill() {
+    if !is_installed("/usr/bin/tmux") {
+        return;
+    }
+    let home = home_with(
+        "  - {at: 10m, for: 5m, inject: {pause: {nodes: n1}}}\n  - {at: 20m, for: 1s, inject: {kill: {nodes: n2}}}\n",
+    );
+    let tmux = |arguments: &[&str]| {
+        let mut tmux = Command::new("tmux");
+        tmux.arg("-S")
+            .arg(home.path("tmux"))
+            .args(arguments)
+            .current_dir(home.path(""))
+            .env_remove("CI");
+        tmux.envs(home.command("").get_envs().filter_map(|(name, value)| Some((name, value?))));
+        String::from_utf8_lossy(&tmux.env("SHELL", "/bin/sh").output().unwrap().stdout).into_owned()
+    };
+    let script = format!(
+        "{} run s.yaml; stty -a; echo ended; sleep 100",
+        firedrill_testkit::binary().display()
+    );
+    tmux(&["new-session", "-d", "-x", "100", "-y", "90", &script]);
+    let press = |keys: &[&str], expected: &str| {
+        tmux(&[&["send-keys"], keys].concat());
+        eventually(expected, || {
+            let screen = tmux(&["capture-pane", "-p"]);
+            screen.contains(expected).then_some(()).ok_or(screen)
+        });
+    };
+    press(&[], "next in 9:5");
+    press(&["h"], "HELD");
+    press(&["i"], "[y/N] Inject now: pause n1");
+    press(&["y", "Enter"], "fault 1: injected");
+    press(&["n", "quiet so far", "Enter"], ": quiet so far");
+    press(&["e", "y", "Enter"], "fault 1: healed");
+    press(&["s", "y", "Enter"], "skips fault 2");
+    press(&["q"], "\nended");
+    press(&[], " icanon iexten echo ");
+    tmux(&["kill-server"]);
+    assert!(result(&home)["aborted"].as_str().unwrap().starts_with("stopped by"));
+}

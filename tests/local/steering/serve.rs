@@ -1,0 +1,145 @@
+//! `firedrill serve` and `firedrill inject`, with the target of a scenario.
+
+use std::process::{Command, Stdio};
+
+use rustix::process::{Signal, kill_process};
+use serde_json::Value;
+
+use super::is_paused;
+use firedrill_testkit::api::Api;
+use firedrill_testkit::{Home, eventually, exists, repository, terminal};
+
+fn home() -> Home {
+    let home = Home::new();
+    home.write("s.yaml", "name: bare\ntarget: {local: {zones: {dc1: 1, dc2: 1, dc3: 1}}}\nrecover: 0s\nmax_hold: 5m\n");
+    home
+}
+
+#[test]
+fn api_is_as_documented() {
+    let home = home();
+    let mut server = home.start("serve --scenario s.yaml");
+    let api = Api::of(&mut server, "control");
+    let events = std::thread::spawn({
+        let api = api.clone();
+        move || api.send("GET /events", &api.headers(), "").1
+    });
+    let document = api.call("GET /openapi.json", "", 200);
+    let call = |request: &str, body: &str, status: u16| {
+        let (method, path) = request.split_once(' ').unwrap();
+        let path = if path.starts_with("/faults/") { "/faults/{name}" } else { path };
+        assert!(
+            document["paths"][path][method.to_lowercase()]["responses"][status.to_string()]
+                .is_object()
+        );
+        api.call(request, body, status)
+    };
+    let assert_fields = |value: &Value, schema: &str| {
+        let known = document["components"]["schemas"][schema]["properties"].as_object().unwrap();
+        assert!(value.as_object().unwrap().keys().eq(known.keys()), "{value}");
+    };
+    assert_fields(&call("GET /nodes", "", 200)[0], "Node");
+    assert_fields(&call("PUT /faults/a", "pause: {nodes: n1}", 200), "Fault");
+    assert!(is_paused(&home, "n1"));
+    for (request, body, status, text) in [
+        ("PUT /faults/a", "pause: {nodes: n2}", 409, "a is active"),
+        ("PUT /faults/b", "paus: {nodes: n2}", 400, "did you mean `pause`"),
+        ("PUT /faults/b", "pause: {nodes: n9}", 422, "n9"),
+        (
+            "PUT /faults/b",
+            r#"{"inject": {"pause": {"nodes": "n2"}}, "for": "6m"}"#,
+            400,
+            "at most 5m",
+        ),
+        (
+            "PUT /faults/b",
+            "command: {inject: [touch, x], heal: [rm, x], prove: [ls, x]}",
+            403,
+            "no commands",
+        ),
+        ("PUT /faults/b", "", 404, "on demand: none"),
+        ("DELETE /faults/b", "", 404, "no fault"),
+        ("POST /actions", r#"{"action": "heal", "fault": 7}"#, 409, "fault 7 is not active"),
+        ("POST /actions", r#"{"action": "note", "text": " "}"#, 400, "1 to 1000"),
+    ] {
+        let answer = call(request, body, status);
+        assert!(answer["error"].as_str().unwrap().contains(text), "{answer}");
+    }
+    for _ in 0..2 {
+        assert_eq!(call("DELETE /faults/a", "", 200)["state"], "healed");
+        assert!(!is_paused(&home, "n1"));
+    }
+    assert_eq!(call("PUT /faults/a", "kill: {nodes: n1}", 200)["number"], 2);
+    server.interrupt().expect(0, &["fault 2: healed", "restored; report:"]);
+    let events = events.join().unwrap();
+    assert_eq!(
+        ["injected", "healed", "ended"]
+            .map(|kind| events.matches(&format!("\"type\":\"{kind}\"")).count()),
+        [2, 2, 1]
+    );
+    home.assert_nothing_left();
+}
+
+#[test]
+fn exit_code_is_that_of_the_command() {
+    let home = home();
+    home.write("exit.sh", "exit 7");
+    home.run("serve --scenario s.yaml -- sh exit.sh").expect(7, &[]);
+    home.run("serve --scenario s.yaml -- no-such-program")
+        .expect(2, &["cannot run no-such-program"]);
+    home.write("wait.sh", "touch started; exec sleep 1234");
+    let start = || {
+        let mut server = home.start("serve --scenario s.yaml -- sh wait.sh");
+        Api::of(&mut server, "control").call("PUT /faults/a", "pause: {nodes: n1}", 200);
+        eventually("the command runs", || exists(&home.path("started")));
+        std::fs::remove_file(home.path("started")).unwrap();
+        server
+    };
+    let server = start();
+    kill_process(home.process("sleep 1234"), Signal::KILL).unwrap();
+    server.end().expect(137, &["restored"]);
+    home.assert_nothing_left();
+    let server = start();
+    home.run("halt --machine --reason incident").expect(0, &[]);
+    server.end().expect(3, &["incident"]);
+    home.assert_nothing_left();
+}
+
+#[test]
+fn example_for_pytest_passes() {
+    assert!(
+        Command::new(repository().join(".ci/python")).arg("install").status().unwrap().success()
+    );
+    let (home, folder) = (home(), repository().join("scenarios/game-day"));
+    assert!(
+        std::fs::read_to_string(folder.join("test_failover.py")).unwrap().lines().count() <= 20
+    );
+    let mut command = home.command("serve --scenario s.yaml --");
+    command
+        .arg(repository().join("target/python/bin/pytest"))
+        .args(["-p", "no:cacheprovider"])
+        .arg(folder);
+    command.env("PYTHONDONTWRITEBYTECODE", "1");
+    home.start_command(command).end().expect(0, &["1 passed"]);
+}
+
+#[test]
+fn inject_holds_its_fault_until_a_line() {
+    let home = home();
+    let inject = |more: &[&str]| {
+        let mut command = home.command("inject --scenario s.yaml");
+        command.args(more).stdin(Stdio::piped());
+        home.start_command(command)
+    };
+    inject(&["pause: {nodes: n1}", "--for", "1s"])
+        .end()
+        .expect(0, &["fault 1: injected", "  n1: ", "fault 1: healed"]);
+    inject(&["pause: {nods: n1}"]).end().expect(2, &["did you mean `nodes`"]);
+    let mut held = inject(&["pause: {nodes: n1}"]);
+    held.wait_for("Enter or Ctrl-C heals");
+    assert!(is_paused(&home, "n1"));
+    terminal::answer(&mut held, "\n");
+    held.end().expect(0, &["fault 1: healed"]);
+    home.run("nodes --scenario s.yaml").expect(0, &["n3    dc3"]);
+    home.assert_nothing_left();
+}
