@@ -22,7 +22,7 @@ faults:
     inject: {partition: {isolate: [n3, n4]}}
     expect: no acknowledged write is lost
 on_demand:
-  - {name: pause-n5, for: 1m, inject: {pause: {nodes: n5}}}
+  - {name: pause-follower, for: 1m, inject: {pause: {nodes: follower}}}
 
 checks:
   - linearizable

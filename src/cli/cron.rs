@@ -40,7 +40,8 @@ pub enum CronError {
     Fields,
     /// A field is invalid.
     #[error(
-        "`{0}` is not a valid {1}; expected *, a number, a range such as 1-5, a step such as */2, or a list"
+        "`{0}` is not a valid {1}; expected *, a number, a range such as 1-5, a step such as \
+         */2, or a list"
     )]
     Field(String, &'static str),
     /// Schedulers disagree about its meaning, or it has no time.
@@ -96,7 +97,8 @@ impl FromStr for Cron {
         };
         if day != "*" && weekday != "*" && (day.starts_with('*') || weekday.starts_with('*')) {
             return Err(CronError::Unusable(
-                "schedulers disagree about a step in the day or weekday if both are set; list the days",
+                "schedulers disagree about a step in the day or weekday if both are set; list \
+                 the days",
             ));
         }
         let mut leap_year = Date::constant(2024, 1, 1).series(1.day()).take(366);
@@ -146,8 +148,8 @@ impl Cron {
             && self.has_date(time.date())
     }
 
-    /// Whether one of its times is less than `within` ago. A local time that daylight saving time skips never comes, and
-    /// one that it repeats counts once.
+    /// Whether one of its times is less than `within` ago. A local time that daylight saving time skips never comes,
+    /// and one that it repeats counts once.
     pub fn is_due(&self, zone: &TimeZone, now: Timestamp, within: Duration) -> bool {
         let (second, within) = (now.as_second(), within.as_secs().min(86_400) as i64);
         let minutes =

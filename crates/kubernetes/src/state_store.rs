@@ -1,5 +1,5 @@
-//! The stop switch and the entries of running drills, as annotations of two Leases. So a role can name both objects, and
-//! a drill can read the switch without being able to clear it.
+//! The stop switch and the entries of running drills, as annotations of two Leases. So a role can name both objects,
+//! and a drill can read the switch without being able to clear it.
 
 use std::collections::BTreeMap;
 

@@ -20,7 +20,14 @@ pub fn apply(
     ids: &mut Ids,
 ) -> Result<(), Diagnostic> {
     let source = sources.next();
-    let read = tree::read(value, source, ids);
+    let read = match value.trim() {
+        // A document must not be empty, but a value may be.
+        "null" => tree::read("[null]", source, ids).map(|list| match list.value {
+            Value::List(mut items) => items.remove(0),
+            _ => list,
+        }),
+        _ => tree::read(value, source, ids),
+    };
     let mut redactions = match &read {
         Ok(node) => redact::find(node, value, path, true),
         // An invalid value may consist of parts of a secret, so all of it is hidden.

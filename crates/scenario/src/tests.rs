@@ -201,14 +201,14 @@ drill.yaml:2:4: invalid YAML: illegal placement of ':' indicator
   |    ^
 "#);
     insta::assert_snapshot!(render_errors(""), @r#"drill.yaml:1:1: expected a scenario, found nothing"#);
-    insta::assert_snapshot!(render_errors("- a\n- b\n"), @r#"
-drill.yaml:1:1: expected a mapping, found a list
-  |
-1 | - a
-  | ^
-  |
-  = its fields are name, description, labels, requires, target, targets, groups, workload, probes, notify, setup, initialize, teardown, faults, checks, guards, fail_fast, blast_radius, steady_state, duration, recover, lease, seed
-"#);
+    insta::assert_snapshot!(render_errors("- a\n- b\n"), @r"
+    drill.yaml:1:1: expected a mapping, found a list
+      |
+    1 | - a
+      | ^
+      |
+      = its fields are name, description, labels, requires, target, targets, groups, workload, probes, notify, setup, initialize, teardown, faults, on_demand, max_hold, blind, inject_only, preflight, checks, guards, fail_fast, blast_radius, steady_state, duration, recover, lease, seed
+    ");
 }
 
 const SMALL: &str = "name: small
@@ -272,14 +272,14 @@ fn override_errors_point_to_the_override() {
 fn consequential_errors_are_not_reported() {
     // The missing `for` results from the unknown field, which is already reported.
     let text = SMALL.replace("for: 2s", "fro: 2s");
-    insta::assert_snapshot!(render_errors(&text), @r#"
-drill.yaml:5:14: unknown field `fro`
-  |
-5 |   - {at: 1s, fro: 2s, inject: {kill: {nodes: n1}}}
-  |              ^^^
-  |
-  = did you mean `from`? known: at, every, until, from, for, inject, choose
-"#);
+    insta::assert_snapshot!(render_errors(&text), @r"
+    drill.yaml:5:14: unknown field `fro`
+      |
+    5 |   - {at: 1s, fro: 2s, inject: {kill: {nodes: n1}}}
+      |              ^^^
+      |
+      = did you mean `from`? known: at, after, timeout, expect, every, until, from, for, inject, choose
+    ");
 }
 
 #[test]
@@ -354,24 +354,24 @@ fn step_requires_exactly_one_time_and_fault() {
         "{at: 1s, for: 1s, inject: kill}",
     ];
     let messages: Vec<String> = steps.iter().map(|step| with(step)).collect();
-    insta::assert_snapshot!(messages.join("\n"), @r#"
-drill.yaml:5:5: missing field `for`
-drill.yaml:5:5: missing field `at` (or `every` and `until`)
-drill.yaml:5:5: expected either `at` or `every`, found both
-drill.yaml:5:5: missing field `until`, required by `every`
-drill.yaml:5:5: expected `until` after `from`, found `until` 5s and `from` 9s
-drill.yaml:5:5: expected `for` above 0s, found `0s`
-drill.yaml:5:5: missing field `inject` (or `choose`)
-drill.yaml:5:5: expected at least one fault in `choose`
-drill.yaml:5:46: expected nodes: a name, a list of names, one, minority, majority, all, leader, follower, followers, GROUP/one and the like, {zone: NAME}, {count: 2} or {percent: 40%}; found an empty list
-drill.yaml:5:54: expected a count of at least 1, found 0
-drill.yaml:5:46: expected exactly one of zone, count, percent
-drill.yaml:5:52: expected a single name, also found `pause`
-drill.yaml:5:43: expected exactly one of `halves`, `isolate`, `bridge`, `majorities-ring` or `zones`
-drill.yaml:5:41: expected either `nodes` or `between`
-drill.yaml:5:52: expected a list of 2, found 1
-drill.yaml:5:31: missing field `nodes`
-"#);
+    insta::assert_snapshot!(messages.join("\n"), @r"
+    drill.yaml:5:5: missing field `for`
+    drill.yaml:5:5: missing field `at` (or `after`, or `every` and `until`)
+    drill.yaml:5:5: expected either `at` or `every`, found both
+    drill.yaml:5:5: missing field `until`, required by `every`
+    drill.yaml:5:5: expected `until` after `from`, found `until` 5s and `from` 9s
+    drill.yaml:5:5: expected `for` above 0s, found `0s`
+    drill.yaml:5:5: missing field `inject` (or `choose`)
+    drill.yaml:5:5: expected at least one fault in `choose`
+    drill.yaml:5:46: expected nodes: a name, a list of names, one, minority, majority, all, leader, follower, followers, GROUP/one and the like, {zone: NAME}, {count: 2} or {percent: 40%}; found an empty list
+    drill.yaml:5:54: expected a count of at least 1, found 0
+    drill.yaml:5:46: expected exactly one of zone, count, percent
+    drill.yaml:5:52: expected a single name, also found `pause`
+    drill.yaml:5:43: expected exactly one of `halves`, `isolate`, `bridge`, `majorities-ring` or `zones`
+    drill.yaml:5:41: expected either `nodes` or `between`
+    drill.yaml:5:52: expected a list of 2, found 1
+    drill.yaml:5:31: missing field `nodes`
+    ");
 }
 
 #[test]

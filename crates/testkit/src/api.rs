@@ -78,8 +78,8 @@ pub fn steered_faults(node: &str, other: &str) -> String {
     )
 }
 
-/// Holds, injects, heals and skips. `is_cut` tells without firedrill's help whether the first node is cut off. Leaves the
-/// plan held, and that node cut off.
+/// Holds, injects, heals and skips. `is_cut` tells without firedrill's help whether the first node is cut off. Leaves
+/// the plan held, and that node cut off.
 pub fn assert_steering(process: &mut RunningProcess, is_cut: impl Fn() -> bool) -> Api {
     let api = Api::of(process, "control");
     api.act("hold", 1);

@@ -291,7 +291,8 @@ pub struct RunArgs {
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
     /// Serve a page to watch and steer the drill, on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
-    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = steering::LOOPBACK)]
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
+    #[arg(default_missing_value = steering::LOOPBACK)]
     #[arg(value_parser = steering::address, conflicts_with_all = ["in_cluster", "repeat"])]
     pub ui: Option<steering::Address>,
     /// Windows and other drills.

@@ -147,7 +147,8 @@ pub struct InjectArgs {
 #[derive(Debug, Clone, Args)]
 pub struct ServeArgs {
     /// Listen on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
-    #[arg(long, value_name = "ADDRESS", value_parser = address, default_value = LOOPBACK, hide_default_value = true)]
+    #[arg(long, value_name = "ADDRESS", value_parser = address)]
+    #[arg(default_value = LOOPBACK, hide_default_value = true)]
     pub listen: Address,
     /// Run this command with FIREDRILL_URL and FIREDRILL_TOKEN, heal when it ends, and pass on its exit code
     #[arg(last = true, value_name = "COMMAND")]

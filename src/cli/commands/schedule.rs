@@ -155,9 +155,12 @@ impl Job<'_> {
             (command(&self.due("10m")), command(&self.run), folder.replace('%', "%%"));
         let secrets = self.secrets_remark("in a file, and name it with EnvironmentFile=");
         let service = format!(
-            "[Unit]\nDescription=Failover drills\n\n[Service]\nType=oneshot\nWorkingDirectory={folder}\n{secrets}\
-             # A timer also fires after a suspend. A missed drill is not made up.\nExecCondition={due}\n\
-             ExecStart={run}\n# The runner heals on SIGTERM. If it dies, its watchdog must live to heal.\n\
+            "[Unit]\nDescription=Failover drills\n\n[Service]\nType=oneshot\n\
+             WorkingDirectory={folder}\n{secrets}\
+             # A timer also fires after a suspend. A missed drill is not made up.\n\
+             ExecCondition={due}\n\
+             ExecStart={run}\n\
+             # The runner heals on SIGTERM. If it dies, its watchdog must live to heal.\n\
              KillMode=process\nTimeoutStopSec=10min\n"
         );
         let times = &self.args.times;
@@ -167,7 +170,8 @@ impl Job<'_> {
             .into_iter()
             .map(|event| format!("OnCalendar={event} {}\n", zone(times)));
         let timer = format!(
-            "[Unit]\nDescription=Schedule of failover drills\n\n[Timer]\n{}AccuracySec=1s\nPersistent=false\n\n\
+            "[Unit]\nDescription=Schedule of failover drills\n\n[Timer]\n\
+             {}AccuracySec=1s\nPersistent=false\n\n\
              [Install]\nWantedBy=timers.target\n",
             events.collect::<String>()
         );
@@ -181,7 +185,8 @@ impl Job<'_> {
             .replace('%', "\\%");
         let (minutes, cron, zone) = (times.cron.minutes_in_any_zone(), &times.cron, zone(times));
         let text = format!(
-            "# {cron} in {zone}. Not every cron knows time zones, so `due` decides.\n{secrets}{minutes} * * * * {command}\n"
+            "# {cron} in {zone}. Not every cron knows time zones, so `due` decides.\n\
+             {secrets}{minutes} * * * * {command}\n"
         );
         vec![(format!("{}.cron", self.name), text)]
     }

@@ -177,8 +177,8 @@ async fn authorize(State(shared): App, mut request: Request, next: Next) -> Resp
         }
         None if !is_open => error(
             StatusCode::UNAUTHORIZED,
-            "the token is missing or wrong; open the whole link that firedrill printed, or send its \
-             part after # as `Authorization: Bearer TOKEN`",
+            "the token is missing or wrong; open the whole link that firedrill printed, or send \
+             its part after # as `Authorization: Bearer TOKEN`",
         ),
         Some(Role::Watch) if !is_read => error(StatusCode::FORBIDDEN, "this token can only watch"),
         role => {

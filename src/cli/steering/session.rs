@@ -160,7 +160,8 @@ impl Session {
                     Vec::from_iter(self.on_demand.iter().map(|(fault, _)| fault.name.as_str()));
                 let names = if names.is_empty() { "none".into() } else { names.join(", ") };
                 return Err(RequestError::Unknown(format!(
-                    "the request has no fault, and no fault on demand has this name; on demand: {names}"
+                    "the request has no fault, and no fault on demand has this name; \
+                     on demand: {names}"
                 )));
             }
         };

@@ -258,13 +258,18 @@ impl State {
         let nodes = self.inventory.nodes().iter().map(|node| {
             let groups = self.groups.iter().filter(|(_, members)| members.contains(&node.id));
             let groups: Vec<_> = groups.map(|(name, _)| name).collect();
-            let mut described = json!({"name": node.id, "zone": node.zone, "groups": groups, "ports": node.endpoints});
+            let mut described = json!({
+                "name": node.id, "zone": node.zone, "groups": groups, "ports": node.endpoints,
+            });
             if !is_blind {
-                let states = changes.iter().filter(|change| change.node == node.id).filter_map(|c| c.state);
-                let state = states.chain(self.down.contains(&node.id).then_some(NodeState::Down)).max();
+                let states =
+                    changes.iter().filter(|change| change.node == node.id).filter_map(|c| c.state);
+                let state =
+                    states.chain(self.down.contains(&node.id).then_some(NodeState::Down)).max();
                 described["state"] = state.map_or(json!("up"), |state| json!(state));
                 described["leader"] = self.leaders.contains(&node.id).into();
-                described["cut_from"] = json!(BTreeSet::from_iter(active().flat_map(|f| cut_peers(f, &node.id))));
+                let peers = active().flat_map(|f| cut_peers(f, &node.id));
+                described["cut_from"] = json!(BTreeSet::from_iter(peers));
             }
             described
         });

@@ -147,6 +147,10 @@ fn roles_group_verbs_and_list_pod_names() {
     - {apiGroups: [""], resources: [pods], resourceNames: [etcd-0, etcd-1], verbs: [delete]}
     # optional, to say at once why an agent's image cannot be had; to tell on the pods that they are drilled
     # - {apiGroups: [""], resources: [events], verbs: [list, watch, create]}
+    # optional, to obey `firedrill halt`
+    - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [firedrill-halt], verbs: [get]}
+    # optional, to lock the nodes against other drills
+    - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [firedrill-drills], verbs: [get, create, patch, delete]}
     # optional, to send clients only to ready endpoints
     - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
     # optional, to keep the nodes' logs

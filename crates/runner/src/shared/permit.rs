@@ -136,7 +136,8 @@ impl Permit {
                 Err(StoreError::Forbidden(why)) => {
                     let scope = &store.scope;
                     tracing::warn!(
-                        "this drill cannot read the stop switch of {scope}, and locks no node: {why}"
+                        "this drill cannot read the stop switch of {scope}, and locks no node: \
+                         {why}"
                     );
                     self.stores.retain(|(other, _)| other.scope != *scope);
                 }

@@ -21,7 +21,8 @@ pub fn nodes(args: &NodeArgs) -> Result<Exit, CliError> {
     let header = ["node", "zone", "groups"].map(String::from).to_vec();
     terminal::data(&table(&[header].into_iter().chain(rows).collect::<Vec<_>>()))?;
     terminal::say(
-        "A fault selects a node, a list of nodes, a group, GROUP/one, one, minority, majority or all.",
+        "A fault selects a node, a list of nodes, a group, GROUP/one, one, minority, majority \
+         or all.",
     );
     Ok(Exit::Pass)
 }

@@ -57,7 +57,8 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
         .for_each(|fields| fields.retain(|_, value| *value != Value::Null));
     let faults = faults.map(|faults| format!("faults:\n{faults}\n")).unwrap_or_default();
     overrides.source = Some(format!(
-        "name: {name}\ntarget:\n  {kind}: {target}\ninject_only: true\nrecover: 0s\n{faults}"
+        "name: {name}\ntarget:\n  {kind}: {target}\n\
+         inject_only: true\nrecover: 0s\n{faults}"
     ));
     (COMMAND_LINE.into(), overrides)
 }
@@ -77,7 +78,7 @@ pub(super) struct Drill<'a> {
 }
 
 impl Drill<'_> {
-    /// Plans the scenario, asks, and runs it next to `companion`. `None`: it is invalid or declined, and the user knows.
+    /// Plans the scenario, asks, and runs it next to `companion`. `None`: it is invalid or declined, as printed.
     pub fn run<T>(
         self,
         (file, overrides): (PathBuf, Overrides),

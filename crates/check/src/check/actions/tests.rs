@@ -54,7 +54,12 @@ pub(in crate::check) fn all() -> Vec<Finding> {
 #[test]
 fn skipped_and_shortened_faults_are_not_survived() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
-    insta::assert_snapshot!(lines.collect::<String>(), @"");
+    insta::assert_snapshot!(lines.collect::<String>(), @r#"
+    fault-cut-short: kill n1: healed by ops at 12.000 s, after 2.0 s of the planned 10s
+    ok: kill n1: healed in 0.0 ms
+    fault-skipped: kill n1: skipped by ops at 46.000 s, so it was not tested
+    hypothesis-refuted: "nobody is logged out": refuted by ops at 14.000 s
+    "#);
 }
 
 #[test]

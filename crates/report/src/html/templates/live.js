@@ -42,7 +42,7 @@ function update(old, next) {
 /** @returns {Promise<boolean>} Whether there is more to show. */
 async function refresh() {
   const response = await fetch("view", { headers, signal: AbortSignal.timeout(10_000) });
-  /** @type {{error?: string, report?: string, parts?: string, controls?: boolean}} */
+  /** @type { {error?: string, report?: string, parts?: string, controls?: boolean} } */
   const view = await response.json();
   if (view.error) {
     showMessage(view.error);
