@@ -1,4 +1,4 @@
-//! The state of a drill's plan, for those who steer it. `fault` is a position in the plan, from 0.
+//! The state of a drill's plan, for the people who steer it. `fault` is a position in the plan, from 0.
 
 use std::time::Duration;
 
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 /// What is about to happen, and how close the guards are.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {
-    /// Whether the plan's time stands still.
+    /// Whether the plan is held.
     pub is_held: bool,
-    /// Whether the drill continues until it is told to finish.
+    /// Whether the drill continues until a person finishes it.
     pub is_open_ended: bool,
     /// The next planned fault.
     pub next: Option<Next>,

@@ -27,7 +27,7 @@ pub enum Command {
 /// Whether people steer a drill.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Steering {
-    /// Nobody does.
+    /// No one does.
     #[default]
     None,
     /// They may, so the drill emits its status.

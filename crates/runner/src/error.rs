@@ -27,6 +27,8 @@ pub enum Error {
     NotRegular(PathBuf),
     #[error("cannot write {}: a report would replace this YAML file; name another", .0.display())]
     ReplacesYaml(PathBuf),
+    #[error("cannot write {}: a report would replace this record; name another file", .0.display())]
+    ReplacesRecord(PathBuf),
     #[error("{}: {source}", path.display())]
     ReadFolder { path: PathBuf, source: io::Error },
     #[error("{}: this folder has no scenario (*.yaml, *.yml)", .0.display())]

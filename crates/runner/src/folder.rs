@@ -75,7 +75,7 @@ pub(crate) fn started_at(run: &str) -> Option<jiff::Timestamp> {
 }
 
 /// Replaces a file atomically, so that a reader never sees a partial one. Creates its folder. Follows symbolic links,
-/// and refuses to replace a device, a pipe or a scenario.
+/// and refuses to replace a device, a pipe, a scenario or a record.
 pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
     let mut file = path.to_path_buf();
     for _ in 0..LINKS_MAX {
@@ -96,6 +96,9 @@ pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
     if file.is_file() && file.extension().is_some_and(|suffix| suffix == "yaml" || suffix == "yml")
     {
         return Err(Error::ReplacesYaml(path.to_path_buf()));
+    }
+    if file.is_file() && file.to_string_lossy().trim_end_matches(".zst").ends_with(".jsonl") {
+        return Err(Error::ReplacesRecord(path.to_path_buf()));
     }
     let mut partial = file.as_os_str().to_owned();
     partial.push(".partial");
@@ -139,6 +142,9 @@ mod tests {
         let path = |name: &str| folder.path().join(name);
         fs::write(path("s.yaml"), "name: s").unwrap();
         assert!(matches!(replace_file(&path("s.yaml"), "x"), Err(Error::ReplacesYaml(_))));
+        let record = path("history.jsonl.zst");
+        fs::write(&record, "").unwrap();
+        assert!(matches!(replace_file(&record, "x"), Err(Error::ReplacesRecord(_))));
         symlink("s.yaml", path("report.partial")).unwrap();
         replace_file(&path("report"), "x").unwrap();
         assert_eq!(fs::read_to_string(path("s.yaml")).unwrap(), "name: s");

@@ -52,6 +52,8 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     let (mut run, _) = Run::read_intact(&find_history(folder)?).ok()?;
     run.record.load.iter_mut().for_each(|load| load.ended = load.ended.or(Some(now)));
     run.record.end.get_or_insert(End { at: now, aborted: None, left_behind: vec![] });
+    // Faults of the future say nothing yet.
+    run.record.faults.retain(|fault| fault.injected.is_some());
     let all = assemble::checks(scenario);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
     let judgement = check::judge_all(&run, &quick, Budget::default(), &|_| None);

@@ -198,8 +198,28 @@ fn parse_scenario(
     let mut scenario =
         Scenario::configured(&file.display().to_string(), source, config.as_ref(), set)
             .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    if let Some((path, _)) =
+        set.iter().find(|(path, value)| changes_preflight(&scenario, path, value))
+    {
+        let why = format!("--set cannot change `{path}`, because `preflight` asks that probe");
+        return Err(InvalidScenario::new(file, why));
+    }
     find_certificates(&mut scenario, file);
     Ok(scenario)
+}
+
+/// Whether an override may change a probe that `preflight` asks, except for the source of a secret.
+fn changes_preflight(scenario: &Scenario, path: &str, value: &str) -> bool {
+    let mut keys = path.split(['.', '[', ']']).map(str::trim);
+    let is_probe = keys.next().is_some_and(|key| key.eq_ignore_ascii_case("probes"));
+    let changed = keys.next().and_then(|index| scenario.probes.get(index.parse::<usize>().ok()?));
+    let mut asked = scenario.preflight.iter().flat_map(|question| &question.probe);
+    let field = value.trim_start_matches(['{', '"', ' ']);
+    let is_secret =
+        value.starts_with('{') && (field.starts_with("env") || field.starts_with("file"));
+    is_probe
+        && !is_secret
+        && asked.any(|name| changed.is_none_or(|probe| probe.name.value == name.value))
 }
 
 /// Finds certificates that are in the folder of the scenario, and not in the current one.

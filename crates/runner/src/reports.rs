@@ -2,7 +2,6 @@
 //!
 //! The result is that of the drill itself. Only a run without one, such as a run of an earlier release, is judged here.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -222,7 +221,7 @@ fn add_planned_changes(run: &mut Run, folder: &Path) {
     for fault in run.record.faults.iter().filter(|fault| fault.injected.is_some()) {
         let planned = plan.pointer_mut(&format!("/faults/{}/effect/known/conditions", fault.id));
         let conditions = planned.and_then(|all| serde_json::from_value(all.take()).ok());
-        run.changes.extend(changes::of_fault(fault, &conditions.unwrap_or_else(BTreeMap::new)));
+        run.changes.extend(changes::of_fault(fault, &conditions.unwrap_or_default()));
     }
 }
 

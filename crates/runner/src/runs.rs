@@ -139,7 +139,7 @@ pub enum Protection {
     NotRestored,
     /// Its folder is a link, or has another run in it.
     NotOwn,
-    /// Somebody gave its folder another name.
+    /// Its folder was renamed.
     Renamed,
 }
 

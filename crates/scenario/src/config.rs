@@ -16,6 +16,7 @@ use super::steering::Preflight;
 use super::tls::TlsOptions;
 use super::tree::{self, Ids, Node, SyntaxError, Value};
 use super::{ClientSpec, LeaderQuery, Scenario, lookalikes, outline, recover};
+use crate::error::RuleError;
 use crate::fault::At;
 
 /// Probes, receivers and rules for many scenarios.
@@ -92,7 +93,21 @@ impl Parsed {
             let help = lookalikes::describe_near(&file.text, error.place.line);
             vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
-        let Config { windows, blackouts, .. } = recover::decode(root.clone(), sources)?;
+        let Config { windows, blackouts, probes, preflight, .. } =
+            recover::decode(root.clone(), sources)?;
+        let is_asked = |name: &str| {
+            probes.iter().any(|probe| *probe.name == name)
+                && preflight
+                    .iter()
+                    .flat_map(|question| &question.probe)
+                    .any(|probe| probe.value == name)
+        };
+        if let Some(probe) =
+            own_probes(scenario).iter().find(|probe| name(probe).is_some_and(is_asked))
+        {
+            let error = RuleError::ReplacesPreflightProbe(file.name);
+            return Err(vec![sources.diagnose(probe.place, error.to_string(), error.help())]);
+        }
         if let Value::Map(entries) = &mut root.value {
             entries.retain(|entry| {
                 !["windows", "blackouts"].iter().any(|key| entry.key.eq_ignore_ascii_case(key))
@@ -125,6 +140,14 @@ fn merge(scenario: &mut Node, config: Node) {
         let names: Vec<String> = items.iter().filter_map(name).map(String::from).collect();
         let is_new = |item: &Node| name(item).is_none_or(|name| names.iter().all(|n| n != name));
         items.extend(additions.into_iter().filter(is_new));
+    }
+}
+
+fn own_probes(scenario: &Node) -> &[Node] {
+    let Value::Map(entries) = &scenario.value else { return &[] };
+    match entries.iter().find(|entry| entry.key == "probes").map(|entry| &entry.value.value) {
+        Some(Value::List(probes)) => probes,
+        _ => &[],
     }
 }
 

@@ -9,7 +9,7 @@ use crate::cli::args::runs::{BaselineArgs, CompareArgs};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_check::check::key_figures::{KeyFigures, Metric};
-use firedrill_check::check::regression::{Baseline, BaselineRun};
+use firedrill_check::check::regression::{Baseline, BaselineRun, is_diluted};
 use firedrill_check::history::encoding;
 use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::comparison::{self, Difference};
@@ -59,6 +59,10 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     }
     let [of_a, of_b] = [&a, &b].map(|set| set.runs.iter().map(|run| &run.1).collect::<Vec<_>>());
     let all = comparison::compare(&of_a, &of_b);
+    let step = |runs: &[&KeyFigures]| Some(runs.first()?.get(Metric::Availability)?.resolution);
+    if step(&of_a).zip(step(&of_b)).is_some_and(|(a, b)| is_diluted(a, b) || is_diluted(b, a)) {
+        notes.push("the loads differ in length, which changes the availability".into());
+    }
     let names = [&args.a, &args.b].map(|path| path.display().to_string());
     terminal::data(&match args.json {
         true => format!("{:#}\n", serde_json::json!({"format": 1, "figures": all, "notes": notes})),

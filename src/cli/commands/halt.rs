@@ -21,6 +21,10 @@ pub fn halt(args: &HaltArgs) -> Result<Exit, CliError> {
         store.set_halt(Some(&args.reason)).await?;
         let listed = async {
             let drills = store.drills().await?;
+            if !drills.is_empty() {
+                // They read the switch every second, and must see it even if `resume` follows at once.
+                tokio::time::sleep(std::time::Duration::from_millis(2_500)).await;
+            }
             let stopping = drills.iter().map(|drill| format!("stopping {drill}"));
             Ok(stopping.chain(store.end_unlisted(&drills).await?).collect())
         };

@@ -87,6 +87,11 @@ fn preflight_needs_a_yes() {
     home.write("alerts", "2");
     home.run("run s.yaml").expect(3, &["probe alerts: 2 is beyond its limits"]);
     home.run("run s.yaml --set preflight=[]").expect(2, &["cannot change `preflight`"]);
+    home.run("run s.yaml --set probes.0.command.run=[date]")
+        .expect(2, &["`preflight` asks that probe"]);
+    let own = format!("{PAUSE}probes: [{{name: alerts, command: {{run: [date]}}}}]\n");
+    home.write("own.yaml", &firedrill_testkit::with_faults(&own));
+    home.run("run own.yaml").expect(2, &["would replace the one that `preflight`"]);
     assert!(home.runs().is_empty());
     assert_eq!(server.requests()[0].json()["scenario"], "short");
     home.write("alerts", "0");

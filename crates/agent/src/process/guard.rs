@@ -21,12 +21,22 @@ use rustix::process::{Signal, getpgrp, getpid, getppid, set_parent_process_death
 use super::{NODE, RUN, RUNNER, mark};
 use crate::LaunchError;
 
+/// The variable that makes the guard stay in the runner's session.
+const KEEPS_TERMINAL: &str = "FIREDRILL_GUARD_KEEPS_TERMINAL";
+
 /// Returns a command that runs `argv` under the guard. `binary` is the firedrill executable. Reports an invalid
 /// program name before it starts a guard.
 pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, LaunchError> {
     find_program(argv.first().map(String::as_str).unwrap_or_default())?;
     let mut command = Command::new(binary);
     command.args(["guard", "--"]).args(argv).env(RUNNER, std::process::id().to_string());
+    Ok(command)
+}
+
+/// Like [`guarded`], for a program that keeps the runner's terminal.
+pub fn guarded_in_terminal(binary: &Path, program: &str) -> Result<Command, LaunchError> {
+    let mut command = guarded(binary, &[program.into()])?;
+    command.env(KEEPS_TERMINAL, "1");
     Ok(command)
 }
 
@@ -57,7 +67,8 @@ pub fn guard(args: Vec<OsString>) -> io::Error {
     let Some((program, rest)) = args.split_first() else {
         return io::Error::new(io::ErrorKind::InvalidInput, "no command to run");
     };
-    let cause = Command::new(program).args(rest).env_remove(RUNNER).exec();
+    let cause =
+        Command::new(program).args(rest).env_remove(RUNNER).env_remove(KEEPS_TERMINAL).exec();
     io::Error::new(cause.kind(), format!("cannot run `{}`: {cause}", program.to_string_lossy()))
 }
 
@@ -79,7 +90,7 @@ fn prepare() -> io::Result<()> {
         }
     }
     // A process group leader cannot start a session. It does not need one, because Ctrl-C signals process groups.
-    if getpgrp() != getpid() {
+    if getpgrp() != getpid() && std::env::var_os(KEEPS_TERMINAL).is_none() {
         setsid()?;
     }
     if let Ok(run) = std::env::var(RUN) {

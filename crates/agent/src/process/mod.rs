@@ -17,7 +17,7 @@ mod roster;
 mod signals;
 mod spawner;
 
-pub use guard::{guard, guarded};
+pub use guard::{guard, guarded, guarded_in_terminal};
 pub use roster::{Member, Roster, Stat, marked, reap, stat};
 pub use signals::{kill, pause, resume, stop, stopped_threads};
 pub use spawner::{Launch, Process, ProcessExit, Spawner};

@@ -111,6 +111,10 @@ fn judge_parts(
             },
             RunCheck::Regression(..) => Finding::new(Code::Undecided, String::new()),
         };
+        let finding = match run.zip(check.as_record()) {
+            Some((run, check)) => actions::review(run, &check.spec, finding),
+            None => finding,
+        };
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }

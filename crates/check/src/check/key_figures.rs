@@ -20,7 +20,7 @@ impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
-        let mut figures = KeyFigures { comparable: is_comparable(cases), ..KeyFigures::default() };
+        let mut figures = KeyFigures::default();
         let (header, workload) = (&record.header, &record.header.workload);
         figures.set_condition("scenario", header.scenario.clone());
         figures.set_condition("target", header.target.clone());
@@ -33,6 +33,8 @@ impl KeyFigures {
             figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));
         }
         let lost = judged().filter_map(|(check, case)| lost(check, case)).reduce(f64::max);
+        let is_down = figures.get(Metric::Recovery).is_some_and(|time| time.at_least);
+        figures.comparable = is_comparable(cases, is_down);
         figures.set(Metric::Loss, lost.map(|count| Figure::new(count, 0.0)));
         figures
     }
@@ -81,9 +83,10 @@ fn faults(record: &Record) -> String {
 }
 
 /// A system that a fault stopped for good does too little work, and its figures are what a comparison must show.
-fn is_comparable(cases: &[Case]) -> bool {
+fn is_comparable(cases: &[Case], is_down: bool) -> bool {
     cases.iter().all(|case| match case.kind {
         CaseKind::Check => case.finding.code != Code::RunnerBusy,
+        CaseKind::Heal if is_down && case.finding.code == Code::FaultNotProven => true,
         _ if case.finding.code == Code::NotEnoughWork => case.finding.fault.is_some(),
         _ => case.finding.verdict != Verdict::Inconclusive,
     })

@@ -30,7 +30,7 @@ impl Action {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "each variant says what its fields are")]
 pub enum ActionKind {
-    /// The plan's time stands still: no planned fault starts or is healed.
+    /// The plan is held: no planned fault starts or is healed.
     Hold,
     /// The plan continues.
     Continue,

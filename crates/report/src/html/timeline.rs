@@ -67,7 +67,7 @@ fn axis(run: &Run) -> Option<Axis> {
 fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
     let remark = match (&fault.injected.as_ref()?.unproven, &fault.healed) {
         (Some(_), _) => " (not proven)",
-        (_, None) => " (no heal in the record)",
+        (_, None) => " (not healed)",
         (_, Some(heal)) if heal.unproven.is_some() => " (heal not proven)",
         _ => "",
     };

@@ -12,6 +12,8 @@ use firedrill_check::check::statistics::{median, shift_interval};
 
 /// How many runs of a set are compared, because the work grows with the number of pairs.
 pub const RUNS_MAX: usize = 500;
+/// A median that is this many times as bad needs more runs, if the test sees no difference.
+const FAR_WORSE: f64 = 1.75;
 
 /// How the second set differs from the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -23,7 +25,7 @@ pub enum Difference {
     Better,
     /// The runs show no difference. There may still be one within the interval.
     NoDifferenceSeen,
-    /// The test cannot show any difference with so few runs.
+    /// The test cannot show any difference with so few runs, or does not confirm a median that is far worse.
     TooFewRuns,
 }
 
@@ -80,13 +82,20 @@ pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> O
     let resolution = median(&resolutions)?.value;
     let [a, b] = [a, b].map(|all| all.iter().map(Figure::ranked).collect::<Vec<f64>>());
     let interval = shift_interval(&a, &b).map(|shift| [shift.low, shift.high]);
+    let (a, b) = (Sample::of(metric, &a), Sample::of(metric, &b));
+    // With five runs on each side, one outlier hides any difference from the test.
+    let cost = |sample: Sample| match metric {
+        Metric::Availability => 100.0 - sample.median,
+        _ => sample.median,
+    };
+    let is_far_worse = |(a, b)| cost(b) > FAR_WORSE * cost(a) + 2.0 * resolution;
     let result = match interval.map(|ends| ends.map(|end| metric.direction() * end)) {
         None => Difference::TooFewRuns,
         Some(ends) if ends.iter().all(|end| *end > resolution) => Difference::Worse,
         Some(ends) if ends.iter().all(|end| *end < -resolution) => Difference::Better,
+        Some(_) if a.zip(b).is_some_and(is_far_worse) => Difference::TooFewRuns,
         Some(_) => Difference::NoDifferenceSeen,
     };
-    let (a, b) = (Sample::of(metric, &a), Sample::of(metric, &b));
     Some(Comparison { metric, figure: metric.name(), result, a, b, interval })
 }
 
@@ -105,9 +114,15 @@ pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> S
     let rows: Vec<_> =
         [header.map(String::from).to_vec()].into_iter().chain(all.iter().map(row)).collect();
     out += &format!("\n{}", table(&rows));
-    let hint =
-        "a test needs five runs with the figure on each side: firedrill run --repeat 5 --out DIR";
-    let hint = all.iter().any(|c| c.result == Difference::TooFewRuns).then_some(hint);
+    let hint = all.iter().find(|c| c.result == Difference::TooFewRuns).map(|c| match c {
+        Comparison { interval: Some(_), .. } => {
+            "a median is far worse, but the runs overlap: compare more runs"
+        }
+        Comparison { a: None, .. } | Comparison { b: None, .. } => {
+            "only one side has a figure: do both have the same checks?"
+        }
+        _ => "a test needs five runs with the figure on each side: firedrill run --repeat 5 --out DIR",
+    });
     for note in notes.iter().map(String::as_str).chain(hint) {
         out += &(wrap("note: ", &one_line(note)).join("\n") + "\n");
     }
@@ -170,6 +185,20 @@ mod tests {
     fn doubled_values_are_found_with_five_runs_but_not_with_four() {
         assert_eq!(share_of_differences([5, 5], 2.0, |x| 1.0 + x / 2.0), 1.0);
         assert_eq!(share_of_differences([4, 4], 2.0, |x| 1.0 + x / 2.0), 0.0);
+    }
+
+    #[test]
+    fn one_good_run_does_not_hide_four_bad_ones() {
+        let runs = [0.0, 55.0].map(|lost| {
+            let mut figures = KeyFigures::default();
+            figures.set(Metric::Loss, Some(Figure::new(lost, 0.0)));
+            figures
+        });
+        let [good, bad] = runs.each_ref();
+        assert_eq!(
+            compare(&[good; 5], &[bad, bad, good, bad, bad])[0].result,
+            Difference::TooFewRuns
+        );
     }
 
     #[test]

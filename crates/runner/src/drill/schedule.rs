@@ -77,7 +77,7 @@ impl Drill {
                 self.complete_change(&mut timeline, done);
             }
             for id in reconciler.active_faults() {
-                self.complete_change(&mut timeline, self.heal(&reconciler, id).await);
+                self.complete_change(&mut timeline, self.heal(reconciler, id).await);
             }
         };
         tokio::select! {

@@ -1,4 +1,4 @@
-//! Describes the plan and the guards for those who steer a drill.
+//! Describes the plan and the guards for the people who steer a drill.
 
 use std::time::Duration;
 

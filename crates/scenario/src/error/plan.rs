@@ -117,7 +117,7 @@ pub enum PlanError {
     /// `unit` is `nodes`, `nodes of group NAME` or `entire zones`. `faults` describes the active faults.
     #[error(
         "{count} {unit} could be affected at once at {}, limit {limit} (`blast_radius`): {}",
-        humantime::format_duration(*at),
+        humantime::format_duration(Duration::from_millis(at.as_millis() as u64)),
         faults.join("; ")
     )]
     BlastRadius { unit: String, count: usize, limit: u32, at: Duration, faults: Vec<String> },

@@ -18,6 +18,8 @@ pub enum RuleError {
     Group(GroupError),
     #[error(transparent)]
     Pod(PodError),
+    #[error("this probe would replace the one that `preflight` in {0} asks; give it another name")]
+    ReplacesPreflightProbe(String),
     #[error("expected one of {}, found none", list(.0))]
     NoneOf(Vec<&'static str>),
     #[error("expected one of {}, found several", list(.0))]

@@ -114,7 +114,7 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
         faults: BTreeMap::new(),
         victims: plan.faults.iter().map(planned).chain(on_demand(scenario)).collect(),
         duration: until.map_or(duration, |until| format!("until {until}")),
-        guards: scenario.guards.iter().map(|guard| describe_guard(guard)).collect(),
+        guards: scenario.guards.iter().map(describe_guard).collect(),
         notes: prepared.notes.clone(),
     }
 }

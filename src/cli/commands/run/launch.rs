@@ -27,7 +27,7 @@ pub struct Launch<'a> {
     pub metrics: Option<PathBuf>,
     /// The address of the live page, if there is one.
     pub ui: Option<&'a Address>,
-    /// Whether the drill continues until it is told to finish.
+    /// Whether the drill continues until a person finishes it.
     pub is_open_ended: bool,
     /// Whether the API takes faults that the scenario does not list.
     pub takes_any_fault: bool,

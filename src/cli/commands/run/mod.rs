@@ -37,7 +37,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     if args.ui.is_some() && drills.len() > 1 {
         return Err(usage_error(UsageError::Expected("one scenario with --ui").into()));
     } else if args.ui.is_none() && show != Show::Live {
-        drills.iter().try_for_each(|drill| confirm::needs_nobody(drill)).map_err(usage_error)?;
+        drills.iter().try_for_each(confirm::needs_nobody).map_err(usage_error)?;
     }
     // An invalid scenario does not prevent the others from running.
     let reports = invalid.iter().map(output::invalid).collect();

@@ -63,7 +63,10 @@ async fn run_command(
 ) -> Result<Option<i32>, CliError> {
     let cannot =
         |source| UsageError::CannotRun { program: program.to_string_lossy().into(), source };
-    let mut command = Command::new(program);
+    let (binary, name) = (crate::cli::current_binary(), program.to_string_lossy());
+    let guarded = firedrill_agent::process::guarded_in_terminal(&binary, &name);
+    let mut command =
+        Command::from(guarded.map_err(|e| cannot(std::io::Error::other(e.to_string())))?);
     command
         .args(arguments)
         .env("FIREDRILL_URL", server.url())

@@ -6,6 +6,7 @@
 #[cfg(test)]
 pub(super) mod tests;
 mod text;
+mod weakened;
 
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use super::{Case, CaseKind, Code, Finding, Verdict};
 use crate::history::action::{Action, ActionKind};
 use crate::history::run::Run;
 use crate::history::{FaultSpan, Time};
+
+pub(super) use weakened::review;
 
 /// How people responded to a fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -96,7 +99,9 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
 /// How long a planned fault lasted, if that is less than planned. For other faults, the duration is only a limit.
 fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
     let length = heal.at.since(fault.injected.as_ref()?.effective);
-    (fault.line > 0 && length < fault.planned_for).then_some(length)
+    // `firedrill inject` plans a day for a fault that lasts until a person heals it.
+    let is_planned = fault.line > 0 && fault.planned_for < Duration::from_secs(24 * 3600);
+    (is_planned && length < fault.planned_for).then_some(length)
 }
 
 fn replace(finding: &mut Finding, code: Code, summary: String) {

@@ -1,8 +1,9 @@
 //! Tests of the verdicts of steered drills.
 
 use super::*;
-use crate::check::{Budget, judge_all};
-use crate::history::{Change, Evidence, Record};
+use crate::check::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
+use crate::history::{Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply};
+use crate::quantity::{Ratio, Span};
 
 fn second(at: u64) -> Time {
     Time(at * 1_000_000_000)
@@ -71,4 +72,63 @@ fn marks_belong_to_the_latest_fault() {
         ["time_to_detect_ms", "time_to_mitigate_ms"].map(|n| c.finding.figures.get(n).copied())
     });
     assert_eq!(times.collect::<Vec<_>>(), [[Some(4e3), None], [None, Some(7e3)], [None, None]]);
+}
+
+/// Ten operations per second for a minute. Fault 1 starts at 10 s, may last 30 s, and stops all service until 13 s.
+fn outage(actions: &[(u64, ActionKind)], spec: Spec) -> Code {
+    let operations = (0..600).map(|n: u64| {
+        let at = Time(n * 100_000_000);
+        let is_down = (100..130).contains(&n);
+        let outcome =
+            if is_down { Outcome::Fail("down".into()) } else { Outcome::Ok(Reply::Value(None)) };
+        Operation::new(0, Call::Read { key: 0 }, at, Some(Time(at.0 + 1_000)), outcome)
+    });
+    let mut run = Run::from(Record::of_operations("register", operations.collect()));
+    let change = |at| {
+        Some(Change {
+            issued: second(at),
+            effective: second(at),
+            measured: second(at),
+            evidence: vec![],
+            unproven: None,
+        })
+    };
+    let (fault, what, planned_for) = ("kill".into(), "kill n1".into(), Duration::from_secs(30));
+    let (injected, healed, planned_at) = (change(10), change(12), Duration::from_secs(10));
+    run.record.faults.push(FaultSpan {
+        id: 0,
+        fault,
+        what,
+        line: 0,
+        nodes: vec![],
+        planned_at,
+        planned_for,
+        injected,
+        healed,
+    });
+    run.record.load = Some(LoadSpan { began: Time::ZERO, ended: Some(second(60)) });
+    run.record.header.workload.rate = "10/s".parse().unwrap();
+    run.actions =
+        actions.iter().map(|(at, kind)| Action::new(second(*at), None, kind.clone())).collect();
+    let check = RunCheck::Record(ScopedCheck::new(spec, Scope::All, None));
+    judge_all(&run, &[check], Budget::default(), &|_| None).cases.pop().unwrap().finding.code
+}
+
+#[test]
+fn heal_during_an_outage_proves_no_recovery() {
+    let within = |seconds| Spec::Recovery(spec::Recovery::within(Span::secs(seconds)));
+    let heal = [(12, ActionKind::Heal { fault: 0 })];
+    let codes = [outage(&[], within(10)), outage(&heal, within(10)), outage(&heal, within(40))];
+    assert_eq!(codes, [Code::Ok, Code::FaultCutShort, Code::Ok]);
+}
+
+#[test]
+fn hold_does_not_dilute_an_outage() {
+    let rule = Spec::Availability(spec::Availability {
+        at_least: Ratio::new(0.92),
+        when: spec::When::All,
+    });
+    let held =
+        |until| outage(&[(20, ActionKind::Hold), (until, ActionKind::Continue)], rule.clone());
+    assert_eq!([held(30), held(50)], [Code::Ok, Code::TooUncertain]);
 }

@@ -174,8 +174,21 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
         Some(limit) if value > limit => Code::Regression,
         _ if figure.at_least => Code::TooShort,
         _ if value > tolerated(worst) + margin => Code::TooUncertain,
+        // One outlier in the baseline must not excuse everything.
+        _ if metric == Metric::Recovery && value > 2.0 * tolerated(middle) + margin => {
+            Code::TooUncertain
+        }
+        _ if metric == Metric::Availability && is_diluted(figure.resolution, resolution) => {
+            Code::BaselineUnusable
+        }
         _ => Code::Ok,
     };
     let limit = limit.map(|limit| sign * limit);
     Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code }
+}
+
+/// Whether a load was so much longer than another that the same outage weighs less. The arguments are the resolutions
+/// of their availabilities, which are the shares of one operation.
+pub fn is_diluted(resolution: f64, other: f64) -> bool {
+    1.25 * resolution < other
 }

@@ -64,6 +64,22 @@ fn findings_are_described() {
 }
 
 #[test]
+fn outlier_or_longer_load_gives_no_pass() {
+    let noisy = check([1_400.0, 1_700.0, 1_700.0, 2_000.0, 6_840.0].map(recovery));
+    assert_eq!(
+        [2_500.0, 7_840.0].map(|ms| noisy.check(&recovery(ms)).code),
+        [Code::Ok, Code::TooUncertain]
+    );
+    let available = |step| figures(Metric::Availability, Figure::new(80.0, step));
+    let check =
+        RegressionCheck { availability: Some(Ratio::new(0.01)), ..check([0.2; 3].map(available)) };
+    assert_eq!(
+        [0.19, 0.08].map(|step| check.check(&available(step)).code),
+        [Code::Ok, Code::BaselineUnusable]
+    );
+}
+
+#[test]
 fn lower_availability_is_worse() {
     let available = |percent| figures(Metric::Availability, Figure::new(percent, 0.05));
     let mut check = check([98.9, 99.0, 99.1].map(available));

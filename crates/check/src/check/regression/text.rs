@@ -58,6 +58,9 @@ pub(super) fn describe(Comparison { metric, tolerance, outcome }: &Comparison) -
             "; it may be worse, but noise and resolution hide that: repeat the drill, with a \
              higher rate or on a machine with less other load"
         }
+        Code::BaselineUnusable => {
+            "; this load was longer, which dilutes an outage: write a new baseline"
+        }
         Code::TooShort => "; the drill ended too early to tell: raise `recover`",
         _ => "",
     };

@@ -40,7 +40,7 @@ pub(super) struct Timeline {
     pub end_of_plan: Option<Time>,
     /// When the faults are due that do not follow the plan's time: unplanned ones, and those that a person started.
     pub requested: BTreeMap<u32, Time>,
-    /// Since when the plan's time stands still. `origin`, `end` and `heals` move when it continues.
+    /// Since when the plan is held. `origin`, `end` and `heals` move when it continues.
     pub held_since: Option<Time>,
     /// The faults whose heals a person has requested.
     pub released: BTreeSet<u32>,
