@@ -74,6 +74,9 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
     let (selector, zones) = (Selector::Names(names.to_vec()), Zones::default());
     let (found, _) = nodes(None, None, &selector, &zones).await?;
     let docker = Docker::new(Options {
+        data: std::env::temp_dir(),
+        has_backups: false,
+        searches_links: false,
         run: run.into(),
         folder: folder.into(),
         engine: None,

@@ -111,6 +111,9 @@ pub fn container() -> Option<TestTarget> {
     let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
+        data: std::env::temp_dir(),
+        has_backups: false,
+        searches_links: false,
         run: run.clone(),
         folder: containers.0.home.path("run"),
         engine: None,

@@ -32,7 +32,7 @@ fn everything(project: &Path) -> BTreeSet<String> {
         let folder = docker(&format!("volume inspect --format {{{{.Mountpoint}}}} {volume}"));
         add("file", &files(Path::new(&folder), &[]));
     }
-    add("file", &files(project, &["reports", "tmp"]));
+    add("file", &files(project, &["reports", "state", "tmp"]));
     add("temporary file", &files(&project.join("tmp"), &[]));
     for folder in [std::env::temp_dir().as_path(), Path::new("/run"), Path::new("/dev/shm")] {
         let names = fs::read_dir(folder).into_iter().flatten().flatten();

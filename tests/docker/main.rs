@@ -20,6 +20,7 @@ mod killed;
 mod members;
 mod messages;
 mod ownership;
+mod recovery;
 mod remote;
 mod resources;
 mod safety;

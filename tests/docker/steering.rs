@@ -59,7 +59,8 @@ fn two_drills_never_strike_the_same_container() {
     second("kill: {nodes: n1}", "--for 1s")
         .end()
         .expect(3, &["not run: another drill holds", &holder]);
-    second("pause: {nodes: n2}", "--for 1s").end().expect(0, &["fault 1: healed"]);
+    // The first drill has agents in all nodes.
+    second("pause: {nodes: n2}", "--for 1s").end().expect(3, &["not run: another drill holds"]);
     let mut waiting = second("partition: {isolate: n1}", "--for 1s --wait 5m");
     waiting.wait_for("waiting, because another drill holds");
     first.interrupt().expect(0, &["fault 1: healed"]);

@@ -12,6 +12,7 @@ mod killed;
 mod ownership;
 mod permissions;
 mod portability;
+mod recovery;
 mod resources;
 mod restricted;
 mod selection;

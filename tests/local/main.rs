@@ -10,6 +10,7 @@ mod monitoring_rates;
 mod ownership;
 mod probe_access;
 mod probes_only;
+mod recovery;
 mod redundancy;
 mod runner_killed;
 mod steering;

@@ -23,10 +23,12 @@ pub mod control;
 #[cfg(feature = "agents")]
 pub mod conversation;
 mod error;
+pub mod folders;
 #[cfg(feature = "agents")]
 pub mod network;
 #[cfg(feature = "agents")]
 pub mod node_process;
+pub mod plaintext;
 pub mod process;
 pub mod proxy;
 

@@ -13,6 +13,7 @@ use crate::status::Status;
 use firedrill_check::history::action::Action;
 use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
+use firedrill_check::history::protection::Observation;
 use firedrill_check::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_check::history::{
     End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
@@ -194,6 +195,8 @@ pub enum EventKind {
         /// Why it stays. `None`: it was removed.
         kept: Option<String>,
     },
+    /// A backup, a step of a restore, or another observation about the protection of data.
+    Protection(Observation),
     /// The drill has ended.
     Ended(End),
 }
@@ -202,7 +205,12 @@ impl EventKind {
     /// Whether this is an operation, a delivery or a sample. A drill can have many thousands of them per second.
     pub fn is_measurement(&self) -> bool {
         use EventKind::{Dropped, Invoked, Observed, Returned, Sample};
+        use Observation::{ErasureRead, Read, Removal};
         matches!(self, Invoked { .. } | Returned { .. } | Dropped | Observed(_) | Sample(_))
+            || matches!(
+                self,
+                EventKind::Protection(Removal { .. } | Read { .. } | ErasureRead { .. })
+            )
     }
 }
 

@@ -28,13 +28,15 @@ pub enum Model {
     Requests,
     /// Channels: publishers send unique messages, and subscribers stay connected to receive them.
     Messages,
+    /// Credentials: grant, revoke and use them.
+    Access,
 }
 
 impl Model {
     /// The balance of each bank account before the load. The workload's driver opens the accounts with it.
     pub const OPENING_BALANCE: i64 = firedrill_check::history::OPENING_BALANCE;
 
-    /// All models that work on data, which are all except requests and messages.
+    /// All models that work on data, which are all except requests, messages and access.
     pub const fn with_data() -> &'static [Model] {
         use Model::*;
         &[Register, Counter, Set, Queue, Log, Bank, ListAppend]
@@ -43,7 +45,7 @@ impl Model {
     /// All models, in the order of the catalogue.
     pub const fn all() -> &'static [Model] {
         use Model::*;
-        &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Requests, Messages]
+        &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Requests, Messages, Access]
     }
 
     /// The model's name in a scenario.
@@ -58,6 +60,7 @@ impl Model {
             Model::ListAppend => "list-append",
             Model::Requests => "requests",
             Model::Messages => "messages",
+            Model::Access => "access",
         }
     }
 

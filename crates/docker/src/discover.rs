@@ -1,5 +1,7 @@
 //! Finds the containers that are nodes, with their names, zones and states.
 
+mod resources;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -18,6 +20,7 @@ use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_check::inventory::NodeId;
 pub(super) use firedrill_target::restore_docker::PROJECT;
+pub(super) use resources::resources;
 
 /// Labels that Compose sets on its containers.
 pub(super) const SERVICE: &str = "com.docker.compose.service";
@@ -44,6 +47,15 @@ pub enum Selector {
 }
 
 impl Selector {
+    /// The labels that all selected containers have.
+    fn labels(&self) -> Vec<String> {
+        match self {
+            Selector::Project { project, .. } => vec![format!("{PROJECT}={project}")],
+            Selector::Labels(labels) => labels.clone(),
+            Selector::Names(_) => vec![],
+        }
+    }
+
     /// Whether the user named each node or its service. If so, a container that has completed is still a node.
     fn is_explicit(&self) -> bool {
         match self {
@@ -204,11 +216,7 @@ pub(super) async fn find_all(
     selector: &Selector,
     zones: &Zones,
 ) -> Result<(Vec<DiscoveredNode>, Vec<String>), Error> {
-    let labels = match selector {
-        Selector::Project { project, .. } => vec![format!("{PROJECT}={project}")],
-        Selector::Labels(labels) => labels.clone(),
-        Selector::Names(_) => vec![],
-    };
+    let labels = selector.labels();
     let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let listed = containers(api, Some(options)).await;

@@ -15,6 +15,7 @@
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
+//! | the nodes' data, for disasters | `storage` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
 //! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
@@ -61,6 +62,7 @@ mod route;
 mod running;
 mod ssh;
 mod state_store;
+mod storage;
 mod subnet;
 mod survey;
 mod taken_addresses;
@@ -95,6 +97,12 @@ pub struct Options {
     pub run: String,
     /// The run's folder. At the end, the nodes' logs are written to `nodes/NAME.log` in it.
     pub folder: PathBuf,
+    /// The run's temporary folder, for backups and restored data.
+    pub data: PathBuf,
+    /// Whether the drill has a backup folder.
+    pub has_backups: bool,
+    /// Whether the nodes' traffic is searched for clear text.
+    pub searches_links: bool,
     /// The engine's address, if it differs from the one that the environment sets.
     pub engine: Option<String>,
     /// The Compose project to create, and whether to keep it after the drill.

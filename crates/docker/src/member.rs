@@ -432,7 +432,9 @@ impl Member {
             return Err(self.error(NodeError::HostNetwork));
         }
         let network = format!("container:{}", state.observed.container);
-        let agent = network_agent::start(&context.api, self.agent_spec(context), &network).await;
+        let mut spec = self.agent_spec(context);
+        spec.host.cap_add = context.options.searches_links.then(|| vec!["NET_RAW".into()]);
+        let agent = network_agent::start(&context.api, spec, &network).await;
         let agent = Arc::new(agent.map_err(|e| self.error(e))?);
         let _ = context.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
         state.node_network.set_agent(agent.clone());

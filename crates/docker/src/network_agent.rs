@@ -21,7 +21,9 @@ pub(super) async fn start(api: &Api, spec: AgentSpec, network: &str) -> Result<A
     };
     let host = |devices| HostConfig {
         network_mode: Some(network.to_string()),
-        cap_add: Some(vec!["NET_ADMIN".into()]),
+        cap_add: Some(
+            [vec!["NET_ADMIN".into()], spec.host.cap_add.clone().unwrap_or_default()].concat(),
+        ),
         // On many hosts, only root may open the device. An engine with `userns-remap` maps root to another user.
         userns_mode: Some("host".into()),
         devices,

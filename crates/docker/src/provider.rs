@@ -2,7 +2,7 @@
 
 mod moved_ports;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -41,7 +41,24 @@ impl Provider for DockerProvider {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
         let (file, binary) = (request.file, request.binary);
-        block_on(|| inspect(spec, file, binary))?
+        let inspection = block_on(|| inspect(spec, file, binary))??;
+        if inspection.keeps_data && request.scenario.has_disaster() {
+            let why = "firedrill destroys only data that this run created, and a service can \
+             write to a folder of the host";
+            return Err(Refused::for_want(
+                why,
+                "use a volume instead, or mount the folder with `:ro`",
+            ));
+        }
+        Ok(inspection)
+    }
+
+    fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Ok(BTreeSet::new());
+        };
+        let selector = selector(spec, None, request.run)?;
+        Ok(block_on(|| crate::discover::resources(spec.engine.as_deref(), &selector))??)
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -142,6 +159,11 @@ fn target(
     Ok(Arc::new(Docker::new(docker::Options {
         run: paths.run.clone(),
         folder: paths.folder.clone(),
+        data: paths.data.clone(),
+        has_backups: prepared.scenario.has_backups(),
+        searches_links: prepared
+            .scenario
+            .searches(firedrill_check::history::protection::Place::Links),
         engine: spec.engine.clone(),
         compose: compose.map(|compose| (compose, spec.keep)),
         selector,

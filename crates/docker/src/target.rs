@@ -18,6 +18,7 @@ use crate::member::{Context, Member, NodeState};
 use crate::restore::What;
 use crate::route::Route;
 use crate::running::RunningTarget;
+use crate::storage::Volumes;
 use crate::{
     Error, Options, Selector, agent_image, discover, engine, events, logs, ports, ready, restore,
     revert,
@@ -34,7 +35,8 @@ use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 #[derive(Debug)]
 pub struct Docker {
     options: Options,
-    handle: Handle<RunningTarget>,
+    handle: Arc<Handle<RunningTarget>>,
+    volumes: Volumes,
     /// Identifies the engine for restore steps, which another process may carry out.
     pin: OnceLock<Pin>,
 }
@@ -42,7 +44,9 @@ pub struct Docker {
 impl Docker {
     /// Returns a target with these options. It does not contact the engine yet.
     pub fn new(options: Options) -> Docker {
-        Docker { options, handle: Handle::new(), pin: OnceLock::new() }
+        let handle = Arc::new(Handle::new());
+        let volumes = Volumes { options: options.clone(), handle: handle.clone() };
+        Docker { options, handle, volumes, pin: OnceLock::new() }
     }
 
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
@@ -53,7 +57,8 @@ impl Docker {
         if let (Some((compose, _)), Selector::Project { project, .. }) =
             (&options.compose, &options.selector)
         {
-            let isolated = compose.isolated().await?;
+            let mut isolated = compose.isolated().await?;
+            options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
             let (compose, project, guard) =
                 (compose.clone(), project.clone(), options.binary.clone());
             blocking(move || compose.up(&project, &isolated, &guard)).await?;
@@ -156,6 +161,7 @@ impl Docker {
         // Only the removal of the drill's own containers has to wait for the logs.
         logs::save(&target).await;
         remaining.extend(self.compose_down().await);
+        crate::storage::remove_backups(&target).await;
         remaining
     }
 
@@ -288,6 +294,10 @@ impl Target for Docker {
             crate::execute::execute(api, &container, argv, limit).await.map_err(|e| member.error(e))
         };
         Some(execution.boxed())
+    }
+
+    fn storage(&self) -> Option<&dyn firedrill_target::Storage> {
+        Some(&self.volumes)
     }
 
     fn keep_addresses(&self, book: AddressBook) {

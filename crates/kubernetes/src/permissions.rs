@@ -191,7 +191,7 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
         stream("pods/portforward", purpose, if has_service { &[] } else { names });
     }
     if facts.executes {
-        stream("pods/exec", "for the commands of `initialize`", names);
+        stream("pods/exec", "for commands with `in`", names);
     }
     permissions.extend(facts.entry_point.iter().cloned());
     if let Some(purpose) = purpose_of(&deletes_pod) {

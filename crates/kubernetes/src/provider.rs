@@ -2,6 +2,7 @@
 
 mod clients;
 mod ports;
+mod resources;
 mod settings;
 
 use std::any::Any;
@@ -56,6 +57,15 @@ impl Provider for KubernetesProvider {
         let (spec, shaping) = (spec.clone(), BTreeMap::new());
         let platform = Arc::new(KubernetesPlatform { spec, file, survey, ports, shaping });
         Ok(Inspection { inventory, groups, platform, notes: vec![], keeps_data: true })
+    }
+
+    fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
+        let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
+            return Ok(BTreeSet::new());
+        };
+        let pods = settings::pods(spec, &ports::read(request.scenario, spec));
+        runtime()?
+            .block_on(resources::resources(&may_log_in(spec, request.file, request.login)?, &pods))
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {

@@ -14,6 +14,7 @@ mod placeholders;
 mod probe;
 mod prove;
 mod provider;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -226,6 +227,7 @@ impl Local {
             Err(source) => Err(failed(NodeError::Folder { path: folder, source })),
         };
         let data = make(options.data.join(id.as_str()))?;
+        make(firedrill_target::provider::backups_in(&options.data))?;
         let logs = make(options.folder.join("nodes"))?;
         let values = Values { options, addresses, data: &data };
         let fill =
@@ -340,6 +342,10 @@ impl Target for Local {
         _: Duration,
     ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
         None
+    }
+
+    fn storage(&self) -> Option<&dyn target::Storage> {
+        Some(self)
     }
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {

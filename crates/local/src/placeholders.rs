@@ -6,6 +6,7 @@ use crate::address::Addresses;
 use crate::{Group, Options};
 use firedrill_check::inventory::NodeId;
 use firedrill_scenario::{Template, TemplateError, Variable};
+use firedrill_target::provider::backups_in;
 
 /// What placeholders can refer to.
 pub(super) struct Values<'a> {
@@ -23,14 +24,21 @@ impl Values<'_> {
         id: &NodeId,
         group: &Group,
     ) -> Result<String, TemplateError> {
-        text.expand(|variable| match variable {
+        text.expand(|variable| self.get(variable, id, group))
+    }
+
+    pub fn get(&self, variable: &Variable, id: &NodeId, group: &Group) -> Option<String> {
+        match variable {
+            Variable::Backups => {
+                Some(backups_in(&self.options.data).to_string_lossy().into_owned())
+            }
             Variable::Data => Some(self.data.to_string_lossy().into_owned()),
             Variable::Peers => self.peers(group),
             Variable::GroupPeers(name) => {
                 self.peers(self.options.groups.iter().find(|g| g.name == *name)?)
             }
             other => self.of_node(other, id, group),
-        })
+        }
     }
 
     fn peers(&self, group: &Group) -> Option<String> {
@@ -48,7 +56,9 @@ impl Values<'_> {
             Variable::Listen { port, part } => part.format(at(id.as_str(), port)?.listen),
             Variable::Address { port, part } => part.format(at(id.as_str(), port)?.peer),
             Variable::NodeAddress { node, port, part } => part.format(at(node, port)?.peer),
-            Variable::Data | Variable::Peers | Variable::GroupPeers(_) => return None,
+            Variable::Data | Variable::Backups | Variable::Peers | Variable::GroupPeers(_) => {
+                return None;
+            }
         })
     }
 }

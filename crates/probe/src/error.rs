@@ -70,3 +70,35 @@ pub enum Error {
         error: io::Error,
     },
 }
+
+/// What is wrong with the encryption of a node, or why that is unknown. Each message follows the node's name.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TlsFlaw {
+    #[error("does not offer TLS")]
+    NotOffered,
+    #[error("accepts clients without TLS")]
+    Plaintext,
+    #[error("accepts {0}")]
+    OldVersion(&'static str),
+    #[error("has a certificate that is valid only until {0}")]
+    Expires(jiff::Timestamp),
+    #[error("has a certificate that is rejected: {0}")]
+    Certificate(String),
+    #[error("refuses the handshake: {0}; does the probe need `cert` and `key`?")]
+    Handshake(String),
+    #[error("has no address at this port")]
+    NoAddress,
+    #[error("does not answer in time")]
+    Timeout,
+    #[error("is not ready, or uses another `protocol`")]
+    UnexpectedAnswer,
+    #[error("does not answer: {0}")]
+    Connection(#[from] io::Error),
+}
+
+impl TlsFlaw {
+    pub fn is_violation(&self) -> bool {
+        use TlsFlaw::{Certificate, Expires, NotOffered, OldVersion, Plaintext};
+        matches!(self, NotOffered | Plaintext | OldVersion(_) | Expires(_) | Certificate(_))
+    }
+}

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`prometheus`], [`alerts`] | probes of a query and of alerts, over Prometheus' HTTP API |
 //! | [`page`], `tcp`, `command` | probes of a web page, a [`Port`] and a [`Program`] |
+//! | [`tls`] | the probe of the nodes' encryption |
 //! | [`receiver`] | the server for Alertmanager's notifications |
 //! | [`instances`], `diagnosis` | which instances of an alert are firing, and why one is missing |
 //! | `api`, `responses` | requests to Prometheus, and the types of its responses |
@@ -36,6 +37,7 @@ mod promql;
 pub mod receiver;
 mod responses;
 mod tcp;
+pub mod tls;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -71,6 +73,9 @@ pub trait Probe: Debug + Send + Sync {
 
     /// Marks the end of the time in which samples show the system without faults.
     fn mark_faults_started(&self) {}
+
+    /// Marks the start of an injection, or the end of its heal.
+    fn mark_fault(&self, _is_active: bool) {}
 
     /// Returns how the samples follow the system, as far as that is known without asking a server.
     fn estimated_timing(&self) -> Timing {

@@ -6,6 +6,7 @@ use super::layout::{count, plural};
 use super::run::{RunReport, Status};
 use firedrill_check::check::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_check::check::key_figures::{self, Figure, KeyFigures, Metric};
+use firedrill_check::check::protection::ProtectionCheck;
 use firedrill_check::check::spec::{self, Delivery, Since, When};
 use firedrill_check::check::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_check::history::Record;
@@ -134,6 +135,11 @@ fn loss_limit(check: &RunCheck) -> Option<Option<u64>> {
 
 fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
     let limits = judged.iter().filter_map(|(check, case)| {
+        if let RunCheck::Protection(ProtectionCheck::DataLoss(check), _) = check {
+            let measured =
+                case.finding.figures.get("data_loss_ms").map(|ms| Metric::Recovery.format(*ms));
+            return Some(limit(case, format!("limit {}", check.at_most), "data-loss", measured));
+        }
         let max = loss_limit(check)?;
         let text = max.map_or("losses are allowed".into(), |max| format!("limit {max}"));
         let mut limit = limit(case, text, "lost-writes", None);

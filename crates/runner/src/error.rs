@@ -215,6 +215,8 @@ pub(crate) enum GroupError {
     Answers { path: String, answers: Vec<(NodeId, Result<u16, String>)> },
     #[error("the command printed `{output}`, expected one of {}", join(nodes.iter(), ", "))]
     Printed { output: String, nodes: Vec<NodeId> },
+    #[error("`{{{0}}}` has no value at this time")]
+    NoValue(String),
     #[error("node {node} has no port `{port}`; it has: {}", known.join(", "))]
     NoPort { node: NodeId, port: String, known: Vec<String> },
     #[error(transparent)]
@@ -242,6 +244,30 @@ fn describe_answers(answers: &[(NodeId, Result<u16, String>)]) -> String {
         Err(reason) => format!("{node}: {reason}"),
     };
     join(answers.iter().map(describe), "; ")
+}
+
+/// Why a restored copy is not used.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CopyError {
+    #[error("the copy shares {0} with the source; give it its own")]
+    Shares(String),
+    #[error(
+        "the copy shows a write that the source has just acknowledged, so it is the source or \
+         follows it"
+    )]
+    Follows,
+    #[error("the source acknowledges no write, so firedrill cannot tell the copy from it")]
+    NoWrite,
+    #[error("cannot examine the copy: {0}")]
+    Target(#[from] TargetError),
+    #[error("cannot read the copy: {0}")]
+    Read(String),
+    #[error("`cleanup` did not run, because {0}")]
+    Kept(Box<CopyError>),
+    #[error("cleanup: {0}")]
+    Cleanup(GroupError),
+    #[error(transparent)]
+    Abort(#[from] Abort),
 }
 
 /// Why a condition was not applied to a node.

@@ -14,7 +14,8 @@
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
-//! | [`journal`], [`watchdog`], [`takeover`] | heal when the runner cannot |
+//! | [`journal`], [`watchdog`], [`takeover`], `leftovers` | heal when the runner cannot |
+//! | `other_target` | a target without a drill: a restored copy |
 //!
 //! # Nothing is left behind
 //!
@@ -39,11 +40,13 @@ mod events;
 pub mod folder;
 pub mod journal;
 pub mod judge;
+mod leftovers;
 pub mod live;
 mod log_excerpts;
 pub mod metrics;
 pub mod notify;
 pub mod operator;
+mod other_target;
 mod prepare;
 pub mod programs;
 mod providers;

@@ -110,7 +110,8 @@ impl Runner {
             .all_clients()
             .try_for_each(|(_, c)| check_client(&scenario, c))
             .map_err(invalid)?;
-        let request = Request { scenario: &scenario, file, binary: &self.binary, login: programs };
+        let request =
+            Request { scenario: &scenario, file, binary: &self.binary, run: "", login: programs };
         let provider = self.providers.get(scenario.target.kind()).map_err(Refused::from);
         let Inspection { inventory, groups, platform, mut notes, keeps_data } = provider
             .and_then(|provider| provider.inspect(&request))
@@ -132,6 +133,10 @@ fn accept(
     is_first: bool,
 ) -> Result<Prepared, InvalidScenario> {
     secrets::resolve(&mut prepared.scenario, file)?;
+    if crate::missing_program(&prepared).is_none() {
+        check_programs(&mut prepared.scenario)
+            .map_err(|all| InvalidScenario::from_diagnostics(file, &all))?;
+    }
     let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
     accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     prepared.notes.extend(other_changes(&prepared.scenario));
@@ -140,9 +145,13 @@ fn accept(
 
 /// Describes what the drill does to the nodes in addition to its faults and its workload.
 fn other_changes(scenario: &Scenario) -> Vec<String> {
-    let commands = scenario.initialize.iter().map(|command| {
+    let initialize = scenario.initialize.iter().map(|command| ("initialize", command.clone()));
+    let backup = scenario.backup.iter().map(|backup| ("backup", backup.command()));
+    let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.restore_steps());
+    let restores = steps.map(|step| ("a restore", step.command()));
+    let commands = initialize.chain(backup).chain(restores).map(|(name, command)| {
         let place = command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
-        format!("initialize runs{place}: {}", scrub(&quote(&command.run)))
+        format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
     });
     let markers = scenario.checks.iter().filter_map(|check| match &check.scope().value {
         Scope::Group(name) if check.as_record() == Some(&Spec::Convergence) => {
@@ -151,7 +160,13 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         }
         _ => None,
     });
-    commands.chain(markers).collect()
+    let is_access = scenario
+        .workload
+        .as_ref()
+        .is_some_and(|load| load.model == firedrill_core::model::Model::Access);
+    let credentials =
+        is_access.then(|| "the workload creates credentials, and removes them at the end".into());
+    commands.chain(markers).chain(credentials).collect()
 }
 
 fn check_client(scenario: &Scenario, client: &At<ClientSpec>) -> Result<(), Vec<Diagnostic>> {
@@ -174,7 +189,7 @@ pub fn read_scenario(
     parse_scenario(file, &encoding::read(file).map_err(unreadable)?, config, set)
 }
 
-fn parse_scenario(
+pub(crate) fn parse_scenario(
     file: &Path,
     source: &str,
     config: Option<&Path>,
@@ -205,6 +220,7 @@ fn parse_scenario(
         return Err(InvalidScenario::new(file, why));
     }
     find_certificates(&mut scenario, file);
+    find_programs(&mut scenario, file);
     Ok(scenario)
 }
 
@@ -224,12 +240,47 @@ fn changes_preflight(scenario: &Scenario, path: &str, value: &str) -> bool {
 
 /// Finds certificates that are in the folder of the scenario, and not in the current one.
 fn find_certificates(scenario: &mut Scenario, file: &Path) {
-    for path in scenario.tls_options().flat_map(|tls| tls.paths()) {
+    let find = |path: &mut PathBuf| {
         let other = file.with_file_name(&*path);
         if !path.exists() && other.exists() {
             *path = other;
         }
+    };
+    scenario.tls_options().flat_map(|tls| tls.paths()).for_each(find);
+    let probes = scenario.probes.iter_mut().filter_map(|probe| probe.value.tls.as_mut());
+    probes.flat_map(|probe| probe.value.paths()).for_each(find);
+}
+
+/// Does the same for the programs of backups and restores.
+fn find_programs(scenario: &mut Scenario, file: &Path) {
+    for command in scenario.local_recovery_commands() {
+        let mut argv = command.to_vec();
+        let other = file.with_file_name(&argv[0]);
+        if argv[0].contains('/') && !Path::new(&argv[0]).exists() && other.exists() {
+            argv[0] = other.components().collect::<PathBuf>().display().to_string();
+        }
+        argv.try_into().into_iter().for_each(|argv| command.value = argv);
     }
+}
+
+/// Refuses a program of a backup or a restore that does not exist, unless `setup` may create it. Otherwise the drill
+/// would fail only after its disaster.
+fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
+    let (sources, has_setup) = (scenario.sources.clone(), !scenario.setup.is_empty());
+    let commands = scenario.local_recovery_commands().into_iter().filter(|_| !has_setup);
+    let missing =
+        commands.filter(|argv| !argv[0].contains('{') && !crate::run::is_installed(&argv[0]));
+    let help = "paths are relative to the current folder, or else to that of the scenario";
+    let errors: Vec<_> = missing
+        .map(|argv| {
+            sources.diagnose(
+                argv.place,
+                format!("cannot find the program `{}`", argv[0]),
+                Some(help.into()),
+            )
+        })
+        .collect();
+    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 #[cfg(test)]

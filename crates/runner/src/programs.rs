@@ -34,7 +34,12 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
     let checks = checks.map(|check| (check.place, "this check is a program".to_string()));
     let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());
     let probes = probes.map(|probe| (probe.place, "this probe is a program".to_string()));
+    let recovery =
+        scenario.recovery_commands().into_iter().filter(|command| command.nodes.is_none());
+    let recovery =
+        recovery.map(|command| (command.run.place, format!("it runs `{}`", command.run.join(" "))));
     let all = required
+        .chain(recovery)
         .chain(node_commands)
         .chain(probes)
         .chain(client)

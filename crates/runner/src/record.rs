@@ -64,6 +64,7 @@ impl Recorder {
             EventKind::GroupOperation { group, operation } => {
                 self.append(Entry::GroupOperation { group, operation })
             }
+            EventKind::Protection(observation) => self.append(Entry::Protection(observation)),
             EventKind::Action(action) => self.append(Entry::Action(action)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),

@@ -16,6 +16,7 @@ use serde_json::{Value as Json, json};
 use crate::fault::At;
 use crate::tree::{Entry, Node, Value};
 use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::protection::ProtectionCheck;
 use firedrill_check::check::regression::RegressionCheck;
 use firedrill_check::check::{Scope, Spec};
 
@@ -42,6 +43,8 @@ pub enum CheckSpec {
     Messages(MessageCheck),
     /// A comparison with earlier runs.
     Regression(RegressionCheck),
+    /// A check of the protection of data.
+    Protection(ProtectionCheck),
 }
 
 /// The checks that need other runs, as scenarios contain them.
@@ -59,6 +62,7 @@ impl CheckSpec {
             CheckSpec::Record(spec, _) => spec.name(),
             CheckSpec::Messages(check) => check.name(),
             CheckSpec::Regression(_) => "regression",
+            CheckSpec::Protection(check) => check.name(),
         }
     }
 
@@ -147,6 +151,10 @@ pub(super) const NAMES: &[&str] = &[
     "delivery",
     "reconnect",
     "regression",
+    "data-loss",
+    "erasure",
+    "revocation",
+    "no-plaintext",
 ];
 
 /// Reads the name of a check, and then passes the check to the enum that has this name.
@@ -163,6 +171,9 @@ impl<'de> Visitor<'de> for ByName {
         let check = EnumAccessDeserializer::new(Named::<A> { name, content });
         match name {
             "delivery" | "reconnect" => MessageCheck::deserialize(check).map(CheckSpec::Messages),
+            "data-loss" | "erasure" | "revocation" | "no-plaintext" => {
+                ProtectionCheck::deserialize(check).map(CheckSpec::Protection)
+            }
             "regression" => ComparingCheck::deserialize(check)
                 .map(|ComparingCheck::Regression(check)| CheckSpec::Regression(check)),
             _ => Spec::deserialize(check).map(|spec| CheckSpec::Record(spec, At::default())),
@@ -226,9 +237,11 @@ impl JsonSchema for CheckSpec {
                 }
             }
         }
-        for mut others in
-            [MessageCheck::json_schema(generator), ComparingCheck::json_schema(generator)]
-        {
+        for mut others in [
+            MessageCheck::json_schema(generator),
+            ComparingCheck::json_schema(generator),
+            ProtectionCheck::json_schema(generator),
+        ] {
             let [all, others] =
                 [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
             all.zip(others).into_iter().for_each(|(all, others)| all.append(others));

@@ -9,7 +9,7 @@
 //! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
 //! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
 //! | `target`, `group`, `workload`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
-//! | `initialize`, `probes`, `notify`, `limits` | the other sections |
+//! | `initialize`, `protection`, `probes`, `notify`, `limits` | the other sections |
 //! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
 //! | `redact`, `secrets` | find secrets in the text and in the fields |
 //! | `schema`, `starter`, [`draft`] | the JSON Schema, and the scenarios of `firedrill new` |
@@ -45,6 +45,7 @@ mod place;
 mod placeholders;
 pub mod plan;
 mod probes;
+mod protection;
 mod recover;
 mod redact;
 mod request;
@@ -57,6 +58,7 @@ mod step;
 mod suggest;
 mod target;
 mod tls;
+mod tls_probe;
 mod tree;
 mod validate;
 mod workload;
@@ -87,6 +89,7 @@ pub use placeholders::{Part, Piece, Template, Variable};
 pub use probes::{
     Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
 };
+pub use protection::{Backup, placeholders_in, replace_placeholders};
 pub use redact::ClearTextSecret;
 pub use schema::{config_schema, schema};
 pub use secrets::SecretField;
@@ -100,6 +103,7 @@ pub use target::{
     Local, LocalGroup, PodClients, PodGroup, PodSet, PullPolicy, Ready, Target, TargetKind,
 };
 pub use tls::TlsOptions;
+pub use tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
 pub use workload::{
     ClientSpec, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect, RedisClient,
     SentinelLogin, Workload,
@@ -160,6 +164,8 @@ pub struct Scenario {
     /// The faults to inject.
     #[serde(default)]
     pub faults: Vec<At<Step>>,
+    /// Your own command that makes backups while the clients write.
+    pub backup: Option<At<Backup>>,
     /// Faults that are injected only if a person or a program asks for them.
     #[serde(default)]
     pub on_demand: Vec<At<OnDemand>>,

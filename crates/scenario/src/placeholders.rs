@@ -37,6 +37,8 @@ pub enum Variable {
     Index,
     /// `{data}`: the node's data folder, which is kept when the node restarts during a drill.
     Data,
+    /// `{backups}`: a folder that all nodes share, and that outlives a disaster.
+    Backups,
     /// `{peers}`: the expanded `peers` template of every node, including the node itself, separated by commas.
     Peers,
     /// `{peers.GROUP}`: the same for the nodes of a group.
@@ -115,6 +117,7 @@ const KNOWN: &[&str] = &[
     "zone",
     "index",
     "data",
+    "backups",
     "peers",
     "peers.GROUP",
     "nodes.NODE.PORT",
@@ -145,6 +148,7 @@ impl FromStr for Variable {
             None if name == "zone" => Variable::Zone,
             None if name == "index" => Variable::Index,
             None if name == "data" => Variable::Data,
+            None if name == "backups" => Variable::Backups,
             None if name == "peers" => Variable::Peers,
             Some(("peers", group)) if !group.is_empty() => Variable::GroupPeers(group.into()),
             _ => {
@@ -174,6 +178,7 @@ impl fmt::Display for Variable {
             Variable::Zone => f.write_str("zone"),
             Variable::Index => f.write_str("index"),
             Variable::Data => f.write_str("data"),
+            Variable::Backups => f.write_str("backups"),
             Variable::Peers => f.write_str("peers"),
             Variable::GroupPeers(group) => write!(f, "peers.{group}"),
             Variable::NodeAddress { node, port, part } => {

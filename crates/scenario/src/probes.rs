@@ -14,7 +14,7 @@ use firedrill_check::quantity::{Level, Span};
 use firedrill_core::secret::Secret;
 
 /// A figure or a condition of the system that the drill samples from the start of the load until its end. Needs one of
-/// `prometheus`, `http`, `command` and `tcp`.
+/// `prometheus`, `http`, `command`, `tcp` and `tls`.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProbeSpec {
@@ -28,6 +28,8 @@ pub struct ProbeSpec {
     pub command: Option<At<CommandProbe>>,
     /// Whether a port accepts connections.
     pub tcp: Option<At<TcpProbe>>,
+    /// Whether nodes require TLS, in a current version and with a valid certificate.
+    pub tls: Option<At<crate::TlsProbe>>,
     /// The time between the starts of two samples. Default: 1s, or less if a check with `holds` needs a finer
     /// resolution.
     #[serde(default, deserialize_with = "interval")]
@@ -37,7 +39,7 @@ pub struct ProbeSpec {
     pub lag: Option<Span>,
 }
 
-fn interval<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
+pub(crate) fn interval<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Option<Span>, D::Error> {
     bounds::positive_duration(d).map(Some)
 }
 
@@ -151,12 +153,13 @@ pub struct SteadyProbe {
 
 impl ProbeSpec {
     /// The fields of all kinds of probes, each with its position if it is set.
-    pub(super) fn kinds(&self) -> [(&'static str, Option<Place>); 4] {
+    pub(super) fn kinds(&self) -> [(&'static str, Option<Place>); 5] {
         [
             ("prometheus", self.prometheus.as_ref().map(|at| at.place)),
             ("http", self.http.as_ref().map(|at| at.place)),
             ("command", self.command.as_ref().map(|at| at.place)),
             ("tcp", self.tcp.as_ref().map(|at| at.place)),
+            ("tls", self.tls.as_ref().map(|at| at.place)),
         ]
     }
 

@@ -81,7 +81,7 @@ struct RawStep {
     from: Option<Span>,
     /// Duration from the confirmed injection to the heal. A range gives a random duration for each injection.
     #[serde(rename = "for")]
-    length: SpanRange,
+    length: Option<SpanRange>,
     /// The fault to inject.
     inject: Option<At<Spec>>,
     /// Several possible faults. Each injection selects one of them randomly.
@@ -122,7 +122,10 @@ impl TryFrom<RawStep> for Step {
             (Some(_), Some(_)) => return Err(ValueError::BothInjectAndChoose),
             (None, None) => return Err(ValueError::MissingFault),
         };
-        if length.low.0.is_zero() {
+        let is_restore = faults.iter().all(|fault| fault.is_restore());
+        let none = SpanRange { low: Span::secs(0), high: Span::secs(0) };
+        let length = length.or(is_restore.then_some(none)).ok_or(ValueError::MissingLength)?;
+        if length.low.0.is_zero() && !is_restore {
             return Err(ValueError::ZeroLength(length));
         }
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {

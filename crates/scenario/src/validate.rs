@@ -6,6 +6,7 @@ mod messages;
 mod operations;
 mod pods;
 mod probes;
+mod protection;
 mod steering;
 mod traffic;
 
@@ -22,21 +23,7 @@ use firedrill_check::check::Spec;
 /// Validates a decoded scenario. Returns the errors sorted by position.
 pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     let mut rules = Rules { scenario, errors: vec![] };
-    if let Target::Local(local) = &scenario.target.value {
-        rules.local_groups(local);
-        for (_, part) in local.parts() {
-            rules.nodes(&part);
-            rules.ports(&part);
-            rules.templates(&part);
-            rules.store(&part);
-        }
-    }
-    if let Target::Docker(docker) = &scenario.target.value {
-        rules.containers(docker);
-    }
-    if let Target::Kubernetes(pods) = &scenario.target.value {
-        rules.pods(pods);
-    }
+    rules.target();
     rules.targets();
     rules.groups();
     rules.scopes();
@@ -50,6 +37,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.model_support();
     rules.probes();
     rules.steering();
+    rules.protection();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()
 }
@@ -65,6 +53,24 @@ impl Rules<'_> {
         // All groups of local nodes share some fields.
         if !self.errors.contains(&found) {
             self.errors.push(found);
+        }
+    }
+
+    fn target(&mut self) {
+        if let Target::Local(local) = &self.scenario.target.value {
+            self.local_groups(local);
+            for (_, part) in local.parts() {
+                self.nodes(&part);
+                self.ports(&part);
+                self.templates(&part);
+                self.store(&part);
+            }
+        }
+        if let Target::Docker(docker) = &self.scenario.target.value {
+            self.containers(docker);
+        }
+        if let Target::Kubernetes(pods) = &self.scenario.target.value {
+            self.pods(pods);
         }
     }
 

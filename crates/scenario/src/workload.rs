@@ -137,6 +137,7 @@ impl Workload {
             Model::Bank => &["transfer", "balances"],
             Model::ListAppend => &["txn"],
             Model::Messages => &["publish"],
+            Model::Set => &["insert", "elements"],
             Model::Requests => return self.request_names(),
             model => super::http::operation_names(model),
         };
@@ -229,16 +230,28 @@ impl ClientSpec {
                 use Model::{Bank, Counter, ListAppend, Log, Messages, Queue, Register, Set};
                 &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Messages]
             }
-            ClientSpec::Etcd(_) => Model::with_data(),
-            ClientSpec::Redis(_) => {
-                &[Model::Register, Model::Counter, Model::Set, Model::Queue, Model::Log]
+            ClientSpec::Etcd(_) => {
+                use Model::{Access, Bank, Counter, ListAppend, Log, Queue, Register, Set};
+                &[Register, Counter, Set, Queue, Log, Bank, ListAppend, Access]
             }
-            ClientSpec::Postgres(_) | ClientSpec::Mysql(_) => {
+            ClientSpec::Redis(_) => &[
+                Model::Register,
+                Model::Counter,
+                Model::Set,
+                Model::Queue,
+                Model::Log,
+                Model::Access,
+            ],
+            ClientSpec::Postgres(_) => {
+                use Model::{Access, Bank, Counter, ListAppend, Register, Set};
+                &[Register, Counter, Set, Bank, ListAppend, Access]
+            }
+            ClientSpec::Mysql(_) => {
                 &[Model::Register, Model::Counter, Model::Set, Model::Bank, Model::ListAppend]
             }
             ClientSpec::Http(_) => {
-                use Model::{Counter, Log, Messages, Queue, Register, Requests, Set};
-                &[Register, Counter, Set, Queue, Log, Requests, Messages]
+                use Model::{Access, Counter, Log, Messages, Queue, Register, Requests, Set};
+                &[Register, Counter, Set, Queue, Log, Requests, Messages, Access]
             }
             ClientSpec::Websocket(_) | ClientSpec::Mqtt(_) | ClientSpec::Nats(_) => {
                 &[Model::Messages]

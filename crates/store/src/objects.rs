@@ -59,6 +59,11 @@ impl Objects {
                 _ => Reply::Swapped(false),
             },
             Call::Add { key, delta } => return self.add(*key, *delta),
+            // The workload sends a removal as the insertion of the negative element.
+            Call::Insert { key, element: element @ ..0 } => {
+                self.sets.entry(*key).or_default().remove(&element.saturating_neg());
+                Reply::Done
+            }
             Call::Insert { key, element } => {
                 self.sets.entry(*key).or_default().insert(*element);
                 Reply::Done

@@ -18,6 +18,7 @@ mod restore;
 pub mod restore_docker;
 pub mod restore_kubernetes;
 pub mod state_store;
+mod storage;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,6 +35,7 @@ use firedrill_core::event::Event;
 
 pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use restore::{PlatformChange, Restore};
+pub use storage::Storage;
 
 /// The result of measuring whether a node's condition is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -160,6 +162,11 @@ pub trait Target: Send + Sync {
         let error = TargetError::of_node(node, "this target runs no commands in nodes");
         Some(async { Err(error) }.boxed())
     }
+    /// Its access to the nodes' data. `None`: it has none.
+    fn storage(&self) -> Option<&dyn Storage> {
+        None
+    }
+
     /// The current zones of the nodes, if they may have moved since [`Target::start`].
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new()

@@ -1,7 +1,7 @@
 //! The interface through which the runner inspects and creates targets, without depending on any of them.
 
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +19,12 @@ pub trait Provider: Debug + Send + Sync {
     fn kind(&self) -> TargetKind;
     /// Finds the nodes of a scenario whose target has this kind. Changes nothing. Blocks.
     fn inspect(&self, request: &Request) -> Result<Inspection, Refused>;
+    /// Names the containers or pods that the scenario selects, running or not, and the storage that they can write to.
+    /// Two targets share nothing if their names differ. Blocks.
+    fn resources(&self, _request: &Request) -> Result<BTreeSet<String>, Refused> {
+        Ok(BTreeSet::new())
+    }
+
     /// Reverts changes that a target of this kind has journaled, and describes each, in the same order. `Ok(None)`:
     /// there was nothing to revert. Blocks.
     fn revert(&self, _changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -38,6 +44,8 @@ pub struct Request<'a> {
     pub file: &'a Path,
     /// The firedrill binary.
     pub binary: &'a Path,
+    /// The name of the run that has started the target. Empty: there is none yet.
+    pub run: &'a str,
     /// Decides whether login programs may run.
     pub login: &'a dyn LoginPolicy,
 }
@@ -165,6 +173,11 @@ pub struct RunPaths {
     pub data: PathBuf,
     /// The firedrill binary.
     pub binary: PathBuf,
+}
+
+/// The folder `{backups}` in the folder of the nodes' data. No node can have its name.
+pub fn backups_in(data: &Path) -> PathBuf {
+    data.join(".backups")
 }
 
 /// Formats a path for messages: relative if it is below the working directory.

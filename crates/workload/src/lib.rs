@@ -22,6 +22,7 @@ pub mod engine;
 mod error;
 pub mod final_reads;
 pub mod generate;
+pub mod ledger;
 pub mod messages;
 mod session;
 

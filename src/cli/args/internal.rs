@@ -43,6 +43,9 @@ pub enum OfAgent {
     /// Restore a node's resource limits
     #[command(hide = true)]
     AgentLimits(Passed),
+    /// Search or empty the volumes of a node
+    #[command(hide = true)]
+    AgentData(Passed),
     /// Print the current time for each line of input, to prove clock skew
     #[command(hide = true)]
     ClockWitness,

@@ -103,6 +103,12 @@ pub enum Command {
     /// Revert what a drill left behind when its runner dies
     #[command(hide = true)]
     Watchdog(Passed),
+    /// Remove the credentials or the restored copy of a runner that died
+    #[command(hide = true)]
+    RemoveLeftovers {
+        /// Their file in the run's folder
+        file: PathBuf,
+    },
     /// The commands that start agents.
     #[cfg(feature = "agents")]
     #[command(flatten)]

@@ -27,6 +27,7 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentStress(passed) => agent_stress(&passed.args),
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
+        OfAgent::AgentData(passed) => agent_data(&passed.args),
         OfAgent::ClockWitness => clock_witness(),
     }
 }
@@ -158,6 +159,16 @@ fn agent_limits(args: &[OsString]) -> Result<Exit, CliError> {
     let (original, duration, set) = parse().ok_or_else(expected)?;
     let kept = agent::node_process::restore_limits(&original, set.as_ref(), duration);
     terminal::data(&kept.map_err(CliError::failed)?.join(", "))?;
+    Ok(Exit::Pass)
+}
+
+/// Searches folders and may empty them. Its argument and its output are those of `folders::examine`, as JSON.
+fn agent_data(args: &[OsString]) -> Result<Exit, CliError> {
+    let parsed = args.first().and_then(|json| serde_json::from_str(json.to_str()?).ok());
+    let (folders, marks, destroys): (Vec<_>, _, _) =
+        parsed.ok_or(UsageError::Expected("folders, marks and a flag as JSON"))?;
+    let examined = agent::folders::examine(&folders, &marks, destroys).map_err(CliError::failed)?;
+    terminal::data(&serde_json::to_string(&examined).map_err(CliError::failed)?)?;
     Ok(Exit::Pass)
 }
 

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use clap::Parser;
 
+use crate::cli::error::CliError;
 use crate::cli::exit::Exit;
 use crate::cli::{terminal, with_name};
+use firedrill_core::runtime::Runtime;
 use firedrill_runner::takeover;
 
 #[derive(Debug, Parser)]
@@ -31,4 +33,10 @@ pub fn watchdog(args: Vec<OsString>) -> Exit {
         true => Exit::Pass,
         false => Exit::NotRestored,
     }
+}
+
+/// Removes what the journal alone cannot.
+pub fn remove_leftovers(file: &std::path::Path) -> Result<Exit, CliError> {
+    let removed = Runtime::current_thread()?.block_on(crate::cli::runner().remove_leftovers(file));
+    removed.map(|()| Exit::Pass).map_err(CliError::failed)
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use firedrill_check::history::protection::Observation;
 use firedrill_check::history::run::Stage;
 use firedrill_check::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
@@ -89,6 +90,17 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::Action(action) => {
             (Severity::Change, firedrill_report::actions::describe(action))
         }
+        EventKind::Protection(Observation::Backup { error: Some(why), .. }) => {
+            (Severity::Alarm, format!("the backup FAILED: {why}"))
+        }
+        EventKind::Protection(Observation::RestoreStep { name, from, to, error, .. }) => {
+            match error {
+                Some(why) => (Severity::Alarm, format!("step `{name}` FAILED: {why}")),
+                None => {
+                    (Severity::Plain, format!("step `{name}` took {}", millis(to.since(*from))))
+                }
+            }
+        }
         EventKind::Aborting(why) => (Severity::Alarm, format!("ABORTING: {why}")),
         EventKind::LoadEnded(_) => (Severity::Plain, format!("{load} ends")),
         EventKind::Subscribed { count, all } => {
@@ -130,6 +142,9 @@ pub(super) fn hook_name(stage: Stage) -> &'static str {
     match stage {
         Stage::Setup => "setup",
         Stage::Initialize => "initialize",
+        Stage::Backup => "backup",
+        Stage::Recovery => "restore",
+        Stage::Cleanup => "cleanup",
         _ => "teardown",
     }
 }

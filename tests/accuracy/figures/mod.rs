@@ -56,6 +56,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     let effect = Binding::Known(effect);
     let (fault, written, after) = ("kill".into(), None, None);
     PlannedFault {
+        restore: None,
         gate: None,
         expect: None,
         id: 0,
@@ -143,6 +144,8 @@ fn drill_controlled(
         header,
         plan,
         admission: None,
+        protection: None,
+        book: Default::default(),
         initialize: vec![],
         groups: vec![],
         workload_group: None,

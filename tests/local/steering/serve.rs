@@ -99,6 +99,8 @@ fn exit_code_is_that_of_the_command() {
     kill_process(home.process("sleep 1234"), Signal::KILL).unwrap();
     server.end().expect(137, &["restored"]);
     home.assert_nothing_left();
+    start().signal(Signal::KILL);
+    home.assert_nothing_left();
     let server = start();
     home.run("halt --machine --reason incident").expect(0, &[]);
     server.end().expect(3, &["incident"]);

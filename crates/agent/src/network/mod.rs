@@ -17,6 +17,7 @@
 //! | [`probe`], [`connect`] | measurements of links |
 
 mod callers;
+mod capture;
 mod client;
 pub mod connect;
 mod devices;

@@ -100,6 +100,8 @@ pub enum Order {
     /// Starts to count the packets that the node sends to these destinations, in place of those of the previous order.
     /// The answer has the counts for the previous order.
     Watch(Vec<Watched>),
+    /// Searches the packets from these addresses for the marks. The answer has the result since the previous order.
+    Search(crate::plaintext::Marks, BTreeSet<IpAddr>),
 }
 
 /// Outgoing packets to count.
@@ -266,6 +268,8 @@ pub enum Done {
     Counted(Vec<Counted>),
     /// Packet counts, in the order of the previous [`Order::Watch`].
     Watched(Vec<u64>),
+    /// The result of a search, with the senders' addresses as places.
+    Searched(crate::plaintext::Scan),
 }
 
 /// Outcome of a TCP connect.

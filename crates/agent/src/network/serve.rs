@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::callers::callers;
+use super::capture::Capture;
 use super::connect;
 use super::dns::look_up;
 use super::faults::NetworkFaults;
@@ -17,6 +18,7 @@ use super::probe::Prober;
 use super::protocol::{Done, Hello, Order, Shaping};
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::NetworkError;
+use crate::plaintext::Scan;
 use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
@@ -33,7 +35,7 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
         }
         claimed => Ok(claimed?),
     };
-    let mut agent = NetworkAgent { faults, prober, connect_port };
+    let mut agent = NetworkAgent { faults, prober, connect_port, capture: None };
     let hello = agent.hello()?;
     run_session(options, &hello, &mut agent).await
 }
@@ -43,6 +45,7 @@ struct NetworkAgent {
     faults: Result<NetworkFaults, Arc<AgentError>>,
     prober: Prober,
     connect_port: u16,
+    capture: Option<std::io::Result<Capture>>,
 }
 
 impl NetworkAgent {
@@ -86,6 +89,14 @@ impl OrderHandler for NetworkAgent {
             Order::Beat => faults.map_or(Ok(()), NetworkFaults::refresh).map(|()| Done::Beaten),
             Order::Count => faults.and_then(NetworkFaults::count).map(Done::Counted),
             Order::Watch(watched) => faults.and_then(|k| k.watch(&watched)).map(Done::Watched),
+            Order::Search(marks, peers) => {
+                let mut scan = Scan::default();
+                match self.capture.get_or_insert_with(|| Capture::start(marks)) {
+                    Ok(capture) => scan = capture.take(peers),
+                    Err(error) => scan.skip("cannot capture packets", error),
+                }
+                Ok(Done::Searched(scan))
+            }
             Order::Callers { port } => {
                 callers(port).map(Done::Callers).map_err(NetworkError::ListConnections)
             }

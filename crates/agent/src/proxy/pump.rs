@@ -31,7 +31,7 @@ pub(super) async fn pump(
     to: WriteHalf<'_>,
     live_link: LiveLink,
 ) -> StreamEnd {
-    let LiveLink { mut link, bucket } = live_link;
+    let (LiveLink { mut link, bucket, tap }, mut tail) = (live_link, vec![]);
     let mut pump = Pump {
         line: DelayLine::new(*link.borrow_and_update(), bucket, Instant::now()),
         reset: false,
@@ -55,6 +55,9 @@ pub(super) async fn pump(
             // available.
             read = from.read(&mut buffer), if pump.line.has_room() => {
                 let bytes = read.map(|count| buffer.get(..count).unwrap_or_default());
+                if let (Some((tap, name)), Ok(bytes)) = (&tap, &bytes) {
+                    tap.feed(name, &mut tail, bytes);
+                }
                 let filled = bytes.as_ref().is_ok_and(|bytes| bytes.len() == buffer.len());
                 if let Err(end) = pump.accept_read(bytes, &to) {
                     return end;

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::delay::Bucket;
+use crate::plaintext::Tap;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Link, Links, Peer};
 
@@ -18,6 +19,8 @@ use firedrill_core::condition::{Link, Links, Peer};
 pub struct Switchboard {
     requested: Mutex<BTreeMap<NodeId, Links>>,
     live: HashMap<(Peer, Peer), LinkState>,
+    /// Searches the traffic between nodes.
+    pub tap: Arc<Tap>,
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +36,8 @@ pub(super) struct LiveLink {
     pub link: watch::Receiver<Link>,
     /// The bandwidth that all connections share.
     pub bucket: Arc<Mutex<Bucket>>,
+    /// For a link between two nodes: what searches its traffic, and its name.
+    pub tap: Option<(Arc<Tap>, Arc<str>)>,
 }
 
 impl Switchboard {
@@ -45,7 +50,7 @@ impl Switchboard {
             .flat_map(|a| peers.iter().map(move |b| (a.clone(), b.clone())))
             .map(|pair| (pair, LinkState::default()))
             .collect();
-        Switchboard { requested: Mutex::default(), live }
+        Switchboard { requested: Mutex::default(), live, tap: Arc::default() }
     }
 
     /// Sets the links in one node's condition. The change is in effect when this returns, also for open connections.
@@ -83,6 +88,8 @@ impl Switchboard {
         let live_link = |live: &LinkState| LiveLink {
             link: live.link.subscribe(),
             bucket: live.bucket.clone(),
+            tap: matches!((from, to), (Peer::Node(a), Peer::Node(b)) if a != b)
+                .then(|| (self.tap.clone(), format!("{from} to {to}").into())),
         };
         live.map_or_else(|| live_link(&LinkState::default()), live_link)
     }

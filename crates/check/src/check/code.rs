@@ -45,28 +45,40 @@ codes! {
     Fail {
         /// An operation read a write that had been reported as failed.
         AbortedRead "aborted-read",
+        /// A granted credential is still refused after the recovery.
+        AccessLost "access-lost",
         /// A reading of a bank lacks an account, or has one too many.
         AccountMissing "account-missing",
         /// An alert did not fire, resolve or arrive within the limit.
         AlertMissing "alert-missing",
         /// An alert fired, was resolved or arrived, but later than the limit.
         AlertTooSlow "alert-too-slow",
+        /// A request without a credential was accepted.
+        AnonymousAccess "anonymous-access",
         /// The share of successful operations is below the limit.
         AvailabilityTooLow "availability-too-low",
+        /// The command of a backup failed.
+        BackupFailed "backup-failed",
         /// The session guarantee `causal` does not hold.
         CausalViolated "causal-violated",
         /// Transactions read from each other in a cycle (G1c).
         CircularInformationFlow "circular-information-flow",
         /// The versions of a key contradict each other.
         CyclicVersions "cyclic-versions",
+        /// A fault lost the writes of a longer time than the limit.
+        DataLossTooHigh "data-loss-too-high",
         /// A transaction changed a value that an aborted one had written.
         DirtyUpdate "dirty-update",
         /// An element or a message is found more than once.
         Duplicate "duplicate",
+        /// A read saw an element later than the limit after its removal.
+        ErasedDataFound "erased-data-found",
         /// A queue was found empty although it held an element.
         FoundEmpty "found-empty",
         /// An operation read a value before its write began.
         FutureRead "future-read",
+        /// A fault lost a write, but not a later one to the same key.
+        HoleInData "hole-in-data",
         /// A person marked the hypothesis of a fault as refuted.
         HypothesisRefuted "hypothesis-refuted",
         /// Two reads show the elements of a list in different orders.
@@ -113,6 +125,8 @@ codes! {
         NotReconnected "not-reconnected",
         /// Service is not back when the limit has passed.
         NotRecovered "not-recovered",
+        /// A restore brought back none of the acknowledged writes.
+        NothingRestored "nothing-restored",
         /// The subscribers of a channel received its messages in different orders.
         OrdersDiffer "orders-differ",
         /// Elements or messages came in another order than they were sent.
@@ -123,6 +137,8 @@ codes! {
         Overdrawn "overdrawn",
         /// An operation read a value that no operation wrote.
         Phantom "phantom",
+        /// The drill's values are in clear text.
+        PlaintextFound "plaintext-found",
         /// A process skipped a message between two polls.
         PollSkip "poll-skip",
         /// The session guarantee `pram` does not hold.
@@ -151,6 +167,10 @@ codes! {
         Regression "regression",
         /// Replicas hold different data after the heal.
         ReplicasDiffer "replicas-differ",
+        /// A step of a restore failed, or the restored system does not answer.
+        RestoreFailed "restore-failed",
+        /// A credential was accepted later than the limit after its revocation.
+        RevokedAccess "revoked-access",
         /// An operation read an old value after a newer one was acknowledged or read.
         StaleRead "stale-read",
         /// Servers announced more gaps than the limit allows.
@@ -187,6 +207,8 @@ codes! {
         CheckProgramFailed "check-program-failed",
         /// The check was not run, because its program is not allowed.
         CheckRefused "check-refused",
+        /// The system may keep its data outside of what a disaster destroyed.
+        DataNotDestroyed "data-not-destroyed",
         /// A person healed a fault before its planned duration was over.
         FaultCutShort "fault-cut-short",
         /// A fault was not healed.
@@ -231,6 +253,8 @@ codes! {
         NotDrained "not-drained",
         /// The clients did too little in some phase.
         NotEnoughWork "not-enough-work",
+        /// A place could not be searched for clear text, or was empty.
+        NotExamined "not-examined",
         /// No fault disconnected or interrupted a subscriber.
         NotInterrupted "not-interrupted",
         /// An object was written, and not read after that.

@@ -8,6 +8,7 @@ use std::time::Instant;
 use super::client_delay::ClientDelays;
 use super::key_figures::KeyFigures;
 use super::load::Load;
+use super::protection::restores;
 use super::run_check::RunCheck;
 use super::saturation::Saturation;
 use super::scope::{Scope, ScopedCheck};
@@ -88,6 +89,8 @@ fn judge_parts(
         cases.push(drill_case("faults", Finding::new(Code::NotApplicable, text::BASELINE)));
     }
     cases.extend(record.faults.iter().flat_map(injection::cases));
+    cases.extend(run.into_iter().flat_map(restores::cases));
+    let reduced = run.and_then(|run| restores::without_expected_losses(run, checks));
     // A drill without faults passes if its other checks do.
     let skips_fault_checks = record.faults.is_empty() && checks.iter().any(|c| !c.needs_fault());
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -103,9 +106,24 @@ fn judge_parts(
             }
             RunCheck::Record(check) => match refuse(&check.spec) {
                 Some(reason) => Finding::new(Code::CheckRefused, reason),
-                None => check_record(record, run, check, budget),
+                None => match (&reduced, run) {
+                    (Some((run, remark)), _) if restores::misreads_losses(&check.spec) => {
+                        check_record(&run.record, Some(run), check, budget)
+                            .with_evidence([remark.clone()])
+                    }
+                    (_, Some(whole)) => restores::with_copies(
+                        whole,
+                        &check.spec,
+                        check_record(record, run, check, budget),
+                    ),
+                    (_, None) => check_record(record, run, check, budget),
+                },
             },
             RunCheck::Messages(check, _) => match run {
+                Some(run) => check.check(run),
+                None => continue,
+            },
+            RunCheck::Protection(check, _) => match run {
                 Some(run) => check.check(run),
                 None => continue,
             },

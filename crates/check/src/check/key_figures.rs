@@ -6,6 +6,7 @@ use super::delivery::MessageCheck;
 use super::figures::FAULTS;
 pub use super::figures::{Figure, KeyFigures, Metric};
 use super::load::{Load, Point};
+use super::protection::ProtectionCheck;
 use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::spec::{self, Since, When};
@@ -147,7 +148,8 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
         (RunCheck::Messages(MessageCheck::Delivery(_), _), _) => {
             &["lost_messages", "missed_messages"]
         }
-        (_, Some(Spec::LostWrites(_))) => &["lost_writes"],
+        (RunCheck::Protection(ProtectionCheck::DataLoss(_), _), _)
+        | (_, Some(Spec::LostWrites(_))) => &["lost_writes"],
         (_, Some(Spec::Set | Spec::QueueOf(_))) => &["lost_elements"],
         (_, Some(Spec::Log)) => &["lost_messages"],
         _ => return None,

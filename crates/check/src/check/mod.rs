@@ -142,6 +142,7 @@ mod node_deaths;
 pub mod objects;
 mod operations;
 mod probe;
+pub mod protection;
 mod queue;
 mod recovery;
 mod redundancy;

@@ -1,6 +1,7 @@
 //! The kinds of checks that a scenario can request.
 
 use super::delivery::MessageCheck;
+use super::protection::ProtectionCheck;
 use super::regression::RegressionCheck;
 use super::scope::ScopedCheck;
 use super::spec::{self, Spec};
@@ -15,6 +16,8 @@ pub enum RunCheck {
     Messages(MessageCheck, Option<u32>),
     /// A comparison with earlier runs, with its line in the scenario.
     Regression(RegressionCheck, Option<u32>),
+    /// A check of the protection of data, with its line in the scenario.
+    Protection(ProtectionCheck, Option<u32>),
 }
 
 impl RunCheck {
@@ -22,7 +25,7 @@ impl RunCheck {
     pub fn as_record(&self) -> Option<&ScopedCheck> {
         match self {
             RunCheck::Record(check) => Some(check),
-            RunCheck::Messages(..) | RunCheck::Regression(..) => None,
+            _ => None,
         }
     }
 
@@ -30,7 +33,7 @@ impl RunCheck {
         match self {
             RunCheck::Record(check) => check.spec.needs_fault(),
             RunCheck::Messages(check, _) => check.needs_fault(),
-            RunCheck::Regression(..) => false,
+            RunCheck::Regression(..) | RunCheck::Protection(..) => false,
         }
     }
 
@@ -41,6 +44,7 @@ impl RunCheck {
                 _ => (scope.qualify(spec.name()), *line),
             },
             RunCheck::Messages(check, line) => (check.name().into(), *line),
+            RunCheck::Protection(check, line) => (check.name().into(), *line),
             RunCheck::Regression(_, line) => ("regression".into(), *line),
         }
     }

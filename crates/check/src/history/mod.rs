@@ -16,6 +16,7 @@ mod operation;
 mod orchestrator;
 mod packed;
 mod partial;
+pub mod protection;
 mod record;
 pub mod run;
 mod sample;

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::action::Action;
 use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
+use super::protection::{AccessCall, Observation};
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
 
@@ -50,6 +51,8 @@ pub struct Run {
     pub actions: Vec<Action>,
     /// What people expect of the faults, by their positions in the plan.
     pub hypotheses: BTreeMap<u32, String>,
+    /// Backups, restores, erasures and searches for clear text, in the order of their ends.
+    pub protection: Vec<Observation>,
 }
 
 /// What a fault changed on one node.
@@ -147,6 +150,10 @@ pub enum Stage {
     Initialize,
     /// The clients work, and faults are injected and healed.
     Load,
+    /// The command of `backup` runs, during the load. Only steps have this stage.
+    Backup,
+    /// A command of a restore runs, during the load. Only steps have this stage.
+    Recovery,
     /// The drill waits for the subscribers to receive the last messages.
     Drain,
     /// The drill waits for the members to catch up.
@@ -224,6 +231,8 @@ pub enum Entry {
     Action(Action),
     /// The position of a fault in the plan, and its hypothesis.
     Hypothesis(u32, String),
+    /// An observation about the protection of data.
+    Protection(Observation),
 }
 
 impl From<Record> for Run {
@@ -239,6 +248,7 @@ impl From<Record> for Run {
             changes: vec![],
             actions: vec![],
             hypotheses: BTreeMap::new(),
+            protection: vec![],
         }
     }
 }
@@ -301,6 +311,7 @@ impl Run {
             }
             Entry::Requests(names) => self.requests = names,
             Entry::Changes(changes) => self.changes.extend(changes),
+            Entry::Protection(observation) => self.protection.push(observation),
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }
@@ -316,6 +327,11 @@ impl Run {
             let index = call.kind() as usize;
             let unnamed = || format!("request {}", index + 1).into();
             return self.requests.get(index).map_or_else(unnamed, Cow::from);
+        }
+        if let Some(call) =
+            AccessCall::of(call).filter(|_| self.record.header.workload.model == "access")
+        {
+            return call.name().into();
         }
         Cow::from(match call {
             Call::Read { .. } => "read",

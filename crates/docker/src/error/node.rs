@@ -55,6 +55,25 @@ pub(crate) enum NodeError {
         code.map_or("did not end in time".into(), |code| format!("exited with code {code}"))
     )]
     CommandFailed { command: String, code: Option<i64>, output: String },
+    #[error("it has no writable volume; keep its data in one")]
+    NoVolume,
+    #[error("`{{data}}` needs exactly one writable volume, found [{}]; write the path, and run \
+     the command `in` the node", paths.join(", "))]
+    NoSingleVolume { paths: Vec<String> },
+    #[error(
+        "firedrill destroys only data that this run created, and {path} is not in a volume of \
+         its own"
+    )]
+    ForeignVolume { path: String },
+    #[error(
+        "the running container {container} also uses the volume at {path}; name the volume in \
+         `keep`"
+    )]
+    VolumeInUse { path: String, container: String },
+    #[error("only containers that the drill starts on this machine's engine have `{{backups}}`")]
+    BackupsNotShared,
+    #[error("cannot use the folder for its restored data: {0}")]
+    Staging(std::io::Error),
     #[error("unexpected answer from the agent: {answer}")]
     UnexpectedAnswer { answer: String },
     #[error("its original limits could not be recorded")]

@@ -40,7 +40,11 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
         },
         ports: ports.all().map(|(_, port)| port).collect(),
         entry_point: entry_point(scenario, spec),
-        executes: scenario.initialize.iter().any(|command| command.nodes.is_some()),
+        executes: scenario
+            .initialize
+            .iter()
+            .chain(&scenario.recovery_commands())
+            .any(|command| command.nodes.is_some()),
         controller_groups: controller_groups.map(|group| group.map(String::from)).collect(),
     }
 }

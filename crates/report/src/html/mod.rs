@@ -22,6 +22,7 @@ mod load;
 mod nodes;
 mod people;
 mod probes;
+mod restores;
 mod row;
 mod summary;
 #[cfg(test)]
@@ -89,6 +90,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "summary": summary::summary(page, limit),
             "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
             "responses": page.run.map(people::responses),
+            "restores": page.run.map(restores::restores),
             "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;

@@ -25,6 +25,8 @@ pub(super) fn options(
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
     variables.extend(["run", "value", "from", "after"].iter().filter(|_| client.has_run()));
+    variables.extend(client.write_captures());
+    variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
     variables.extend(["cursor", "subscriber"].iter().filter(|_| client.publish.is_some()));
     let converter = Converter { client, prefix, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
@@ -117,11 +119,18 @@ impl Converter<'_> {
             found.map(|(name, request)| self.operation(name, request)).transpose()
         };
         let (Some(write), Some(read)) = (convert(0)?, convert(1)?) else { return Ok(None) };
+        let captures = client.operations.get(names[0]).map(|write| self.step(write)).transpose()?;
+        let captures = captures.map(|step| step.captures).unwrap_or_default();
         Ok(Some(Operations {
             model,
             write,
             read,
-            cas: convert(2)?,
+            cas: convert(2)?.filter(|_| model == Model::Register),
+            undo: convert(2)?.filter(|_| model != Model::Register),
+            captures: captures
+                .into_iter()
+                .map(|capture| Capture { is_secret: false, ..capture })
+                .collect(),
             sends_amount: client.sends_amount(),
             sends_offset: client.reads_from_offset(),
             visible_within: client.visible_within.map(|span| span.0).unwrap_or_default(),
@@ -134,6 +143,7 @@ impl Converter<'_> {
                 (Purpose::Read, &source.not_found, &[204, 404])
             }
             "dequeue" => (Purpose::Write, &source.not_found, &[204, 404]),
+            "use" => (Purpose::Read, &source.denied, &[401, 403]),
             "cas" => (Purpose::Write, &source.mismatch, &[409, 412]),
             _ => (Purpose::Write, &None, &[]),
         };

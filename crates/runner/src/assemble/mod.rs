@@ -9,6 +9,7 @@ mod messages;
 #[cfg(feature = "mysql")]
 mod mysql;
 mod probes;
+mod tls_probe;
 
 pub(crate) use access::access;
 pub(crate) use probes::single as single_probe;
@@ -29,6 +30,7 @@ use firedrill_scenario::{self as scenario, CheckSpec, ClientSpec, Hook, Scenario
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
 #[cfg(feature = "etcd")]
+use firedrill_workload::client::access::WithAccess;
 use firedrill_workload::client::etcd;
 #[cfg(feature = "http")]
 use firedrill_workload::client::http::Http;
@@ -50,13 +52,40 @@ const SETTLE: Duration = Duration::from_secs(2);
 
 /// Returns the factory for the workload's clients, to call when the nodes' addresses are known.
 pub fn driver(prepared: &Prepared, run: &str) -> MakeDriver {
-    let Some(workload) = prepared.scenario.workload.clone() else {
+    scenario_driver(&prepared.scenario, crate::traffic::renewal(prepared), run)
+}
+
+/// Like [`driver`]. `renewal`: after how many requests the client `http` opens a new connection.
+pub fn scenario_driver(
+    scenario: &Scenario,
+    renewal: Option<std::num::NonZeroU64>,
+    run: &str,
+) -> MakeDriver {
+    let Some(workload) = scenario.workload.clone() else {
         return Box::new(|_| Ok(Arc::new(NoClients)));
     };
+    let is_marked = scenario.has_disaster() || scenario.has_check("no-plaintext");
+    let name =
+        if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
+    let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());
+    let inner = workload_driver(workload, renewal, &name);
+    match model {
+        Model::Access => {
+            Box::new(move |book| Ok(Arc::new(WithAccess::new(inner(book)?, book, &run, timeout))))
+        }
+        _ => inner,
+    }
+}
+
+#[cfg_attr(not(feature = "http"), expect(unused_variables))]
+fn workload_driver(
+    workload: scenario::Workload,
+    renewal: Option<std::num::NonZeroU64>,
+    run: &str,
+) -> MakeDriver {
     let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
-        let renewal = crate::traffic::renewal(prepared);
         return Box::new(move |book| {
             let (options, api) = http::options(&client, &workload)?;
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
@@ -213,12 +242,21 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         let availability = spec.abort_when.availability?;
         Some(Guard { availability, window: spec.abort_when.length.0 })
     };
-    let probes = probes::create(scenario, plan, paths)?;
+    let (book, shared) = (AddressBook::default(), Arc::new(prepared.clone()));
+    let probes = probes::create(scenario, plan, paths, &book)?;
+    // The final reads must begin after the time limit of the last removal or revocation.
+    let deadlines = scenario.protection_checks().filter_map(|check| check.value.within());
+    let settle = deadlines.map(|within| within.0 + SETTLE / 10).fold(SETTLE, Duration::max);
     Ok(drill::Options {
+        book,
+        protection: Some(drill::protection::Options {
+            prepared: shared.clone(),
+            paths: paths.clone(),
+        }),
         folder: paths.folder.clone(),
         header,
         plan: plan.clone(),
-        admission: Some(Arc::new(prepared.clone())),
+        admission: Some(shared),
         notes: crate::traffic::notes(prepared),
         steady: SteadyState {
             window: steady.window.0,
@@ -251,7 +289,7 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
             until: Default::default(),
         }),
         messaging: messages::options(scenario, plan.seed),
-        settle: workload.map_or(SETTLE, |workload| SETTLE.max(workload.visible_within().0)),
+        settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
         redundancy: groups::redundancy(scenario, None),
         recovery: recovery(scenario),
         live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
@@ -318,6 +356,9 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
     let checks = scenario.checks.iter().filter_map(|check| {
         if let CheckSpec::Messages(spec) = &check.value {
             return Some(RunCheck::Messages(spec.clone(), line(check.place)));
+        }
+        if let CheckSpec::Protection(spec) = &check.value {
+            return Some(RunCheck::Protection(spec.clone(), line(check.place)));
         }
         if let CheckSpec::Regression(spec) = &check.value {
             return Some(RunCheck::Regression(spec.clone(), line(check.place)));

@@ -17,9 +17,23 @@ pub(super) fn driver(
     timeout: Duration,
     run: &str,
 ) -> Result<Mysql, ClientError> {
+    Mysql::new(book, login(client), model, keys, timeout, run)
+}
+
+fn login(client: MysqlClient) -> Login {
     let sslmode = client.mode();
     let MysqlClient { user, password, database, sslmode: _, tls } = client;
     let password = password.map(|password| password.value);
-    let tls = tls.map(Into::into).unwrap_or_default();
-    Mysql::new(book, Login { user, password, database, sslmode, tls }, model, keys, timeout, run)
+    Login { user, password, database, sslmode, tls: tls.map(Into::into).unwrap_or_default() }
+}
+
+/// Tries the client's login without TLS.
+pub(super) fn plaintext_login(client: MysqlClient) -> firedrill_probe::tls::Login {
+    Box::new(move |address| {
+        let login = login(client.clone());
+        let accepts = async move {
+            firedrill_workload::client::mysql::accepts_plaintext(login, &address).await
+        };
+        Box::pin(async { accepts.await.map_err(|error| error.to_string()) })
+    })
 }

@@ -12,6 +12,7 @@ use crate::error::{Cause, Error};
 use firedrill_agent::command::CommandEnv;
 use firedrill_check::check::Spec;
 use firedrill_check::check::spec::{self, When};
+use firedrill_check::inventory::AddressBook;
 use firedrill_probe::{Port, Probe, Program};
 use firedrill_probe::{page, prometheus};
 use firedrill_scenario::fault::At;
@@ -29,10 +30,14 @@ pub(super) fn create(
     scenario: &Scenario,
     plan: &Plan,
     paths: &RunPaths,
+    book: &AddressBook,
 ) -> Result<Vec<Probing>, Error> {
     let create = |spec: &At<ProbeSpec>| {
         let name = spec.name.value.clone();
-        let probe = probe(scenario, spec, &paths.binary, Some(&paths.run));
+        let probe = match &spec.tls {
+            Some(tls) => super::tls_probe::create(scenario, plan, tls, book).map(Some),
+            None => probe(scenario, spec, &paths.binary, Some(&paths.run)),
+        };
         let probe = probe.map_err(|source| Error::Probe { name: name.clone(), source })?;
         let probe = probe.ok_or_else(|| Error::ProbeWithoutSource(name.clone()))?;
         let every = spec.every.map_or_else(|| interval(spec, scenario, plan), |every| every.0);
@@ -69,7 +74,7 @@ pub(crate) fn single(
     binary: &Path,
 ) -> Result<Arc<dyn Probe>, Cause> {
     let spec = scenario.probes.iter().find(|spec| *spec.name == name).ok_or("it does not exist")?;
-    Ok(probe(scenario, spec, binary, None)?.ok_or("it has no source")?)
+    Ok(probe(scenario, spec, binary, None)?.ok_or("it needs the nodes of a running drill")?)
 }
 
 fn probe(

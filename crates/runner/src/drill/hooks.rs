@@ -111,3 +111,10 @@ pub(super) struct Mark {
     pub name: String,
     entry: Option<u32>,
 }
+
+impl Mark {
+    /// The same mark, whose entry is left to the journal.
+    pub fn without_entry(self) -> Mark {
+        Mark { entry: None, ..self }
+    }
+}

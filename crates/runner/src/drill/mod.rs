@@ -11,11 +11,11 @@
 mod actions;
 mod admission;
 mod cleanup;
+mod commands;
 mod gates;
 pub mod groups;
 pub mod guard;
 mod hooks;
-mod initialize;
 pub mod live_checker;
 mod members;
 mod monitor;
@@ -23,6 +23,7 @@ mod nodes;
 pub mod observation;
 pub mod probe_guard;
 pub mod probing;
+pub mod protection;
 mod readiness;
 mod reconcile;
 mod recovery;
@@ -83,6 +84,10 @@ pub struct Options {
     pub plan: Plan,
     /// The scenario and its platform, against which further faults are admitted. `None`: they are rejected.
     pub admission: Option<Arc<Prepared>>,
+    /// The scenario of backups, restores and the checks of data protection. `None`: there are none.
+    pub protection: Option<protection::Options>,
+    /// The book in which the drill keeps the nodes' addresses.
+    pub book: AddressBook,
     /// Remarks for the record.
     pub notes: Vec<String>,
     /// The steady state that the system must reach before the first fault.
@@ -216,6 +221,7 @@ pub async fn run(
         alarm: alarm.unwrap_or_default(),
         samples: Arc::default(),
         subscribers: Mutex::default(),
+        protection: Default::default(),
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
@@ -266,6 +272,7 @@ struct Drill {
     samples: Arc<Samples>,
     /// The subscribers, from just before the load until the drain.
     subscribers: Mutex<Option<Subscribers>>,
+    protection: protection::State,
 }
 
 impl Drill {

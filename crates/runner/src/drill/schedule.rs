@@ -77,7 +77,7 @@ impl Drill {
                 self.complete_change(&mut timeline, done);
             }
             for id in reconciler.active_faults() {
-                self.complete_change(&mut timeline, self.heal(reconciler, id).await);
+                self.complete_change(&mut timeline, self.heal(reconciler, systems, id).await);
             }
         };
         tokio::select! {
@@ -213,7 +213,7 @@ impl Drill {
             if timeline.is_held(id) {
                 self.record_action(None, ActionKind::HoldExpired { fault: id });
             }
-            changes.push(Box::pin(self.heal(reconciler, id)));
+            changes.push(Box::pin(self.heal(reconciler, systems, id)));
         }
         while let Some((_, position)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
             if !self.pass_gate(timeline, position, TICK)? {
@@ -333,13 +333,21 @@ impl Drill {
             }
         };
         self.emit(EventKind::Injecting { id, what: effect.what.clone() });
-        let change = reconciler.inject(id, effect.clone()).await;
+        self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(true));
+        let change = match fault.restore {
+            Some(spec) => {
+                Box::pin(self.begin_restore(reconciler, systems, id, *spec, effect.clone())).await
+            }
+            None => reconciler.inject(id, effect.clone()).await,
+        };
         CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect)), change }
     }
 
-    async fn heal(&self, reconciler: &Reconciler, id: u32) -> CompletedChange {
+    async fn heal(&self, reconciler: &Reconciler, systems: &Systems, id: u32) -> CompletedChange {
         self.emit(EventKind::Healing { id });
-        CompletedChange { id, kind: Kind::Heal, change: reconciler.heal(id).await }
+        let change = Box::pin(self.restore_and_heal(reconciler, systems, id)).await;
+        self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(false));
+        CompletedChange { id, kind: Kind::Heal, change }
     }
 
     /// Records a completed change, and schedules the heal after an injection.

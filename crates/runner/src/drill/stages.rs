@@ -16,7 +16,7 @@ use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_check::history::run::Stage;
 use firedrill_check::history::{LoadSpan, Membership, Time};
-use firedrill_check::inventory::{AddressBook, Inventory};
+use firedrill_check::inventory::Inventory;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_workload::{Sink, engine, final_reads};
@@ -50,6 +50,7 @@ impl Drill {
             result = self.announce_abort(self.with_nodes(make_driver, commands).await);
             self.emit(EventKind::Stage(Stage::Restore));
             left_behind = self.restore().await;
+            self.search_logs().await;
         }
         let torn_down = self.tear_down(&teardown).await;
         (result.and_then(|()| self.announce_abort(torn_down)).err(), left_behind)
@@ -70,7 +71,7 @@ impl Drill {
         for restore in self.target.restores_start() {
             self.journal(restore.into())?;
         }
-        let book = AddressBook::default();
+        let book = self.options.book.clone();
         self.target.keep_addresses(book.clone());
         let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
         let upcoming = self.options.plan.upcoming();
@@ -78,8 +79,10 @@ impl Drill {
         self.emit(EventKind::NodesReady(inventory.clone()));
         book.complete(&inventory);
         let systems = self.systems(&book, &make_driver)?;
+        let credentials = self.prepare_protection(&systems).await?;
         self.initialize(&systems).await?;
         if let Err(abort) = self.unless_stopped(systems.prepare()).await.flatten() {
+            self.remove_credentials(&systems, credentials).await;
             if systems.workload.driver.is_partly_prepared() {
                 self.clean_up(systems.workload.driver.as_ref(), Some(&abort)).await;
             }
@@ -110,10 +113,12 @@ impl Drill {
                 .await
                 .transpose()?;
             self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
+            self.unless_stopped(self.search_storage()).await?;
             self.check_health()
         };
         let read = read.await;
         drop(leaders);
+        self.remove_credentials(&systems, credentials).await;
         for system in clients().filter(|system| system.is_written()) {
             self.clean_up(system.driver.as_ref(), read.as_ref().err()).await;
         }
@@ -188,14 +193,22 @@ impl Drill {
         self.start_probes(&end_of_load);
         let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
             let options = engine::Options { from: counts_from, until: NEVER, ..options };
-            let sink = self.monitor.clone() as Arc<dyn Sink>;
+            let sink = self.sink();
             runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
         });
-        let scheduled =
-            self.schedule(&reconciler, systems, inventory, &mut counts_from, commands).await;
-        end_of_load.cancel();
-        self.record_guards(counts_from);
-        self.emit(EventKind::LoadEnded(LoadSpan { began: counts_from, ended: Some(clock.now()) }));
+        let schedule = async {
+            let scheduled =
+                self.schedule(&reconciler, systems, inventory, &mut counts_from, commands).await;
+            end_of_load.cancel();
+            self.record_guards(counts_from);
+            self.emit(EventKind::LoadEnded(LoadSpan {
+                began: counts_from,
+                ended: Some(clock.now()),
+            }));
+            scheduled
+        };
+        let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
+        let (scheduled, _) = tokio::join!(biased; schedule, Box::pin(protection));
         let ended = tokio::select! {
             biased;
             () = self.stop.hard.cancelled() => Err(Abort::Interrupted),

@@ -277,7 +277,9 @@ fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<String> 
     let effects = plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory));
     let mut nodes: BTreeSet<_> =
         effects.flat_map(|e| e.conditions.into_keys().chain(e.victims)).collect();
-    if takes_any_fault || !scenario.on_demand.is_empty() {
+    // In containers, each drill has agents in all nodes, and a node can have only one.
+    let has_all_agents = scenario.target.kind() == firedrill_scenario::TargetKind::Docker;
+    if takes_any_fault || has_all_agents || !scenario.on_demand.is_empty() {
         nodes.extend(plan.inventory.nodes().iter().map(|node| node.id.clone()));
     }
     nodes.iter().filter_map(|node| platform.lock_name(node)).collect()

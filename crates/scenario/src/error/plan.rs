@@ -169,6 +169,9 @@ pub enum NotAdmitted {
     /// It would be healed at once, or last longer than a scenario can state.
     #[error("the fault's duration is {0:?}, expected more than 0 and at most 24 h")]
     Length(std::time::Duration),
+    /// Only planning checks what a restore may destroy.
+    #[error("a fault with a restore must be in the scenario; add it to `on_demand`")]
+    UnlistedRestore,
     /// The drill has no client that could find the leader.
     #[error("`{fault}` needs the leader, which only a `workload` finds")]
     LeaderWithoutWorkload {

@@ -4,6 +4,7 @@ use super::group::GroupError;
 use super::message::MessageError;
 use super::operation::OperationError;
 use super::pod::PodError;
+use super::protection::ProtectionError;
 use super::value::ValueError;
 use crate::suggest::name_hint;
 use firedrill_core::model::Model;
@@ -20,6 +21,8 @@ pub enum RuleError {
     Pod(PodError),
     #[error("this probe would replace the one that `preflight` in {0} asks; give it another name")]
     ReplacesPreflightProbe(String),
+    #[error(transparent)]
+    Protection(ProtectionError),
     #[error("expected one of {}, found none", list(.0))]
     NoneOf(Vec<&'static str>),
     #[error("expected one of {}, found several", list(.0))]
@@ -189,6 +192,7 @@ impl RuleError {
             Self::Message(error) => return error.help(),
             Self::Group(error) => return error.help(),
             Self::Pod(error) => return error.help(),
+            Self::Protection(error) => return error.help(),
             Self::MissingTarget(kind) => {
                 &format!("add one to `targets`, or give --set target={{{kind}: ...}}")
             }

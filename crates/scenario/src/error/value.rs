@@ -72,6 +72,8 @@ pub enum ValueError {
     IntervalTooShort,
     #[error("expected `for` above 0s, found `{0}`")]
     ZeroLength(SpanRange),
+    #[error("missing field `for`")]
+    MissingLength,
     #[error("missing field `inject` (or `choose`)")]
     MissingFault,
     #[error("expected either `inject` or `choose`, found both")]

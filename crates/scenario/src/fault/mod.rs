@@ -26,6 +26,7 @@ mod packets;
 mod partition;
 mod process;
 mod resources;
+pub(crate) mod restore;
 mod rng;
 mod selection;
 
@@ -50,6 +51,7 @@ pub use process::{Eviction, NodeRestart, Process, RollingRestart};
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
 };
+pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy, RestorePhase, RestoreStep};
 pub use rng::SeededRng;
 pub use selection::{Leader, Leaders, Selector};
 
@@ -143,6 +145,10 @@ pub enum Spec {
     /// Let the controller recreate all its nodes, like `kubectl rollout restart`. The heal waits until the rollout is
     /// complete.
     RolloutRestart(RolloutRestart),
+    /// Kill nodes, destroy their data, and restore it from a backup with your own commands.
+    Disaster(Disaster),
+    /// Restore the latest backup into a second target with your own commands, and read that copy.
+    RestoreCopy(RestoreCopy),
     /// Run your own commands to inject, prove and heal a fault.
     Command(Command),
 }
@@ -281,6 +287,14 @@ impl Spec {
             Spec::RolloutRestart(r) => {
                 let nodes = machine::whole_group(r.group.as_ref());
                 Parts::new("rollout-restart", &nodes, r.describe(), |s| r.effect(s))
+            }
+            Spec::Disaster(d) => {
+                let (process, verb) = (Process { nodes: d.nodes.clone() }, "destroy the data of");
+                let effect = move |s: &mut Selector| process.effect(s, verb, Life::Killed);
+                Parts::new("disaster", from_ref(&d.nodes), format!("{verb} {}", d.nodes), effect)
+            }
+            Spec::RestoreCopy(c) => {
+                Parts::new("restore-copy", &[], c.effect().what, |_| Ok(c.effect()))
             }
             Spec::Command(c) => {
                 let description = c.describe(c.nodes.as_ref().map(Nodes::to_string));

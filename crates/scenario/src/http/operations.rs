@@ -10,6 +10,8 @@ use firedrill_core::model::Model;
 /// The placeholders that firedrill fills in itself.
 const BUILT_IN: &[&str] = &["id", "key", "run", "value", "from", "after"];
 
+/// The placeholders of the model `access`.
+pub const OF_CREDENTIALS: &[&str] = &["name", "password"];
 /// The placeholders that only subscriptions have.
 pub(super) const OF_SUBSCRIBERS: &[&str] = &["cursor", "subscriber"];
 
@@ -19,7 +21,8 @@ pub fn operation_names(model: Model) -> &'static [&'static str] {
     match model {
         Model::Register => &["write", "read", "cas"],
         Model::Counter => &["add", "total"],
-        Model::Set => &["insert", "elements"],
+        Model::Set => &["insert", "elements", "remove"],
+        Model::Access => &["grant", "use", "revoke"],
         Model::Queue => &["enqueue", "dequeue"],
         Model::Log => &["append", "read-log"],
         Model::Bank | Model::ListAppend | Model::Requests | Model::Messages => &[],
@@ -51,7 +54,12 @@ impl Role {
         };
         let (value, both): (&[_], &[_]) = (&["value"], &["value", "from"]);
         match name {
-            "write" | "insert" | "enqueue" => write(&["fail", "unknown"], value, value),
+            "write" | "enqueue" => write(&["fail", "unknown"], value, value),
+            "insert" => write(&["capture", "fail", "unknown"], value, value),
+            "remove" => write(&["fail", "unknown"], value, &[]),
+            "grant" => write(&["capture", "fail", "unknown"], OF_CREDENTIALS, &[]),
+            "revoke" => write(&["fail", "unknown"], OF_CREDENTIALS, &[]),
+            "use" => write(&["denied"], OF_CREDENTIALS, &[]),
             "add" => write(&["fail", "unknown"], value, &[]),
             "append" => write(&["offset", "fail", "unknown"], value, value),
             "cas" => write(&["swapped", "mismatch", "fail", "unknown"], both, both),
@@ -118,6 +126,7 @@ impl HttpRequest {
             ("next", self.next.is_some()),
             ("not_found", self.not_found.is_some()),
             ("mismatch", self.mismatch.is_some()),
+            ("denied", self.denied.is_some()),
             ("fail", self.fail.is_some()),
             ("unknown", self.unknown.is_some()),
             ("frame", self.frame.is_some()),
@@ -179,6 +188,12 @@ impl HttpClient {
         })
     }
 
+    /// The names of the values that `insert` or `grant` captures for one element or credential.
+    pub fn write_captures(&self) -> impl Iterator<Item = &str> {
+        let writes = ["insert", "grant"].into_iter().filter_map(|name| self.operations.get(name));
+        writes.flat_map(|request| request.value.capture.keys().map(String::as_str))
+    }
+
     /// Whether any header contains this placeholder.
     pub fn is_in_header(&self, name: &str) -> bool {
         let own = self.all_requests().flat_map(|(_, request)| request.headers.values());
@@ -234,14 +249,29 @@ impl HttpClient {
             known.extend(
                 has_key.then_some("key").into_iter().chain(self.has_run().then_some("run")),
             );
+            if matches!(purpose, "remove" | "use" | "revoke") {
+                known.extend(self.write_captures());
+                let mut own = self.write_captures().chain(role.placeholders.iter().copied());
+                if own.all(|name| request.uses(name) == Some(false)) {
+                    let (placeholder, operation) = (role.placeholders[0], purpose.into());
+                    errors.push((
+                        request.place,
+                        Invalid::MissingPlaceholder { placeholder, operation }.into(),
+                    ));
+                }
+            }
             self.validate_placeholders(request, &known, errors);
-            for (name, selector) in request.capture.iter().filter(|_| list == "prepare") {
+            for (name, selector) in
+                request.capture.iter().filter(|_| role.fields.contains(&"capture"))
+            {
                 if !is_name(name) || BUILT_IN.contains(&name.as_str()) {
                     errors.push((selector.place, Invalid::InvalidCapture(name.clone()).into()));
                 } else if captured.iter().any(|(other, _)| other == name) {
                     errors.push((selector.place, Invalid::DuplicateCapture(name.clone()).into()));
                 }
-                captured.push((name, request.for_each.is_some()));
+                captured.extend(
+                    (list == "prepare").then_some((name.as_str(), request.for_each.is_some())),
+                );
             }
         }
         let known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
@@ -324,7 +354,10 @@ impl HttpClient {
                 errors.push((request.place, Invalid::UnknownOperation { name, model, names }));
             }
         }
-        let missing = names.iter().take(2).find(|name| !self.operations.contains_key(**name));
+        let missing = names
+            .iter()
+            .take(if model == Model::Access { 3 } else { 2 })
+            .find(|name| !self.operations.contains_key(**name));
         if let Some(name) = missing.filter(|_| errors.is_empty()) {
             errors.push((place, Invalid::MissingOperation { name, model, names }));
         }
@@ -338,7 +371,10 @@ impl HttpClient {
         let of_keys: Vec<&str> = of_keys.chain(["key"]).collect();
         let common = self.headers.values().chain(&self.url).filter_map(|text| literal_text(text));
         let is_common = common.flat_map(placeholders).any(|name| of_keys.contains(&name));
-        for (name, request) in self.operations.iter().filter(|_| keys > 1 && !is_common) {
+        let has_keys = keys > 1 && !is_common && model != Model::Access;
+        for (name, request) in
+            self.operations.iter().filter(|(name, _)| has_keys && *name != "remove")
+        {
             if of_keys.iter().all(|name| request.uses(name) == Some(false)) {
                 errors.push((request.place, Invalid::SameForAllKeys { name: name.clone(), keys }));
             }

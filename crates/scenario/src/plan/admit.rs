@@ -39,7 +39,10 @@ pub fn admit(
     fault: &Unplanned,
 ) -> Result<Vec<PlannedFault>, NotAdmitted> {
     let Unplanned { spec, id, at, length } = *fault;
-    if length.is_zero() || length > LENGTH_MAX {
+    if spec.is_restore() && scenario.all_faults().all(|(_, fault)| fault.value != *spec) {
+        return Err(NotAdmitted::UnlistedRestore);
+    }
+    if length.is_zero() && !spec.is_restore() || length > LENGTH_MAX {
         return Err(NotAdmitted::Length(length));
     }
     if spec.leaders().contains(&None) && scenario.workload.is_none() {

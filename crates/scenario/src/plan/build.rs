@@ -370,6 +370,7 @@ impl<'a> Builder<'a> {
         let limits_sides = spec.has_two_sides() && !self.scenario.blast_radius.groups.is_empty();
         let written = match (&effect, self.written(spec)) {
             (_, Err(error)) => return self.refuse_fault(spec, error),
+            _ if matches!(spec.value, Spec::RestoreCopy(_)) => None,
             (Binding::Known(_), Ok(written))
                 if !is_rolling_restart && written.depends_on_zones() || limits_sides =>
             {
@@ -390,6 +391,7 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
+            restore: spec.is_restore().then(|| spec.value.clone().into()),
         };
         let possible_effects = self.possible_effects(spec, &planned);
         let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))

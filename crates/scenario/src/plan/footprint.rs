@@ -27,5 +27,7 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
         line => format!("{} (line {line})", fault.what()),
     };
     let (victims, sides) = (victims.into_iter().collect(), sides.collect());
-    Footprint { at: fault.at, end: fault.end(), victims, sides, what }
+    // A disaster has no planned length.
+    let end = fault.end().max(fault.at + std::time::Duration::from_nanos(1));
+    Footprint { at: fault.at, end, victims, sides, what }
 }

@@ -53,16 +53,22 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         _ => None,
     });
     let circular: Vec<_> = queries.flat_map(|(argv, place)| leaders_in(argv, place)).collect();
-    let commands = scenario.initialize.iter();
-    let mut leaders: Vec<_> = commands.flat_map(|c| leaders_in(&c.run, c.run.place)).collect();
+    let commands = [scenario.initialize.clone(), scenario.recovery_commands()].concat();
+    let mut leaders: Vec<_> =
+        commands.iter().flat_map(|c| leaders_in(&c.run, c.run.place)).collect();
     errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));
     named.extend(leaders.iter().filter_map(|(group, place)| Some((group.clone()?, *place))));
-    let selections = || scenario.initialize.iter().filter_map(|command| command.nodes.as_ref());
+    let selections = || commands.iter().filter_map(|command| command.nodes.as_ref());
     for nodes in selections() {
         leaders.extend(nodes.leaders().into_iter().map(|group| (group, nodes.place)));
     }
     for (group, place) in leaders {
-        let error = missing_leader_query(scenario, "initialize", group.as_deref());
+        let mut own = scenario
+            .initialize
+            .iter()
+            .flat_map(|c| [Some(c.run.place), c.nodes.as_ref().map(|n| n.place)]);
+        let user = if own.any(|own| own == Some(place)) { "initialize" } else { "run" };
+        let error = missing_leader_query(scenario, user, group.as_deref());
         errors.extend(error.map(|error| (place, error)));
     }
     for (name, place) in named.into_iter().filter(|(name, _)| !scenario.members.contains_key(name))
@@ -71,7 +77,10 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         errors.push((place, GroupError::Unknown { name, known }));
     }
     let errors = errors.into_iter().map(|(place, error)| (place, PlanError::Group(error)));
-    errors.chain(selections().filter_map(|nodes| select(scenario, inventory, nodes))).collect()
+    let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
+    let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
+    let selections = selections().cloned().chain(probed);
+    errors.chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes))).collect()
 }
 
 /// Returns why these nodes cannot be selected.

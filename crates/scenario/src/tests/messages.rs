@@ -59,7 +59,7 @@ fn messages_name_only_fields_that_exist() {
     known.extend(["docker-compose", "proxy-url", "ssh", "volumes_from"].map(String::from));
     known.extend(["driver", "driver_opts", "network_mode", "e_machine"].map(String::from));
     // Commands of firedrill, and words of GitHub Actions.
-    known.extend(["due", "serve", "event_name", "workflow_dispatch"].map(String::from));
+    known.extend(["due", "remove", "serve", "event_name", "workflow_dispatch"].map(String::from));
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();
     let snake_case = Regex::new(r"\b[a-z]+_[a-z_]+\b").unwrap();
     let placeholder = Regex::new(r"\{[^{}]*\}").unwrap();

@@ -14,6 +14,7 @@ mod alias;
 mod answer;
 mod balancer;
 mod connection;
+mod credentials;
 mod events;
 mod first_message;
 mod frames;
@@ -57,12 +58,12 @@ use session::Session;
 use template::{Placeholders, Variables};
 use user::User;
 
-pub use answer::Selector;
+pub use answer::{Capture, Selector};
 pub use frames::{Condition, Receive};
 pub use messages::{Frames, Messaging, Publish};
 pub use operations::{Operation, Operations};
 pub use pages::NextPage;
-pub use prepare::{Capture, Step};
+pub use prepare::Step;
 pub use request::{Purpose, Request};
 pub use template::{Encode, Template};
 
@@ -131,6 +132,8 @@ pub struct Http {
     steps: Steps,
     /// The sessions whose client was replaced, for the next client.
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
+    /// For the driver of a copy.
+    settings: (Options, Api),
 }
 
 /// How to send requests to a service.
@@ -167,6 +170,16 @@ impl Http {
 
     /// Like [`Http::new`], for an application's API.
     pub fn with_api(book: &AddressBook, options: Options, api: Api) -> Result<Http, ClientError> {
+        Http::with_texts(book, options, api, Texts::random())
+    }
+
+    fn with_texts(
+        book: &AddressBook,
+        options: Options,
+        api: Api,
+        texts: Texts,
+    ) -> Result<Http, ClientError> {
+        let settings = (options.clone(), api.clone());
         let Options { routing, requests, login, timeout, tls } = options;
         let Api { keys, prepare, cleanup, operations, messaging, http2 } = api;
         let port = match &routing {
@@ -212,7 +225,7 @@ impl Http {
             Some(true) => vec![b"h2".into()],
             Some(false) => vec![],
         };
-        let (texts, variables) = (Texts::random(), Variables::default());
+        let variables = Variables::default();
         variables.set("run", None, texts.run().into());
         let service = Arc::new(Service {
             book: book.clone(),
@@ -232,7 +245,7 @@ impl Http {
             name,
         });
         let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup));
-        Ok(Http { service, balancer, renewal: None, keys, steps, idle: Arc::default() })
+        Ok(Http { service, balancer, renewal: None, keys, steps, idle: Arc::default(), settings })
     }
 
     /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
@@ -407,6 +420,9 @@ impl Driver for Http {
         Box::pin(async {
             self.run_prepare().await.map_err(client_error)?;
             let ready = match (&self.service.data, &self.service.messaging) {
+                (Some(data), _) if data.operations.model == crate::Model::Access => {
+                    self.wait_until_ready().await
+                }
                 (Some(data), _) => self.test_mapping(data).await,
                 (None, Some(messaging)) => self.test_publishing(messaging).await,
                 (None, None) => self.wait_until_ready().await,
@@ -428,6 +444,24 @@ impl Driver for Http {
                 None => Ok(()),
             }
         })
+    }
+
+    fn mark(&self) -> Option<String> {
+        let kind = if self.service.data.is_some() { 'v' } else { 'm' };
+        Some(format!("{}{kind}", self.service.texts.run()))
+    }
+
+    fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let ((options, api), own) = (self.settings.clone(), &self.service);
+        Some(Http::with_texts(book, options, api, own.texts.clone()).map(|copy| {
+            copy.service.variables.copy_from(&own.variables);
+            copy.service
+                .data
+                .iter()
+                .zip(&own.data)
+                .for_each(|(new, old)| new.values.copy_from(&old.values));
+            Arc::new(copy) as _
+        }))
     }
 
     fn data(&self) -> Option<String> {

@@ -18,6 +18,7 @@
 //! Clients look up a node's address for each connection, because the target updates it when a node moves. They pass
 //! each address that a server announces through [`addresses`], because it may belong to another system.
 
+pub mod access;
 pub mod addresses;
 mod catch_up;
 #[cfg(feature = "etcd")]
@@ -33,7 +34,6 @@ pub mod exec;
     feature = "redis"
 ))]
 mod failure;
-#[cfg(any(feature = "etcd", feature = "http"))]
 mod health;
 #[cfg(any(feature = "mysql", feature = "postgres", feature = "redis"))]
 mod hedging;
@@ -70,17 +70,29 @@ pub use crate::error::ClientError;
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
 
+use std::sync::Arc;
+
 use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
+use firedrill_check::history::protection::AccessCall;
 use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::NodeId;
+use firedrill_check::inventory::{AddressBook, NodeId};
 
 /// The connection of one process to the system. It handles one call at a time.
 pub trait Client: Send {
     /// Carries out a call, and waits for at most the timeout. Never panics. Cancel-safe: if the future is dropped,
     /// the outcome is unknown.
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome>;
+    /// Carries out a call of the model `access`, with its credential, if the driver has no [`Driver::accounts`].
+    fn access<'a>(
+        &'a mut self,
+        _call: AccessCall,
+        _user: Option<&'a access::Credential>,
+    ) -> BoxFuture<'a, Outcome> {
+        Box::pin(async { Outcome::Fail(Error::Unsupported.into()) })
+    }
+
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
@@ -153,6 +165,27 @@ pub trait Driver: Send + Sync {
     fn take_client_delay(&self) -> Option<std::time::Duration> {
         None
     }
+    /// The users of the system, if this client manages them itself.
+    fn accounts(&self) -> Option<Arc<dyn access::Accounts>> {
+        None
+    }
+
+    /// Removes the credentials of the model `access`. `others`: the numbers of those that another process has granted.
+    fn remove_credentials(&self, _others: Option<Vec<Key>>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// A text that all values of this run have, if it is not in the run's name.
+    fn mark(&self) -> Option<String> {
+        None
+    }
+
+    /// A driver that reads the data of this run from other nodes, without a [`Driver::prepare`]. `None`: a new driver
+    /// can do that.
+    fn for_copy(&self, _book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        None
+    }
+
     /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
     fn data(&self) -> Option<String> {
         None
@@ -161,6 +194,12 @@ pub trait Driver: Send + Sync {
     fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async { Ok(()) })
     }
+}
+
+/// The call that removes an element from a set. [`Call`] cannot get another variant, so clients receive the insertion
+/// of the negative element. No record has this call.
+pub fn removal(key: Key, element: i64) -> Call {
+    Call::Insert { key, element: -element }
 }
 
 /// The maximum duration of [`Driver::member_statuses`]. Callers need not wait longer.

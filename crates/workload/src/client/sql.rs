@@ -53,7 +53,7 @@ pub(super) fn trust(mode: SslMode, tls: &Tls) -> Trust {
 }
 
 /// Splits an address. Returns `None` if it is not `host:port`.
-fn host_and_port(address: &str) -> Option<(&str, u16)> {
+pub(super) fn host_and_port(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     Some((host.trim_start_matches('[').trim_end_matches(']'), port.parse().ok()?))
 }
@@ -62,7 +62,7 @@ fn host_and_port(address: &str) -> Option<(&str, u16)> {
 #[derive(Debug)]
 pub(super) struct Server<C> {
     pub(super) node: NodeId,
-    connector: Arc<C>,
+    pub(super) connector: Arc<C>,
     /// Has the server's address, at the node's endpoint `client`.
     pub(super) book: AddressBook,
 }

@@ -42,6 +42,17 @@ pub enum Error {
     /// The client's Cargo feature is off.
     #[error("this firedrill was built without that target")]
     NotBuilt,
+    /// The client has no such operation.
+    #[error("the client does not support this operation")]
+    Unsupported,
+    /// The credential that tests the model `access` does not work.
+    #[error("cannot {call} a new credential before the load: {why}")]
+    NewCredential {
+        /// The operation.
+        call: &'static str,
+        /// Its last result.
+        why: std::sync::Arc<str>,
+    },
     /// The scenario has no workload.
     #[error("the drill has no workload")]
     NoWorkload,

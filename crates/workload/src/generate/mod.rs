@@ -10,6 +10,7 @@
 //!
 //! The engine decides when a call is made, and the checks interpret its answer.
 
+mod access;
 mod application;
 mod bank;
 mod counter;
@@ -125,6 +126,7 @@ impl Generator {
             Model::Bank => Box::new(bank::Bank { keys }),
             Model::ListAppend => Box::new(list_append::Lists::new(keys)),
             Model::Messages => Box::new(messages::Messages::new(keys)),
+            Model::Access => Box::new(access::Credentials::new(keys)),
             Model::Requests => Box::new(requests::Requests { keys }),
         };
         Generator { random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix }, calls }

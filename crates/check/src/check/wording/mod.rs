@@ -73,6 +73,7 @@ fn explanations_are_described() {
 fn every_code_has_a_snapshot() {
     let mut all = [deliveries::all(), drills::all(), objects::all(), transactions::all()].concat();
     all.extend(super::actions::tests::all());
+    all.extend(super::protection::tests::all());
     all.extend(super::regression::tests::all());
     let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // These are not codes of checks.

@@ -5,6 +5,7 @@
 //!
 //! All written data is under `firedrill/RUN/`.
 
+mod accounts;
 mod exchange;
 mod gateway;
 mod identity;
@@ -252,6 +253,10 @@ impl Driver for Etcd {
 
     fn members(&self) -> BoxFuture<'_, Option<history::Members>> {
         Box::pin(async { Some(self.identify_members().await) })
+    }
+
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn data(&self) -> Option<String> {

@@ -195,6 +195,11 @@ impl Objects {
                 let total: i64 = parse(stored(first_key))?.unwrap_or(0);
                 write(total.saturating_add(*delta).to_string(), Reply::Done)
             }
+            Call::Insert { element: negative @ ..0, .. } => {
+                let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
+                all.retain(|element| *element != -negative);
+                write(text(&all), Reply::Done)
+            }
             Call::Insert { element, .. } | Call::Enqueue { element, .. } => {
                 let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
                 all.push(*element);

@@ -21,11 +21,13 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
+use super::access::Credential;
 use super::subscriber::{Route, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
+use firedrill_check::history::protection::AccessCall;
 use firedrill_check::history::{
     Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
 };
@@ -259,6 +261,26 @@ impl Driver for Exec {
         })
     }
 
+    fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
+            .with_env(self.env.clone());
+        if self.multiplexer.get().is_some() {
+            let (options, env) = (Arc::clone(&copy.options), self.env.clone());
+            let start = move || options.start_child(&env, MULTIPLEXED, None);
+            match start() {
+                Ok(child) => {
+                    _ = copy.multiplexer.set(Arc::new(Multiplexer::new(
+                        child,
+                        self.options.timeout,
+                        start,
+                    )))
+                }
+                Err(error) => return Some(Err(client_error(error))),
+            }
+        }
+        Some(Ok(Arc::new(copy)))
+    }
+
     fn take_client_delay(&self) -> Option<Duration> {
         self.multiplexer.get()?.take_delay()
     }
@@ -340,6 +362,17 @@ impl Driver for Exec {
     }
 }
 
+/// The call as the protocol has it, if it is a [removal](super::removal).
+fn removal(call: &Call) -> Option<serde_json::Value> {
+    let Call::Insert { key, element: negative @ ..0 } = call else { return None };
+    Some(serde_json::json!({"f": "remove", "key": key, "element": -negative}))
+}
+
+fn access(call: AccessCall, user: Option<&Credential>) -> serde_json::Value {
+    let (name, password) = user.map(|user| (&user.name, &user.password)).unzip();
+    serde_json::json!({"f": call.name(), "name": name, "password": password})
+}
+
 /// Returns the outcome of a call.
 fn outcome(response: Result<Response, NoResponse>) -> Outcome {
     match response {
@@ -360,7 +393,20 @@ struct MultiplexedWorker {
 impl Client for MultiplexedWorker {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let request = Request::Call { call };
+            let removal = removal(call);
+            let request =
+                removal.as_ref().map_or(Request::Call { call }, |call| Request::Other { call });
+            outcome(self.multiplexer.send(&request, Some(self.process), self.limit).await)
+        })
+    }
+
+    fn access<'a>(
+        &'a mut self,
+        call: AccessCall,
+        user: Option<&'a Credential>,
+    ) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let request = Request::Other { call: &access(call, user) };
             outcome(self.multiplexer.send(&request, Some(self.process), self.limit).await)
         })
     }
@@ -378,7 +424,24 @@ struct Worker {
 
 impl Client for Worker {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
-        Box::pin(async move { outcome(self.child.send(&Request::Call { call }, self.limit).await) })
+        Box::pin(async move {
+            let removal = removal(call);
+            let request =
+                removal.as_ref().map_or(Request::Call { call }, |call| Request::Other { call });
+            outcome(self.child.send(&request, self.limit).await)
+        })
+    }
+
+    fn access<'a>(
+        &'a mut self,
+        call: AccessCall,
+        user: Option<&'a Credential>,
+    ) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            outcome(
+                self.child.send(&Request::Other { call: &access(call, user) }, self.limit).await,
+            )
+        })
     }
     fn startup_allowance(&self) -> Duration {
         self.child.startup_allowance()

@@ -56,6 +56,8 @@ impl Hello<'_> {
 pub(super) enum Request<'a> {
     /// A call of the load, or a final read.
     Call { call: &'a Call },
+    /// A call that the record has in another form.
+    Other { call: &'a Value },
     /// Create the initial state for the load.
     Prepare { prepare: bool },
     /// Name the leader.
@@ -296,7 +298,16 @@ impl Response {
                 !matches!(response, Response::Outcome(Outcome::Ok(_)))
             }
             (_, Response::Leader(_)) => false,
-            (Request::Call { .. } | Request::Publish { .. }, Response::Unsupported) => false,
+            (
+                Request::Call { .. } | Request::Other { .. } | Request::Publish { .. },
+                Response::Unsupported,
+            ) => false,
+            (Request::Other { call }, Response::Outcome(Outcome::Ok(reply))) => {
+                match call["f"] == "use" {
+                    true => matches!(reply, Reply::Value(Some(0 | 1))),
+                    false => *reply == Reply::Done,
+                }
+            }
             (
                 Request::Subscribe { .. },
                 Response::Unsupported | Response::Outcome(Outcome::Ok(_)),

@@ -128,6 +128,17 @@ enum Source {
     Body,
 }
 
+/// A value of an answer that later requests use.
+#[derive(Debug, Clone)]
+pub struct Capture {
+    /// The name of its placeholder.
+    pub name: String,
+    /// Where the answer has it.
+    pub selector: Selector,
+    /// Whether to redact it.
+    pub is_secret: bool,
+}
+
 impl Selector {
     /// The matches of a JSONPath.
     pub fn json(path: &str) -> Result<Selector, Error> {

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::User;
-use super::answer::{Answer, Selector};
+use super::answer::{Answer, Capture, Selector};
 use super::connection::RequestError;
 use super::pages::{NextPage, Page};
 use super::request::Request;
@@ -36,12 +36,16 @@ const SLOW_OPERATION_LIMIT: Duration = Duration::from_secs(300);
 pub struct Operations {
     /// The model.
     pub model: Model,
-    /// `write`, `add`, `insert`, `enqueue` or `append`.
+    /// `write`, `add`, `insert`, `enqueue`, `append` or `grant`.
     pub write: Operation,
-    /// `read`, `total`, `elements`, `dequeue` or `read-log`.
+    /// `read`, `total`, `elements`, `dequeue`, `read-log` or `use`.
     pub read: Operation,
     /// The compare-and-set of a register.
     pub cas: Option<Operation>,
+    /// `remove` or `revoke`.
+    pub undo: Option<Operation>,
+    /// The values that `insert` or `grant` keeps for the other operations.
+    pub captures: Vec<Capture>,
     /// Whether `add` sends the amount. Otherwise it adds 1.
     pub sends_amount: bool,
     /// Whether `read-log` sends the offset. Otherwise it reads the whole log.
@@ -81,6 +85,8 @@ pub(super) struct Data {
     /// Why no read can return a whole list.
     pub(super) flaw: OnceLock<Error>,
     has_warned: AtomicBool,
+    /// The values of [`Operations::captures`], by element or credential.
+    pub(super) captured: Captured,
 }
 
 /// What a read returned.
@@ -92,6 +98,17 @@ pub(super) struct Listing {
     pub(super) count: usize,
     /// The answer to the first request.
     pub(super) answer: Option<Answer>,
+}
+
+/// The captured values of each element or credential, in the order of the captures.
+#[derive(Default)]
+pub(super) struct Captured(pub(super) Mutex<HashMap<i64, Vec<Value>>>);
+
+/// Does not print the values, which may be secrets.
+impl std::fmt::Debug for Captured {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        f.write_str("Captured")
+    }
 }
 
 impl Data {
@@ -106,6 +123,7 @@ impl Data {
             has_pages: false.into(),
             flaw: OnceLock::new(),
             has_warned: false.into(),
+            captured: Default::default(),
         }
     }
 
@@ -170,13 +188,13 @@ impl Operation {
         }
     }
 
-    fn malformed(&self, answer: Answer, error: AnswerError) -> RequestError {
+    pub(super) fn malformed(&self, answer: Answer, error: AnswerError) -> RequestError {
         RequestError::rejected(answer, error).in_request(&self.request)
     }
 }
 
 impl User {
-    async fn request(
+    pub(super) async fn request(
         &mut self,
         data: &Data,
         operation: &Operation,
@@ -320,7 +338,13 @@ impl User {
         key: Key,
         item: Item,
     ) -> Result<Reply, RequestError> {
-        let offset = self.write(data, key, data.values.text(key, item).into()).await?;
+        let value = Value::from(data.values.text(key, item));
+        let offset = match item {
+            Item::Number(element) if !data.operations.captures.is_empty() => {
+                self.create(data, key, element, &[("value", value)]).await.map(|()| None)?
+            }
+            _ => self.write(data, key, value).await?,
+        };
         if matches!(data.operations.model, Model::Set | Model::Log) {
             data.acknowledged.lock().entry(key).or_default().push(item);
         }
@@ -332,6 +356,9 @@ impl User {
         let Operations { write, read, cas, .. } = &data.operations;
         let numbers = |found: Vec<Found>| found.into_iter().map(Found::number);
         let (operation, result) = match (call, cas) {
+            (&Call::Insert { key, element: negative @ ..0 }, _) => {
+                return self.remove(data, key, -negative).await;
+            }
             (
                 &Call::Write { key, value: number }
                 | &Call::Insert { key, element: number }

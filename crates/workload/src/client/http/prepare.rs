@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use super::answer::{Answer, Selector};
+use super::answer::{Answer, Capture};
 use super::connection::RequestError;
 use super::operations::SLOW_REQUEST_LIMIT;
 use super::request::Request;
@@ -33,17 +33,6 @@ pub struct Step {
     pub is_for_each_key: bool,
     /// The values to keep.
     pub captures: Vec<Capture>,
-}
-
-/// A value of an answer that later requests use.
-#[derive(Debug, Clone)]
-pub struct Capture {
-    /// The name of its placeholder.
-    pub name: String,
-    /// Where the answer has it.
-    pub selector: Selector,
-    /// Whether to redact it.
-    pub is_secret: bool,
 }
 
 /// The steps before and after a drill, and how far they got.

@@ -15,6 +15,11 @@ pub type Encode = fn(&str) -> String;
 pub(super) struct Variables(RwLock<HashMap<String, HashMap<Option<Key>, Value>>>);
 
 impl Variables {
+    /// Takes the values of others.
+    pub(super) fn copy_from(&self, other: &Variables) {
+        self.0.write().clone_from(&other.0.read());
+    }
+
     pub(super) fn set(&self, name: &str, key: Option<Key>, value: Value) {
         self.0.write().entry(name.into()).or_default().insert(key, value);
     }

@@ -16,7 +16,9 @@ use super::request::Request;
 use super::session::Session;
 use super::template::Placeholders;
 use crate::client::Client;
+use crate::client::access::Credential;
 use crate::error::{Error, HttpError};
+use firedrill_check::history::protection::AccessCall;
 use firedrill_check::history::{Call, Outcome, Reply};
 use firedrill_check::inventory::NodeId;
 
@@ -123,6 +125,14 @@ impl Client for User {
             }
         })
     }
+    fn access<'a>(
+        &'a mut self,
+        call: AccessCall,
+        user: Option<&'a Credential>,
+    ) -> BoxFuture<'a, Outcome> {
+        Box::pin(self.send_access(call, user))
+    }
+
     fn choose_request(&mut self) -> u32 {
         let index = *self.next_request.insert(self.service.requests.next());
         u32::try_from(index).unwrap_or(u32::MAX)

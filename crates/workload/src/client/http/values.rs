@@ -66,6 +66,11 @@ impl Values {
         Values { mark: format!("{run}v"), frames: RwLock::default() }
     }
 
+    /// Takes what the trial of another driver has learned.
+    pub(super) fn copy_from(&self, other: &Values) {
+        self.frames.write().clone_from(&other.frames.read());
+    }
+
     pub(super) fn text(&self, key: Key, item: Item) -> String {
         let mark = &self.mark;
         match item {

@@ -172,6 +172,10 @@ impl Mqtt {
 }
 
 impl Driver for Mqtt {
+    fn mark(&self) -> Option<String> {
+        Some(format!("{}m", self.0.texts.run()))
+    }
+
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let route = Route::new(&self.0.book, None, process);
         let protocol = Publishing { brokers: Arc::clone(&self.0), process };

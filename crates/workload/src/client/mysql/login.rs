@@ -96,6 +96,25 @@ fn login_failure(error: Error) -> Failure {
     }
 }
 
+/// Whether a server accepts this login without TLS. It refuses only after the login, and in some cases as it refuses a
+/// wrong password. So a refusal counts only if the login works with TLS.
+pub async fn accepts_plaintext(login: Login, address: &str) -> Result<bool, Error> {
+    let (host, port) =
+        crate::client::sql::host_and_port(address).ok_or(SqlError::InvalidAddress)?;
+    let access = Access::new(login, false)?;
+    match access.attempt(host, port, false).await {
+        Ok(_) => Ok(true),
+        Err(error)
+            if code(&error).is_some_and(|code| {
+                code == ER_SECURE_TRANSPORT_REQUIRED || REFUSALS.contains(&code)
+            }) =>
+        {
+            access.attempt(host, port, true).await.map(|_| false)
+        }
+        Err(error) => Err(error),
+    }
+}
+
 impl Access {
     /// Reads the files of the TLS options.
     pub(super) fn new(login: Login, has_choice: bool) -> Result<Access, Error> {

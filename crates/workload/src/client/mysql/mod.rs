@@ -33,6 +33,7 @@ use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use login::Access;
+pub use login::accepts_plaintext;
 use members::{Report, Topology};
 use objects::Objects;
 use status::Status;

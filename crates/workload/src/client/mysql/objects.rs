@@ -174,6 +174,13 @@ impl Attempt<'_> {
             Call::Add { key, delta } => {
                 objects.upsert("counters", *key, delta, &format!("total = total + {delta}"))
             }
+            Call::Insert { key, element: negative @ ..0 } => {
+                let (table, run) = (objects.table("elements"), &objects.run);
+                format!(
+                    "DELETE FROM {table} WHERE run = {run} AND id = {key} AND element = {}",
+                    -negative
+                )
+            }
             Call::Insert { key, element } => objects.upsert("elements", *key, element, "id = id"),
             _ => return Err(MysqlError::UnsupportedCall(call.clone().into()).into()),
         };

@@ -201,6 +201,10 @@ impl Nats {
 }
 
 impl Driver for Nats {
+    fn mark(&self) -> Option<String> {
+        Some(format!("{}m", self.0.texts.run()))
+    }
+
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let route = Route::new(&self.0.book, None, process);
         Ok(Box::new(Publisher::new(Arc::clone(&self.0), Some(route), self.0.timeout)))

@@ -112,6 +112,27 @@ impl Access {
         Ok(Access { login, mode, encryption: Encryption::new(tls, trust(mode, tls))? })
     }
 
+    /// Whether a server accepts a login of another user.
+    pub(super) async fn accepts(
+        &self,
+        host: &str,
+        port: u16,
+        user: &str,
+        password: &str,
+    ) -> Result<bool, Error> {
+        let mut other = Access {
+            login: self.login.clone(),
+            mode: self.mode,
+            encryption: self.encryption.clone(),
+        };
+        other.login.user(user).password(password);
+        match other.open(host, port).await {
+            Ok(_) => Ok(true),
+            Err(SessionError::Login(code, _)) if code.code().starts_with("28") => Ok(false),
+            Err(error) => Err(error.into_failure().error),
+        }
+    }
+
     /// Opens a session.
     async fn open(&self, host: &str, port: u16) -> Result<Session, SessionError> {
         let (first, second) = match self.mode {

@@ -5,6 +5,7 @@
 //!
 //! The data is in the schema `firedrill`, with a column `run` in each table. Reads are not balanced among the servers.
 
+mod accounts;
 mod connection;
 mod encryption;
 mod members;
@@ -87,6 +88,9 @@ impl Postgres {
 
     async fn create_schema(&self) -> Result<(), Failure> {
         let deadline = Instant::now() + self.timeout.max(Duration::from_secs(5));
+        if self.model == Model::Access {
+            return self.servers.first_session().await.map(drop);
+        }
         let accounts = if self.model == Model::Bank { self.keys.max(2) } else { 0 };
         let session = self.servers.first_session().await?;
         let opened = timeout_at(deadline, self.objects.create(&session, accounts)).await;
@@ -156,6 +160,10 @@ impl Driver for Postgres {
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(self.identify_members())
+    }
+
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn data(&self) -> Option<String> {

@@ -51,6 +51,7 @@ const ELEMENTS: &str =
 const INSERT: &str = "INSERT INTO firedrill.elements (run, key, element) VALUES ($1, $2, $3) \
     ON CONFLICT DO NOTHING";
 
+const REMOVE: &str = "DELETE FROM firedrill.elements WHERE run = $1 AND key = $2 AND element = $3";
 const BALANCES: &str = "SELECT key, balance FROM firedrill.accounts WHERE run = $1";
 const PAY: &str = "UPDATE firedrill.accounts SET balance = balance - $3 \
     WHERE run = $1 AND key = $2 AND balance >= $3";
@@ -184,6 +185,10 @@ impl Objects {
                 let rows = self.query(session, ELEMENTS, &[number(*key)]).await?;
                 let elements = rows.iter().map(|row| row.try_get(0));
                 Reply::Values(elements.collect::<Result<_, _>>()?)
+            }
+            Call::Insert { key, element: negative @ ..0 } => {
+                self.execute(session, REMOVE, &[number(*key), -negative]).await?;
+                Reply::Done
             }
             Call::Insert { key, element } => {
                 self.execute(session, INSERT, &[number(*key), *element]).await?;

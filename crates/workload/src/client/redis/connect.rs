@@ -141,7 +141,7 @@ impl Connection {
         Ok(Connection { requests, driver: runtime::spawn(driver) })
     }
 
-    async fn send(&mut self, command: &Cmd) -> Result<Value, RedisError> {
+    pub(super) async fn send(&mut self, command: &Cmd) -> Result<Value, RedisError> {
         self.requests.send_packed_command(command).await.and_then(Value::extract_error)
     }
 

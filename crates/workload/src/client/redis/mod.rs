@@ -9,6 +9,7 @@
 //! The client connects only to nodes, whichever address a Sentinel or a cluster announces. It does not retry. All of
 //! its data is under `firedrill:RUN:`.
 
+mod accounts;
 mod cluster;
 mod connect;
 mod directory;
@@ -288,6 +289,10 @@ impl Driver for Redis {
             let sentinels: Vec<_> = sentinels.filter(|node| !servers.contains(node)).collect();
             Some(self.directory.members(2 * STATUS_TIMEOUT, &sentinels).await)
         })
+    }
+
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
     }
 
     fn data(&self) -> Option<String> {

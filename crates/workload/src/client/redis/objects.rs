@@ -145,6 +145,9 @@ impl Objects {
             }
             Call::Add { key, delta } => self.change("INCRBY", "counter", *key).arg(delta).take(),
             Call::Total { key } => self.command_for("GET", "counter", *key),
+            Call::Insert { key, element: negative @ ..0 } => {
+                self.command_for("SREM", "set", *key).arg(-negative).take()
+            }
             Call::Insert { key, element } => self.change("SADD", "set", *key).arg(element).take(),
             Call::Elements { key } => self.command_for("SMEMBERS", "set", *key),
             Call::Enqueue { key, element } => {

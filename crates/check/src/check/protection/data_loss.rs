@@ -1,0 +1,133 @@
+//! The recovery point of each fault: the time from its oldest missing write to the fault.
+//!
+//! If no read shows which of several faults lost a write, the first one decides about a failure, and the last one about
+//! a pass.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::facts::Loss;
+use super::restores;
+use super::writes::{self, Missing, Write, Writes};
+use super::{Injected, injected, text};
+use crate::check::{Code, Finding, Verdict};
+use crate::history::run::Run;
+use crate::history::{Key, Outcome, Stage, Time};
+use crate::quantity::Span;
+
+/// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+pub(super) fn check(run: &Run, limit: Span) -> Finding {
+    let faults = injected(&run.record);
+    let of_system = writes::follow(run, &faults, None);
+    if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
+        let finding = Finding::new(Code::LostWrite, text::lost_without_fault(write));
+        return finding.with_operations(&run.record, [write.operation]);
+    }
+    let judge = |fault: &Injected| match fault.is_copy() {
+        true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, limit),
+        false => judge(run, &of_system, *fault, limit),
+    };
+    let findings: Vec<Finding> = faults.iter().map(judge).collect();
+    let figure = |finding: &Finding, name| finding.figures.get(name).copied();
+    let rank =
+        |finding: &&Finding| (finding.verdict, figure(finding, "data_loss_ms").map(|ms| ms as u64));
+    let Some(mut worst) = findings.iter().max_by_key(rank).cloned() else {
+        return Finding::new(Code::FaultNotInjected, text::NO_FAULT);
+    };
+    let others = findings.iter().filter(|other| other.fault != worst.fault);
+    let others: Vec<String> = others.take(20).map(|other| other.summary.clone()).collect();
+    let lost = findings.iter().filter_map(|finding| figure(finding, "lost_writes"));
+    worst.figures.extend(lost.reduce(|a, b| a + b).map(|lost| ("lost_writes".into(), lost)));
+    worst.with_evidence(others)
+}
+
+/// `side`: 0 gives each missing write to the first fault that may have lost it, and 1 to the last.
+fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a> {
+    let is_own = |m: &&Missing| m.faults.is_some_and(|all| all[side].span.id == fault.span.id);
+    let mut own: Vec<&Missing> = writes.missing.iter().filter(is_own).collect();
+    own.sort_by_key(|missing| missing.write.acknowledged_at);
+    let missing: Vec<Write> = own.iter().map(|missing| missing.write).collect();
+    let is_lost_later = |m: &&Missing| m.faults.is_some_and(|[first, _]| first.from > fault.from);
+    let later = writes.missing.iter().filter(is_lost_later).map(|missing| &missing.write);
+    let kept = writes.surviving.iter().chain(later).filter(|w| w.acknowledged_at < fault.from);
+    let mut newest: HashMap<Key, Write> = HashMap::new();
+    for write in kept.clone() {
+        let known = newest.entry(write.key).or_insert(*write);
+        *known = std::cmp::max_by_key(*known, *write, |write| write.operation.invoked);
+    }
+    let is_certain = |m: &&&Missing| m.faults.is_some_and(|[a, b]| a.span.id == b.span.id);
+    let hole = own.iter().filter(is_certain).find_map(|Missing { write, .. }| {
+        let later = newest.get(&write.key)?;
+        (write.acknowledged_at < later.operation.invoked).then_some([*write, *later])
+    });
+    let end = missing.last().map_or(fault.from, |write| write.acknowledged_at.max(fault.from));
+    let start = missing.first().map_or(end, |write| write.acknowledged_at);
+    let all = writes.surviving.iter().chain(writes.missing.iter().map(|missing| &missing.write));
+    let before = all.map(|write| write.acknowledged_at).filter(|at| *at < start).max();
+    let effective = fault.span.injected.as_ref().map_or(end, |change| change.effective);
+    Loss {
+        fault,
+        missing,
+        time: end.since(start),
+        resolution: start.since(before.unwrap_or(start)) + effective.since(end),
+        newest_kept: kept.max_by_key(|write| write.acknowledged_at).copied(),
+        hole,
+    }
+}
+
+fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
+    let (loss, worst) = (measure(writes, fault, 0), measure(writes, fault, 1));
+    let (summary, is_restore) = (text::loss(&loss, limit), fault.is_disaster() || fault.is_copy());
+    let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
+    let finding = match (loss.hole, loss.newest_kept, writes.unread.first()) {
+        (Some(hole), ..) => Finding::new(Code::HoleInData, text::hole(&loss, hole))
+            .about(format!("k{}", hole[0].key))
+            .with_operations(&run.record, hole.map(|write| write.operation)),
+        (_, None, None) if exceeds && is_restore => Finding::new(Code::NothingRestored, summary),
+        _ if exceeds => Finding::new(Code::DataLossTooHigh, summary),
+        (.., Some(key)) => return unread(run, fault, *key).during(Some(fault.span)),
+        (_, None, _) if loss.missing.is_empty() => {
+            Finding::new(Code::NoSuccess, text::no_write_before(fault))
+        }
+        (_, None, _) => {
+            Finding::new(Code::TooShort, summary).with_evidence([text::too_early(limit)])
+        }
+        _ if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 => {
+            Finding::new(Code::TooUncertain, summary).with_evidence([text::at_most(&worst)])
+        }
+        _ if is_restore && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) => {
+            Finding::new(Code::TooUncertain, text::idle(&loss))
+        }
+        (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
+            Finding::new(Code::DataNotDestroyed, text::not_destroyed(fault))
+        }
+        _ => Finding::pass(summary),
+    };
+    let oldest =
+        loss.missing.first().filter(|_| finding.verdict == Verdict::Fail && loss.hole.is_none());
+    let ms = |time: Duration| time.as_secs_f64() * 1e3;
+    finding
+        .during(Some(fault.span))
+        .with_evidence(is_restore.then(|| text::causes(run, &loss)).into_iter().flatten())
+        .with_operations(&run.record, oldest.map(|write| write.operation))
+        .with_figure("data_loss_ms", ms(loss.time))
+        .with_figure("data_loss_resolution_ms", ms(loss.resolution))
+        .with_figure("lost_writes", loss.missing.len() as f64)
+}
+
+/// A restored system that answers none of the final reads has failed.
+fn unread(run: &Run, fault: Injected, key: Key) -> Finding {
+    let after = || run.record.operations.iter().filter(|o| o.invoked >= fault.to);
+    let error = after().rfind(|o| o.stage == Stage::Final).map(|o| &o.outcome);
+    let is_aborted = run.record.end.as_ref().is_none_or(|end| end.aborted.is_some());
+    let is_dead = fault.to < Time(u64::MAX) && !is_aborted && !after().any(|o| o.outcome.is_ok());
+    match error {
+        Some(Outcome::Fail(why) | Outcome::Unknown(why)) if fault.is_disaster() && is_dead => {
+            Finding::new(Code::RestoreFailed, text::unreadable(fault, why))
+                .with_evidence(text::backup_of(run, fault))
+        }
+        _ => Finding::new(Code::NotReadAtEnd, text::unread(fault, key)).about(format!("k{key}")),
+    }
+}

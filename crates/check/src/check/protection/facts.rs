@@ -1,0 +1,91 @@
+//! What the checks find, and their sentences describe.
+
+use std::time::Duration;
+
+use super::Injected;
+use super::writes::Write;
+use crate::history::protection::{Observation, Source};
+use crate::history::run::Run;
+use crate::history::{FaultSpan, Key, Operation, Time};
+
+/// What one fault lost.
+pub(super) struct Loss<'a> {
+    pub fault: Injected<'a>,
+    /// By the time of their acknowledgement.
+    pub missing: Vec<Write<'a>>,
+    pub time: Duration,
+    /// By how much the recovery point may be earlier.
+    pub resolution: Duration,
+    /// The latest write before the fault that outlasted it.
+    pub newest_kept: Option<Write<'a>>,
+    /// A missing write, and a later one to the same key that outlasted the fault.
+    pub hole: Option<[Write<'a>; 2]>,
+}
+
+/// An element that a read saw too late.
+pub(super) struct Sighting<'a> {
+    pub key: Key,
+    pub element: i64,
+    pub erased_at: Time,
+    pub seen_at: Time,
+    pub source: Source,
+    pub fault: Option<Injected<'a>>,
+}
+
+/// A request that the system answered.
+#[derive(Clone, Copy)]
+pub(super) struct Use<'a> {
+    pub operation: &'a Operation,
+    pub credential: Key,
+    pub is_accepted: bool,
+}
+
+/// A backup that succeeded.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub(super) struct Backup<'a> {
+    /// Its position among those that succeeded, from 1.
+    pub number: usize,
+    /// Its start.
+    pub from: Time,
+    /// Its end.
+    pub to: Time,
+    /// The files that it changed, with their sizes.
+    pub files: &'a [(String, u64)],
+}
+
+/// A step of a restore.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Step<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// How long it took.
+    pub time: Duration,
+    /// Why it failed, if it did.
+    pub error: Option<&'a str>,
+}
+
+pub(super) fn backups(run: &Run) -> impl Iterator<Item = Backup<'_>> {
+    let all = run.protection.iter().filter_map(|observation| match observation {
+        Observation::Backup { from, to, error: None, files } => Some((*from, *to, files)),
+        _ => None,
+    });
+    all.zip(1..).map(|((from, to, files), number)| Backup { number, from, to, files })
+}
+
+/// The last backup that succeeded before a fault.
+pub(super) fn latest_backup<'a>(run: &'a Run, fault: &FaultSpan) -> Option<Backup<'a>> {
+    let at = fault.injected.as_ref()?.issued;
+    backups(run).filter(|backup| backup.to <= at).last()
+}
+
+/// Whether the drill's values were in the data that a disaster destroyed, and the last change of the backup folder.
+pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
+    run.protection.iter().find_map(|observation| match observation {
+        Observation::Destroyed { fault, has_writes, archived_at } if *fault == id => {
+            Some((*has_writes, *archived_at))
+        }
+        _ => None,
+    })
+}

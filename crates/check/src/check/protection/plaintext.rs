@@ -1,0 +1,35 @@
+//! The drill's own values are not in clear text. Finding none proves no encryption, so a pass says what was examined.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::text;
+use crate::check::{Code, Finding};
+use crate::history::protection::{Observation, Place};
+use crate::history::run::Run;
+
+pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
+    let mut examined: BTreeMap<Place, u64> = places.iter().map(|place| (*place, 0)).collect();
+    let (mut all_found, mut all_skipped) = (BTreeSet::new(), BTreeSet::new());
+    for observation in &run.protection {
+        let Observation::Scan { place, bytes, found, skipped } = observation else { continue };
+        let Some(total) = examined.get_mut(place) else { continue };
+        *total += bytes;
+        all_found.extend(found.iter().map(|name| (*place, name.as_str())));
+        all_skipped.extend(skipped.iter().map(|name| (*place, name.as_str())));
+    }
+    let has_write = run.record.operations.iter().any(|o| !o.call.is_read() && o.outcome.is_ok());
+    let empty = examined.iter().find(|(_, bytes)| **bytes == 0);
+    let finding = match (all_skipped.first(), empty) {
+        _ if !all_found.is_empty() => {
+            Finding::new(Code::PlaintextFound, text::plaintext(&all_found))
+        }
+        _ if !has_write => Finding::new(Code::NoSuccess, text::NO_WRITE),
+        (Some((place, why)), _) => Finding::new(Code::NotExamined, text::skipped(*place, why)),
+        (_, Some((place, _))) => Finding::new(Code::NotExamined, text::nothing_examined(*place)),
+        _ => Finding::pass(text::no_plaintext(&examined)),
+    };
+    let finding = finding.with_evidence(text::places(&all_found));
+    examined.iter().fold(finding, |finding, (place, bytes)| {
+        finding.with_figure(format!("{place}_examined_bytes"), *bytes as f64)
+    })
+}

@@ -1,0 +1,352 @@
+//! The fault `restore-copy`: restores a backup next to the running system, and reads that copy.
+//!
+//! Invariant: neither the restore nor `cleanup` runs unless the copy was just seen to be separate from the source. The
+//! reads of a copy that is not are discarded.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Options;
+use crate::drill::Drill;
+use crate::drill::commands::Purpose;
+use crate::drill::groups::Systems;
+use crate::error::{Abort, CopyError};
+use crate::journal::Undo;
+use crate::leftovers::{self, Leftover};
+use crate::other_target::{self, OtherTarget};
+use crate::{Runner, assemble};
+use firedrill_check::check::spec;
+use firedrill_check::history::protection::{Observation, Source};
+use firedrill_check::history::run::Stage;
+use firedrill_check::history::{Change, Evidence};
+use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_check::quantity::Span;
+use firedrill_core::secret::files;
+use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec};
+use firedrill_scenario::{Initialize, Variable, replace_placeholders};
+use firedrill_target::Target;
+use firedrill_target::provider::{RunPaths, backups_in};
+use firedrill_workload::ledger::Reader;
+
+/// How long the source may take to acknowledge a write.
+const WRITE_LIMIT: Duration = Duration::from_secs(10);
+/// How long a fresh write may take to reach a replica.
+const LAG: Duration = Duration::from_secs(1);
+/// How long a copy may take to appear, and then to answer, unless `recovery` allows more.
+const READY_LIMIT: Duration = Duration::from_secs(30);
+
+/// The copy of one fault.
+struct Restored<'a> {
+    drill: &'a Drill,
+    options: &'a Options,
+    systems: &'a Systems,
+    id: u32,
+    spec: &'a RestoreCopy,
+    /// Its nodes, from when they are known until they are closed.
+    target: Option<Arc<dyn Target>>,
+    /// Its addresses, once it has started.
+    book: Option<AddressBook>,
+}
+
+async fn resolve(addresses: impl Iterator<Item = String>) -> BTreeSet<SocketAddr> {
+    let mut all = BTreeSet::new();
+    for address in addresses.collect::<Vec<_>>() {
+        all.extend(tokio::net::lookup_host(address).await.into_iter().flatten());
+    }
+    all
+}
+
+fn addresses(book: &AddressBook) -> impl Iterator<Item = String> + use<> {
+    let published =
+        book.locations().into_values().flat_map(|location| location.published.into_values());
+    book.read().1.into_values().flat_map(|endpoints| endpoints.into_values()).chain(published)
+}
+
+impl Restored<'_> {
+    fn other(&self, target: firedrill_scenario::Target) -> OtherTarget {
+        let Options { prepared, paths } = self.options;
+        let runner =
+            Runner { binary: paths.binary.clone(), providers: self.drill.safety.providers.clone() };
+        OtherTarget::new(runner, &prepared.scenario, Path::new(&prepared.file), target)
+    }
+
+    fn is_local(&self) -> bool {
+        matches!(self.spec.into.value, CopyTarget::Local(_))
+    }
+
+    /// Finds its nodes. Local ones get their empty folders.
+    async fn create(&mut self) -> Result<(), CopyError> {
+        let (Some(spec), own) = (self.spec.into.target(), &self.options.paths) else {
+            return Ok(());
+        };
+        let (name, separator) =
+            (format!("copy-{}", self.id + 1), if self.is_local() { '/' } else { '-' });
+        let (run, data) =
+            (format!("{}{separator}{name}", own.run), own.data.join(format!(".{name}")));
+        let paths = RunPaths { run, folder: data.clone(), data, binary: own.binary.clone() };
+        let target = self.other(spec).create(&paths).await?;
+        if self.is_local() {
+            self.drill.journal(Undo::ReapProcesses { run: paths.run })?;
+            let created = std::fs::create_dir_all(&paths.data)
+                .and_then(|()| {
+                    std::os::unix::fs::symlink(backups_in(&own.data), backups_in(&paths.data))
+                })
+                .and_then(|()| {
+                    target
+                        .inventory()
+                        .ids()
+                        .try_for_each(|id| files::create_folder(&paths.data.join(id.as_str())))
+                });
+            created.map_err(Abort::failed)?;
+        }
+        self.target = Some(target);
+        Ok(())
+    }
+
+    async fn start(&mut self) -> Result<(), CopyError> {
+        if self.target.is_none() {
+            self.create().await?;
+        }
+        let mut book = AddressBook::default();
+        if let CopyTarget::Address(address) = &self.spec.into.value {
+            book.write(&NodeId::new("copy"), [("client".into(), address.clone())].into());
+        } else if let Some(target) = self.target.clone() {
+            target
+                .restores_start()
+                .into_iter()
+                .try_for_each(|restore| self.drill.journal(restore.into()).map(drop))?;
+            book = other_target::start(target.as_ref()).await?;
+        }
+        self.book = Some(book);
+        Ok(())
+    }
+
+    /// Like [`Restored::start`], for nodes that a platform may still be creating.
+    async fn start_in_time(&mut self, limit: Duration) -> Result<(), CopyError> {
+        let deadline = Instant::now() + limit;
+        while let Err(error) = self.start().await {
+            self.close().await;
+            if self.is_local() || Instant::now() >= deadline {
+                return Err(error);
+            }
+            sleep(LAG).await;
+        }
+        Ok(())
+    }
+
+    async fn close(&mut self) {
+        self.book = None;
+        if let Some(target) = self.target.take() {
+            target.stop().await.iter().for_each(|left| tracing::warn!("{left}"));
+        }
+    }
+
+    fn reader(&self) -> Result<Option<Reader>, CopyError> {
+        let Some(book) = self.book.as_ref().map(|book| book.view(None, "client")) else {
+            return Ok(None);
+        };
+        let new = || assemble::driver(&self.options.prepared, &self.options.paths.run)(&book);
+        let driver = self.systems.workload.driver.for_copy(&book).unwrap_or_else(new);
+        Ok(Some(
+            self.drill.reader(&driver.map_err(|error| CopyError::Read(error.to_string()))?, &book),
+        ))
+    }
+
+    /// Fails if it shares a container, a pod or storage with the source. Returns whether it has any.
+    async fn check_resources(&self) -> Result<bool, CopyError> {
+        let Some(spec) = self.spec.into.target() else { return Ok(true) };
+        let source = self.other(self.options.prepared.scenario.target.value.clone());
+        let (source, own) = (
+            source.resources(&self.options.paths.run).await?,
+            self.other(spec).resources("").await?,
+        );
+        source
+            .intersection(&own)
+            .next()
+            .map_or(Ok(!own.is_empty()), |shared| Err(CopyError::Shares(shared.clone())))
+    }
+
+    /// Fails if it shares an address with the source, or shows a fresh write.
+    async fn check_data(&self) -> Result<(), CopyError> {
+        let Some((book, reader)) = self.book.as_ref().zip(self.reader()?) else { return Ok(()) };
+        let (source, own) =
+            (resolve(addresses(&self.systems.book)).await, resolve(addresses(book)).await);
+        if let Some(shared) = source.intersection(&own).next() {
+            return Err(CopyError::Shares(format!("the address {shared}")));
+        }
+        let ledger = self.drill.protection.ledger.get().ok_or(CopyError::NoWrite)?;
+        let write = timeout(WRITE_LIMIT, ledger.next_write())
+            .await
+            .ok()
+            .flatten()
+            .ok_or(CopyError::NoWrite)?;
+        sleep(LAG).await;
+        if reader.shows(&write).await { Err(CopyError::Follows) } else { Ok(()) }
+    }
+
+    /// Runs the steps, starts the copy, and returns its reads. `None`: a step has failed, and is recorded.
+    async fn restore(&mut self) -> Result<Option<Vec<Observation>>, CopyError> {
+        let Restored { drill, systems, id, spec, .. } = *self;
+        if self.is_local() {
+            self.create().await?;
+        }
+        let target = self.target.clone().unwrap_or_else(|| drill.target.clone());
+        let nodes = Vec::from_iter(target.inventory().ids().filter(|_| self.is_local()).cloned());
+        let purpose = Purpose {
+            stage: Stage::Recovery,
+            target: target.as_ref(),
+            nodes: &nodes,
+            are_down: false,
+        };
+        if !drill.run_steps(systems, id, &spec.run.0, RestorePhase::BeforeStart, purpose).await {
+            return Ok(None);
+        }
+        let limits = self.options.prepared.scenario.record_checks().filter_map(|check| match check
+            .value
+        {
+            firedrill_check::check::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
+            _ => None,
+        });
+        let (limit, from) = (limits.fold(READY_LIMIT, Duration::max), drill.clock.now());
+        self.check_resources().await?;
+        let started = drill.unless_stopped(self.start_in_time(limit)).await?;
+        if !drill.record_step(id, "start", from, started.err().map(|error| error.to_string()))
+            || !drill.run_steps(systems, id, &spec.run.0, RestorePhase::AfterStart, purpose).await
+        {
+            return Ok(None);
+        }
+        let Some((reader, ledger)) = self.reader()?.zip(drill.protection.ledger.get()) else {
+            return Ok(None);
+        };
+        let (reads, from) = (Mutex::new(vec![]), drill.clock.now());
+        let keep = |read| reads.lock().push(read);
+        let read = drill
+            .unless_stopped(reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep))
+            .await?;
+        let is_read = drill.record_step(
+            id,
+            "read",
+            from,
+            read.err().map(|why| CopyError::Read(why.to_string()).to_string()),
+        );
+        Ok(is_read.then(|| reads.into_inner()))
+    }
+
+    /// The entry of the journal for `cleanup`.
+    fn journal_cleanup(&self) -> Result<Option<u32>, Abort> {
+        let (Some(argv), Options { prepared, paths }) = (&self.spec.cleanup, self.options) else {
+            return Ok(None);
+        };
+        let is_this = |spec: &Spec| matches!(spec, Spec::RestoreCopy(copy) if copy == self.spec);
+        let position = prepared
+            .scenario
+            .all_faults()
+            .position(|(_, fault)| is_this(fault))
+            .unwrap_or_default();
+        let backups = |variable: &Variable| {
+            (*variable == Variable::Backups).then(|| backups_in(&paths.data).display().to_string())
+        };
+        let argv = argv.iter().map(|text| replace_placeholders(text, backups)).collect();
+        let entry =
+            Leftover::Copy(position, argv).save(&format!("copy-{}", self.id + 1), prepared, paths);
+        self.drill.journal(entry.map_err(Abort::failed)?)
+    }
+
+    /// Restores it, records its reads, and removes it.
+    async fn run(&mut self) -> Result<&'static str, CopyError> {
+        let (drill, entry) = (self.drill, self.journal_cleanup()?);
+        let restored = self.restore().await;
+        let checked = async { self.check_resources().await.and(self.check_data().await) }.await;
+        self.close().await;
+        let (journal, mut cleaned) = (drill.safety.journal.as_ref().zip(entry), Ok(()));
+        if let Err(error) = checked {
+            let error = if entry.is_some() { CopyError::Kept(error.into()) } else { error };
+            // No one should be advised to run `cleanup` on the source.
+            journal.iter().for_each(|(journal, id)| drop(journal.done(*id)));
+            return Err(error);
+        }
+        if let Some(run) = self.spec.cleanup.clone() {
+            let command =
+                Initialize { run, nodes: None, retry: false, timeout: Span(leftovers::LIMIT) };
+            let purpose = Purpose {
+                stage: Stage::Cleanup,
+                target: drill.target.as_ref(),
+                nodes: &[],
+                are_down: false,
+            };
+            let result = drill
+                .run_command(&command, purpose, self.systems, drill.stop.hard.cancelled())
+                .await;
+            cleaned = result.map_or(Err(Abort::Interrupted.into()), |result| {
+                result.map_err(CopyError::Cleanup)
+            });
+        }
+        journal
+            .iter()
+            .filter(|_| cleaned.is_ok())
+            .for_each(|(journal, id)| drop(journal.done(*id)));
+        restored?.into_iter().flatten().for_each(|read| drill.observe(read));
+        cleaned.map(|()| "the copy is still separate from the source")
+    }
+}
+
+impl Drill {
+    fn copy<'a>(
+        &'a self,
+        systems: &'a Systems,
+        id: u32,
+        spec: &'a RestoreCopy,
+    ) -> Result<Restored<'a>, CopyError> {
+        let options = self.options.protection.as_ref().ok_or(CopyError::NoWrite)?;
+        Ok(Restored { drill: self, options, systems, id, spec, target: None, book: None })
+    }
+
+    /// Examines the place of a copy before its restore.
+    pub(super) async fn check_copy_before(
+        &self,
+        systems: &Systems,
+        id: u32,
+        spec: &RestoreCopy,
+    ) -> Result<&'static str, CopyError> {
+        let mut copy = self.copy(systems, id, spec)?;
+        // Nodes that do not start cannot show a write.
+        if copy.check_resources().await? && copy.start().await.is_ok() {
+            let checked = copy.check_data().await;
+            copy.close().await;
+            checked?;
+        }
+        copy.close().await;
+        Ok("the place of the copy shares no node, volume or address with the source, and shows \
+             no fresh write")
+    }
+
+    pub(super) async fn restore_copy(
+        &self,
+        systems: &Systems,
+        id: u32,
+        spec: &RestoreCopy,
+    ) -> Result<&'static str, CopyError> {
+        self.copy(systems, id, spec)?.run().await
+    }
+
+    /// Adds the result of examining a copy to a change.
+    pub(super) fn with_proof(
+        &self,
+        mut change: Change,
+        proof: Result<&'static str, CopyError>,
+    ) -> Change {
+        match proof {
+            Ok(measured) => change
+                .evidence
+                .push(Evidence { node: NodeId::new("copy"), measured: measured.into() }),
+            Err(error) => change.unproven = Some(error.to_string()),
+        }
+        change
+    }
+}

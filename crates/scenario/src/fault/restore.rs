@@ -1,0 +1,234 @@
+//! Faults that test a backup: a disaster with its restore, and the restore of a copy.
+//!
+//! Destroying data cannot be reverted, so it is no condition. The drill does it between the injection and the heal.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Error, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::{Argv, At, Effect, Nodes, Spec};
+use crate::bounds;
+use crate::error::ProtectionError;
+use firedrill_check::quantity::Span;
+
+/// Kill nodes, destroy their data, restore it, and start them again. `for` delays the restore, and is optional.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Disaster {
+    /// The affected nodes.
+    pub nodes: Nodes,
+    /// A command, or a list of steps.
+    pub restore: Restore,
+    /// The names of Compose volumes that outlast the disaster, such as an archive. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep: Vec<String>,
+}
+
+/// Restore the latest backup into a second target, and read that copy. Destroys nothing, and needs no `for`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreCopy {
+    /// A command, or a list of steps.
+    pub run: Restore,
+    /// Where the copy is after that.
+    pub into: At<CopyTarget>,
+    /// A command that removes the copy. Must also succeed if the restore never ran or failed halfway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cleanup: Option<At<Argv>>,
+}
+
+/// The place of a restored copy.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum CopyTarget {
+    /// A server at HOST:PORT.
+    Address(#[serde(deserialize_with = "bounds::address")] String),
+    /// Processes on this machine, which firedrill starts after the restore has filled their `{data}`.
+    Local(Box<crate::Local>),
+    /// Running containers.
+    Docker(Box<crate::Docker>),
+    /// Pods.
+    Kubernetes(Box<crate::Kubernetes>),
+}
+
+impl CopyTarget {
+    /// The same as a target. `None`: it is only an address.
+    pub fn target(&self) -> Option<crate::Target> {
+        match self.clone() {
+            CopyTarget::Address(_) => None,
+            CopyTarget::Local(local) => Some(crate::Target::Local(*local)),
+            CopyTarget::Docker(docker) => Some(crate::Target::Docker(*docker)),
+            CopyTarget::Kubernetes(pods) => Some(crate::Target::Kubernetes(*pods)),
+        }
+    }
+}
+
+impl fmt::Display for CopyTarget {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str(match self {
+            CopyTarget::Address(address) => address,
+            CopyTarget::Local(_) => "local processes",
+            CopyTarget::Docker(_) => "other containers",
+            CopyTarget::Kubernetes(_) => "other pods",
+        })
+    }
+}
+
+/// Only a description, because a target can have secrets.
+impl Serialize for CopyTarget {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// The steps of a restore. Never empty.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Restore(pub Vec<RestoreStep>);
+
+/// A command of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RestoreStep {
+    /// Its name in the report. Default: restore.
+    #[serde(default = "name_default")]
+    pub name: String,
+    /// The program with its arguments; not a shell command line. With a placeholder of a node, such as `{data}` or
+    /// `{name}`, it runs for each node.
+    pub run: At<Argv>,
+    /// Run it in the container of each of these nodes. Default, and for local nodes: on this machine.
+    #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<At<Nodes>>,
+    /// Whether it runs before or after the nodes start. Default: before-start.
+    #[serde(default)]
+    pub when: RestorePhase,
+    /// Repeat it every second until it succeeds. Default: false.
+    #[serde(default)]
+    pub retry: bool,
+    /// The time limit, including all attempts. Default: 1h.
+    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
+    pub timeout: Span,
+}
+
+/// When a step of a restore runs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestorePhase {
+    /// While the nodes are down.
+    #[default]
+    BeforeStart,
+    /// When they accept connections again.
+    AfterStart,
+}
+
+fn name_default() -> String {
+    "restore".into()
+}
+
+pub(crate) fn timeout_default() -> Span {
+    Span::secs(3_600)
+}
+
+/// An entry of a restore's list.
+enum Item {
+    Argument(String),
+    Step(RestoreStep),
+}
+
+impl<'de> Deserialize<'de> for Item {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Item, D::Error> {
+        deserializer.deserialize_any(ItemVisitor)
+    }
+}
+
+struct ItemVisitor;
+
+impl<'de> Visitor<'de> for ItemVisitor {
+    type Value = Item;
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("an argument in quotes, or a step with `name` and `run`")
+    }
+    fn visit_str<E: Error>(self, text: &str) -> Result<Item, E> {
+        Ok(Item::Argument(text.into()))
+    }
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Item, E> {
+        Ok(Item::Argument(value.to_string()))
+    }
+    fn visit_u64<E: Error>(self, value: u64) -> Result<Item, E> {
+        Ok(Item::Argument(value.to_string()))
+    }
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Item, A::Error> {
+        RestoreStep::deserialize(MapAccessDeserializer::new(map)).map(Item::Step)
+    }
+}
+
+impl<'de> Deserialize<'de> for Restore {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Restore, D::Error> {
+        let At { value: items, place } = At::<Vec<Item>>::deserialize(deserializer)?;
+        let (mut arguments, mut steps) = (vec![], vec![]);
+        for item in items {
+            match item {
+                Item::Argument(argument) => arguments.push(argument),
+                Item::Step(step) => steps.push(step),
+            }
+        }
+        if steps.is_empty() {
+            let run = At { value: arguments.try_into().map_err(D::Error::custom)?, place };
+            let (name, when, timeout) =
+                (name_default(), RestorePhase::default(), timeout_default());
+            steps.push(RestoreStep { name, run, nodes: None, when, retry: false, timeout });
+        } else if !arguments.is_empty() {
+            return Err(D::Error::custom(ProtectionError::ArgumentsAndSteps));
+        }
+        Ok(Restore(steps))
+    }
+}
+
+impl JsonSchema for Restore {
+    fn schema_name() -> Cow<'static, str> {
+        "Restore".into()
+    }
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let (argv, step) =
+            (generator.subschema_for::<Argv>(), generator.subschema_for::<RestoreStep>());
+        json_schema!({"anyOf": [argv, {"type": "array", "minItems": 1, "items": step}]})
+    }
+}
+
+impl RestoreCopy {
+    pub(super) fn effect(&self) -> Effect {
+        let what = format!("restore a copy into {}", self.into);
+        Effect { what, victims: vec![], conditions: Default::default() }
+    }
+}
+
+impl Spec {
+    /// The steps of its restore. Empty if it has none.
+    pub fn restore_steps(&self) -> &[RestoreStep] {
+        match self {
+            Spec::Disaster(disaster) => &disaster.restore.0,
+            Spec::RestoreCopy(copy) => &copy.run.0,
+            _ => &[],
+        }
+    }
+
+    /// Whether it restores a backup.
+    pub fn is_restore(&self) -> bool {
+        !self.restore_steps().is_empty()
+    }
+
+    /// The commands of its restore that run on this machine, to change them. `is_local`: so do the nodes.
+    pub fn restore_commands(&mut self, is_local: bool) -> Vec<&mut At<Argv>> {
+        let (restore, cleanup) = match self {
+            Spec::Disaster(disaster) => (&mut disaster.restore, None),
+            Spec::RestoreCopy(copy) => (&mut copy.run, copy.cleanup.as_mut()),
+            _ => return vec![],
+        };
+        let steps = restore.0.iter_mut().filter(|step| is_local || step.nodes.is_none());
+        steps.map(|step| &mut step.run).chain(cleanup).collect()
+    }
+}

@@ -1,0 +1,182 @@
+//! Rules for backups, restores, the checks of data protection, and probes of TLS.
+
+use super::Rules;
+use crate::error::{ProtectionError as Invalid, RuleError};
+use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec};
+use crate::placeholders::Variable;
+use crate::{ClientSpec, EnvValue, Initialize, Target, TlsProtocol, placeholders_in};
+use firedrill_check::check::Spec as Check;
+use firedrill_check::check::protection::ProtectionCheck;
+use firedrill_check::history::protection::Place as Searched;
+use firedrill_core::model::Model;
+
+const OF_COPIES: &[&str] = &["set", "log", "list-append"];
+
+impl Rules<'_> {
+    fn refuse_protection(&mut self, place: Place, error: Invalid) {
+        self.refuse(place, RuleError::Protection(error));
+    }
+
+    fn require_model(&mut self, place: Place, name: &'static str, models: &'static [&'static str]) {
+        if self.scenario.workload.as_ref().is_none_or(|load| !models.contains(&load.model.name())) {
+            self.refuse_protection(place, Invalid::Model { name, models });
+        }
+    }
+
+    pub(super) fn protection(&mut self) {
+        let scenario = self.scenario;
+        let own = &scenario.target.value;
+        scenario
+            .backup
+            .iter()
+            .for_each(|backup| self.placeholders(&backup.command(), Some(own), false));
+        let in_nodes = scenario.initialize.iter().filter(|command| command.nodes.is_some());
+        for command in in_nodes.filter(|c| placeholders_in(&c.run).contains(&Variable::Backups)) {
+            if !is_created(own) {
+                self.refuse_protection(command.run.place, Invalid::Placeholder("backups".into()));
+            }
+        }
+        for (entry, fault) in scenario.all_faults() {
+            let place = fault.place.or(entry);
+            match &fault.value {
+                Spec::Disaster(disaster) => {
+                    self.disaster(place, !disaster.keep.is_empty());
+                    let steps = disaster.restore.0.iter().filter(|_| is_created(own));
+                    steps.for_each(|step| self.placeholders(&step.command(), Some(own), true));
+                }
+                Spec::RestoreCopy(copy) => self.copy(place, copy),
+                _ => {}
+            }
+        }
+        scenario.protection_checks().for_each(|check| self.protection_check(check));
+        for probe in scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref()) {
+            self.access(probe.place, None, Some(&probe.options()));
+            let client = probe.client(scenario);
+            if probe.nodes.needs_leader() {
+                self.refuse_protection(probe.place, Invalid::ProbeOfLeader);
+            } else if probe.protocol(scenario) == TlsProtocol::Mysql
+                && probe.refuses_plaintext()
+                && !matches!(client, Some(ClientSpec::Mysql(_)))
+            {
+                self.refuse_protection(probe.place, Invalid::NoMysqlLogin);
+            }
+        }
+    }
+
+    /// `target`: that of the nodes for which the command runs.
+    fn placeholders(&mut self, command: &Initialize, target: Option<&Target>, is_disaster: bool) {
+        let is_inside = command.nodes.is_some();
+        let has_value = |variable: &Variable| match (variable, target) {
+            (Variable::Backups, _) => !is_inside || target.is_some_and(is_created),
+            (_, None) => false,
+            (Variable::Name | Variable::Zone, _) => true,
+            (_, Some(Target::Local(local))) => {
+                let has = |port| {
+                    local.parts().iter().any(|(_, part)| part.ports.iter().any(|p| p == port))
+                };
+                variable.port().is_none_or(has)
+            }
+            (Variable::Data, Some(Target::Docker(_))) => is_inside || is_disaster,
+            _ => false,
+        };
+        if let Some(variable) = placeholders_in(&command.run).into_iter().find(|v| !has_value(v)) {
+            self.refuse_protection(command.run.place, Invalid::Placeholder(variable.to_string()));
+        }
+    }
+
+    fn disaster(&mut self, place: Place, keeps: bool) {
+        let scenario = self.scenario;
+        let uses_data = |part: &crate::Local| {
+            let env = part.env.values().filter_map(EnvValue::template);
+            let mut variables =
+                part.command.iter().flatten().chain(env).flat_map(|t| t.variables());
+            part.command.is_none() || variables.any(|variable| *variable == Variable::Data)
+        };
+        match &scenario.target.value {
+            Target::Local(_) if keeps => self.refuse_protection(place, Invalid::KeepWithoutVolumes),
+            Target::Local(local) if !local.parts().iter().any(|(_, part)| uses_data(part)) => {
+                self.refuse_protection(place, Invalid::NoDataFolder);
+            }
+            target if !is_created(target) => self.refuse_protection(place, Invalid::NotCreated),
+            _ => {}
+        }
+        let is_set = scenario.workload.as_ref().is_none_or(|load| load.model == Model::Set);
+        for check in
+            scenario.workload_checks().filter(|_| !is_set && scenario.has_check("data-loss"))
+        {
+            if matches!(
+                check.value,
+                Check::Linearizable | Check::Log | Check::ListAppend | Check::LostWrites(_)
+            ) {
+                self.refuse_protection(check.place, Invalid::CheckAcrossRestore(check.name()));
+            }
+        }
+    }
+
+    fn copy(&mut self, place: Place, copy: &RestoreCopy) {
+        let (scenario, target) = (self.scenario, copy.into.target());
+        self.require_model(place, "restore-copy", OF_COPIES);
+        let http = scenario.client().and_then(|client| client.http());
+        if http.is_some_and(|http| http.node_access().is_none()) {
+            self.refuse_protection(place, Invalid::CopyWithUrl);
+        }
+        let local = target.as_ref().filter(|target| matches!(target, Target::Local(_)));
+        for command in copy.run.0.iter().map(|step| step.command()) {
+            let nodes = command.nodes.as_ref().map(|_| &scenario.target.value);
+            self.placeholders(&command, nodes.or(local), false);
+        }
+        if let Some(run) = copy.cleanup.clone() {
+            self.placeholders(
+                &Initialize { run, nodes: None, retry: false, timeout: scenario.lease },
+                None,
+                false,
+            );
+        }
+        if matches!(&copy.into.value, CopyTarget::Docker(docker) if docker.compose.is_some()) {
+            self.refuse_protection(copy.into.place, Invalid::ComposeCopy);
+        } else if let Some(value) = target {
+            let scenario = &scenario.without_drill(At { value, place: copy.into.place });
+            let mut rules = Rules { scenario, errors: vec![] };
+            rules.target();
+            self.errors.append(&mut rules.errors);
+        }
+    }
+
+    fn protection_check(&mut self, At { value: check, place }: At<&ProtectionCheck>) {
+        let scenario = self.scenario;
+        self.require_model(place, check.name(), check.models());
+        let Some(workload) = &scenario.workload else { return };
+        let is_in_pods = matches!(scenario.target.value, Target::Kubernetes(_));
+        let has_texts = !matches!(workload.client.value, ClientSpec::Store | ClientSpec::Exec(_));
+        let error = match check {
+            ProtectionCheck::Erasure(_) => {
+                let http = workload.http().filter(|_| workload.model == Model::Set);
+                http.filter(|http| !http.operations.contains_key("remove"))
+                    .map(|_| Invalid::NoRemove)
+            }
+            ProtectionCheck::NoPlaintext(check) if check.places.is_empty() => {
+                Some(Invalid::NoPlaces)
+            }
+            ProtectionCheck::NoPlaintext(_) if !has_texts => {
+                Some(Invalid::NoUniqueValues(workload.client.name()))
+            }
+            ProtectionCheck::NoPlaintext(check) if is_in_pods => {
+                let mut places = check.places.iter().copied();
+                places
+                    .find(|place| matches!(place, Searched::Links | Searched::Data))
+                    .map(Invalid::PlaceInPods)
+            }
+            _ => None,
+        };
+        error.into_iter().for_each(|error| self.refuse_protection(place, error));
+    }
+}
+
+/// Whether the drill creates the nodes.
+fn is_created(target: &Target) -> bool {
+    match target {
+        Target::Local(_) => true,
+        Target::Docker(docker) => docker.compose.is_some(),
+        Target::Kubernetes(_) => false,
+    }
+}

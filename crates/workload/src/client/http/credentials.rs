@@ -1,0 +1,108 @@
+//! The operations that refer to what an earlier one has created: `remove`, and those of the model `access`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use serde_json::Value;
+
+use super::User;
+use super::connection::{Connection, RequestError};
+use super::operations::{Data, Operation};
+use super::session::Session;
+use super::values::Item;
+use crate::client::access::Credential;
+use crate::error::Error;
+use firedrill_check::history::protection::AccessCall;
+use firedrill_check::history::{Key, Outcome, Reply};
+
+type Arguments<'a> = Vec<(&'a str, Value)>;
+
+impl Data {
+    fn with_captured<'a>(&'a self, id: i64, mut arguments: Arguments<'a>) -> Arguments<'a> {
+        let names = self.operations.captures.iter().map(|capture| capture.name.as_str());
+        arguments.extend(names.zip(self.captured.0.lock().get(&id).cloned().unwrap_or_default()));
+        arguments
+    }
+}
+
+impl User {
+    /// Sends the write of the model, and keeps what it captures under this ID.
+    pub(super) async fn create(
+        &mut self,
+        data: &Data,
+        key: Key,
+        id: i64,
+        arguments: &[(&str, Value)],
+    ) -> Result<(), RequestError> {
+        let (write, captures) = (&data.operations.write, data.operations.captures.iter());
+        let answer = self.request(data, write, key, arguments, None).await?;
+        let values: Result<_, _> = captures.map(|capture| capture.selector.one(&answer)).collect();
+        data.captured.0.lock().insert(id, values.map_err(|error| write.malformed(answer, error))?);
+        Ok(())
+    }
+
+    /// Sends `remove` or `revoke`. Without its captured values, the request might change something else.
+    async fn undo(&mut self, data: &Data, key: Key, id: i64, arguments: Arguments<'_>) -> Outcome {
+        let is_known =
+            data.operations.captures.is_empty() || data.captured.0.lock().contains_key(&id);
+        let Some(undo) = data.operations.undo.as_ref().filter(|_| is_known) else {
+            return Outcome::Fail(Error::Unsupported.into());
+        };
+        let result = self.request(data, undo, key, &data.with_captured(id, arguments), None).await;
+        result.map_or_else(
+            |failure| self.outcome(&undo.request, failure),
+            |_| Outcome::Ok(Reply::Done),
+        )
+    }
+
+    pub(super) async fn remove(&mut self, data: &Data, key: Key, element: i64) -> Outcome {
+        let item = Item::Number(element);
+        data.acknowledged.lock().entry(key).or_default().retain(|other| *other != item);
+        self.undo(data, key, element, vec![("value", data.values.text(key, item).into())]).await
+    }
+
+    /// Sends a request without the cookies and the login of this user.
+    async fn try_credential(
+        &mut self,
+        data: &Data,
+        request: &Operation,
+        arguments: Arguments<'_>,
+    ) -> Result<bool, Error> {
+        let session = Session::new(self.connection.session.home);
+        session.is_logged_in.store(true, Ordering::Relaxed);
+        let service = Arc::clone(&self.service);
+        let (connection, balancer) =
+            (Connection::new(&service, Arc::new(session))?, Arc::clone(&self.balancer));
+        let position = std::mem::replace(&mut self.position, balancer.next_position());
+        let mut stranger =
+            User { connection, next_request: None, service, balancer, position, idle: None };
+        let answer =
+            stranger.request(data, request, 0, &arguments, None).await.map_err(|e| e.error)?;
+        Ok(!request.request.is_negative(answer.status))
+    }
+
+    pub(super) async fn send_access(
+        &mut self,
+        call: AccessCall,
+        user: Option<&Credential>,
+    ) -> Outcome {
+        let (service, id) = (Arc::clone(&self.service), i64::from(call.credential()));
+        let Some(data) = &service.data else { return Outcome::Fail(Error::Unsupported.into()) };
+        let texts =
+            user.iter().flat_map(|user| [("name", &user.name), ("password", &user.password)]);
+        let arguments: Arguments = texts.map(|(name, text)| (name, text.as_str().into())).collect();
+        match call {
+            AccessCall::Grant(_) => match self.create(data, 0, id, &arguments).await {
+                Ok(()) => Outcome::Ok(Reply::Done),
+                Err(failure) => self.outcome(&data.operations.write.request, failure),
+            },
+            AccessCall::Revoke(_) => self.undo(data, 0, id, arguments).await,
+            _ => {
+                let answer = self
+                    .try_credential(data, &data.operations.read, data.with_captured(id, arguments))
+                    .await;
+                answer.map_or_else(|error| Outcome::Fail(error.into()), AccessCall::answer)
+            }
+        }
+    }
+}

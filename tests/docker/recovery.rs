@@ -1,0 +1,184 @@
+//! Drills of disaster recovery in containers.
+
+use std::process::Command;
+
+use firedrill_testkit::containers::{docker, engine, try_docker};
+use firedrill_testkit::{Home, eventually, repository};
+use rustix::process::Signal;
+
+fn home() -> Option<Home> {
+    let home = engine().then(Home::new)?;
+    std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
+    Some(home)
+}
+
+fn command(home: &Home, file: &str, settings: &[&str]) -> Command {
+    let mut command = home.command(&format!("run {file} --yes"));
+    command.args(settings.iter().flat_map(|setting| ["--set", *setting]));
+    command
+}
+
+fn shipped(system: &str) -> String {
+    format!("scenarios/disaster-recovery/docker/{system}.yaml")
+}
+
+fn assert_no_volume(home: &Home) {
+    let run = home.runs().pop().unwrap().file_name().unwrap().to_string_lossy().into_owned();
+    eventually("the project is removed", || {
+        let left = docker("volume ls --quiet") + &docker("ps --all --format {{.Names}}");
+        if left.contains(&run) { Err(left) } else { Ok(()) }
+    });
+    home.assert_nothing_left();
+}
+
+fn assert_restored(system: &str) {
+    let Some(home) = home() else { return };
+    let wide = ["checks.0.data-loss.at_most=20s", "faults.0.at=25s"];
+    home.run_until_conclusive(|| command(&home, &shipped(system), &wide))
+        .expect(0, &["ok    data-loss"]);
+    assert_no_volume(&home);
+}
+
+#[test]
+fn postgres_is_restored_in_its_volume() {
+    assert_restored("postgres");
+}
+
+#[test]
+fn redis_is_restored_from_this_machine() {
+    assert_restored("redis");
+}
+
+#[test]
+fn etcd_is_restored_in_its_volume() {
+    assert_restored("etcd");
+}
+
+/// A Redis server with a volume, which belongs to the user.
+struct Server(String);
+
+impl Server {
+    fn start(volume: Option<&str>) -> Server {
+        let name = format!("tested-{:08x}", rand::random::<u32>());
+        let volume = volume.unwrap_or(&name);
+        docker(&format!(
+            "run --detach --name {name} --volume {volume}:/var/lib/redis --entrypoint redis-server firedrill/redis --protected-mode no"
+        ));
+        Server(name)
+    }
+
+    fn ask(&self, command: &str) -> String {
+        docker(&format!("exec {} redis-cli {command}", self.0))
+    }
+
+    fn target(&self) -> String {
+        format!("{{docker: {{containers: [{}], ports: {{client: 6379}}}}}}", self.0)
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        try_docker(&format!("rm --force {}", self.0));
+        try_docker(&format!("volume rm {}", self.0));
+    }
+}
+
+#[test]
+fn volumes_of_the_user_outlast_a_disaster_and_a_killed_runner() {
+    let Some(home) = home() else { return };
+    let server = Server::start(None);
+    server.ask("save");
+    let contents = || docker(&format!("exec {} md5sum dump.rdb", server.0));
+    let before = contents();
+    let compose = |mount: &str| {
+        let text = format!(
+            "version: '2.4'\nservices:\n  redis:\n    image: firedrill/redis\n    entrypoint: [redis-server, --protected-mode, 'no']\n    \
+             volumes: ['{mount}:/var/lib/redis']\nvolumes: {{data: {{external: true, name: {}}}}}\n",
+            server.0
+        );
+        home.write("compose.yaml", &text);
+    };
+    home.write(
+        "s.yaml",
+        "name: lost\ntarget: {docker: {compose: compose.yaml, ports: {client: 6379}}}\nworkload: {client: redis, model: set, rate: 20/s}\n\
+         faults: [{at: 3s, inject: {disaster: {nodes: all, restore: [{run: [sleep, '999'], in: all}]}}}]\n",
+    );
+    std::fs::create_dir(home.path("mine")).unwrap();
+    compose("./mine");
+    home.run("plan s.yaml").expect(2, &["destroys only data that this run created"]);
+    compose("data");
+    home.start_command(command(&home, "s.yaml", &[]))
+        .wait_for("restore: sleep")
+        .signal(Signal::KILL);
+    assert_no_volume(&home);
+    assert_eq!(contents(), before);
+}
+
+#[test]
+fn copy_that_shares_something_with_the_source_is_refused() {
+    let Some(home) = home() else { return };
+    let server = Server::start(None);
+    let other = Server::start(Some(&server.0));
+    let address = docker(&format!(
+        "inspect --format {{{{.NetworkSettings.Networks.bridge.IPAddress}}}} {}",
+        server.0
+    ));
+    let address = format!("{{address: '{}:6379'}}", address.trim());
+    for (into, shared) in
+        [(server.target(), "container"), (other.target(), "volume"), (address, "the address")]
+    {
+        let text = format!(
+            "name: copy\ntarget: {}\nworkload: {{client: redis, model: set, rate: 20/s}}\nrecover: 1s\nfaults: [{{at: 3s, inject: \
+             {{restore-copy: {{run: [touch, ran], into: {into}, cleanup: [touch, ran]}}}}}}]\n",
+            server.target()
+        );
+        home.write("s.yaml", &text);
+        home.run("run s.yaml --yes").expect(3, &[&format!("the copy shares {shared}")]);
+        assert!(!home.path("ran").exists());
+    }
+}
+
+#[test]
+fn credentials_are_removed_also_by_the_watchdog() {
+    let Some(home) = home() else { return };
+    let server = Server::start(None);
+    let text = format!(
+        "name: users\ntarget: {}\nworkload: {{client: redis, model: access, rate: 20/s}}\nduration: 3s\n",
+        server.target()
+    );
+    home.write("s.yaml", &text);
+    let users = |are_some: bool| {
+        let all = server.ask("acl users");
+        if all.contains("firedrill_") == are_some { Ok(()) } else { Err(all) }
+    };
+    home.start("run s.yaml --yes")
+        .wait_for("removed the drill's credentials")
+        .wait_for("target restored");
+    users(false).unwrap();
+    let mut drill = home.start("run s.yaml --yes --set duration=5m");
+    drill.wait_for("load begins");
+    users(true).unwrap();
+    drill.signal(Signal::KILL);
+    eventually("the users are removed", || users(false));
+    home.assert_nothing_left();
+}
+
+#[test]
+fn clear_text_is_found_between_containers_and_in_volumes() {
+    let Some(home) = home() else { return };
+    let service = |name: &str, options: &str| {
+        format!(
+            "  {name}:\n    image: firedrill/redis\n    volumes: [/var/lib/redis]\n    entrypoint: [redis-server, --protected-mode, 'no', {options}]\n"
+        )
+    };
+    let services = service("a", "--appendonly, 'yes', --repl-diskless-sync-delay, '0'")
+        + &service("b", "--replicaof, a, '6379'");
+    home.write("compose.yaml", &format!("version: '2.4'\nservices:\n{services}"));
+    home.write(
+        "s.yaml",
+        "name: clear\ntarget: {docker: {compose: compose.yaml, ports: {client: 6379}}}\nworkload: {client: redis, model: set, rate: 20/s}\n\
+         duration: 8s\nchecks: [{no-plaintext: {in: [links, data]}}, {no-plaintext: {in: [logs]}}]\n",
+    );
+    home.run("run s.yaml --yes")
+        .expect(1, &["links (a to b)", "data: a:/var/lib/redis/", "ok    no-plaintext 2"]);
+}

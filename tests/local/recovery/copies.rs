@@ -1,0 +1,57 @@
+//! Restores next to a system that keeps running.
+
+use firedrill_testkit::{Home, eventually, exists};
+use rustix::process::Signal;
+
+use super::{Redis, assert_case, command, home, run};
+
+/// Runs the shipped scenario of Redis with a copy in place of its disaster.
+fn settings(copy: &str) -> [String; 2] {
+    [
+        format!("faults=[{{at: 25s, inject: {{restore-copy: {copy}}}}}]"),
+        "checks.0.data-loss.at_most=20s".into(),
+    ]
+}
+
+fn early(home: &Home, copy: &str) -> firedrill_testkit::RunningProcess {
+    home.start_command(command(home, "redis-restore", &[&settings(copy)[0], "faults.0.at=6s"]))
+}
+
+#[test]
+fn copy_in_local_processes_is_read() {
+    let Some(home) = home("redis-server") else { return };
+    let [fault, limit] = settings(
+        "{run: [./restore.sh, '{backups}', '{data}'], cleanup: [touch, cleaned], into: {local: {nodes: {copy: dc1}, ports: [client], \
+         command: [redis-server, --bind, '{listen.client.host}', --port, '{listen.client.port}', --dir, '{data}']}}}",
+    );
+    run(&home, "redis-restore", &[&fault, &limit]).expect(0, &["ok    data-loss", "ok    set"]);
+    assert_case(&home, "recovery", "ok", "the copy answered after");
+    exists(&home.path("cleaned")).unwrap();
+}
+
+#[test]
+fn copy_that_follows_the_source_is_not_cleaned_up() {
+    let Some(home) = home("redis-server") else { return };
+    let other = Redis::start(&home);
+    let copy = format!(
+        "{{into: {{address: 'localhost:{0}'}}, cleanup: [touch, cleaned], run: [sh, -c, 'redis-cli -p {0} replicaof \
+         {{nodes.db.client.host}} {{nodes.db.client.port}}; until redis-cli -p {0} role | grep connected; do sleep 1; done']}}",
+        other.port
+    );
+    early(&home, &copy).end().expect(3, &["`cleanup` did not run", "follows it"]);
+    assert!(!home.path("cleaned").exists());
+    home.assert_nothing_left();
+}
+
+#[test]
+fn killed_runner_leaves_no_copy() {
+    let Some(home) = home("redis-server") else { return };
+    let other = Redis::start(&home);
+    let copy = format!(
+        "{{into: {{address: 'localhost:{}'}}, cleanup: [touch, cleaned], run: [sleep, '999']}}",
+        other.port
+    );
+    early(&home, &copy).wait_for("restore: sleep").signal(Signal::KILL);
+    eventually("the watchdog runs the cleanup", || exists(&home.path("cleaned")));
+    home.assert_nothing_left();
+}

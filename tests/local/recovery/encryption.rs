@@ -1,0 +1,74 @@
+//! The probe `tls`, and the check `no-plaintext`.
+
+use firedrill_testkit::certificates;
+
+use super::{assert_case, home, run};
+
+#[test]
+fn postgres_with_tls_sends_no_clear_text() {
+    let Some(home) = home("psql") else { return };
+    run(&home, "postgres-encryption", &["probes.0.tls.timeout=10s"])
+        .expect(0, &["ok    probe", "does not prove encryption"]);
+}
+
+#[test]
+fn postgres_without_tls_has_clear_text_in_links_data_and_archives() {
+    let Some(home) = home("psql") else { return };
+    let places = "checks.1.no-plaintext.in=[links, data, backups, logs]";
+    run(&home, "postgres-encryption", &["target.local.env.TLS=off", places])
+        .expect(1, &["accepts clients without TLS"]);
+    for place in ["links (primary to standby)", "data (primary/{data}/", "backups (wal/"] {
+        assert_case(&home, "no-plaintext", "plaintext-found", place);
+    }
+    assert!(!home.read("j.json").contains("logs ("));
+}
+
+#[test]
+fn each_requirement_of_tls_can_fail() {
+    let Some(home) = home("redis-server") else { return };
+    certificates::make(&home.path(""));
+    let probes = [
+        ("good", "{ca: ca.pem, server_name: shop.example, valid_for: 14d", "ok", ""),
+        ("version", "{min_version: '1.3'", "probe-failed", "accepts TLS 1.2"),
+        ("validity", "{valid_for: 60d", "probe-failed", "valid only until"),
+        ("authority", "{ca: other.pem", "probe-failed", "is rejected"),
+        ("plain", "{port: plain", "probe-failed", "without TLS"),
+    ];
+    let list = |line: fn(&str, &str) -> String| {
+        probes.map(|(name, options, ..)| line(name, options)).concat()
+    };
+    let text = format!(
+        "name: tls\nduration: 3s\ntarget:\n  local:\n    nodes: {{db: dc1}}\n    ports: [client, plain]\n    command: [redis-server, \
+         --bind, '{{listen.client.host}}', --tls-port, '{{listen.client.port}}', --port, '{{listen.plain.port}}', --tls-cert-file, \
+         server.pem, --tls-key-file, server.key, --tls-auth-clients, 'no']\nprobes:\n{}checks:\n{}",
+        list(|name, options| format!("  - {{name: {name}, tls: {options}, timeout: 2s}}}}\n")),
+        list(|name, _| format!("  - probe: {{name: {name}}}\n")),
+    );
+    home.write("s.yaml", &text);
+    run(&home, "s.yaml", &[]).expect(1, &[]);
+    for ((.., code, text), name) in
+        probes.into_iter().zip(["probe", "probe 2", "probe 3", "probe 4", "probe 5"])
+    {
+        assert_case(&home, name, code, text);
+    }
+}
+
+#[test]
+fn mariadb_must_require_tls() {
+    let Some(home) = home("mariadbd") else { return };
+    certificates::make(&home.path(""));
+    let script = std::fs::read_to_string(home.path("scenarios/mariadb/server")).unwrap();
+    let text = "name: tls\nduration: 3s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, command: [sh, server, '1', \
+                '{listen.client.host}', '{listen.client.port}', '{data}', none]}}\nworkload: {client: {mysql: {user: drill, password: \
+                drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n";
+    home.write("s.yaml", text);
+    for (required, code, text) in
+        [("ON", 0, "ok    probe"), ("OFF", 1, "accepts clients without TLS")]
+    {
+        let options = format!(
+            "--ssl-cert=\"$PWD/server.pem\" --ssl-key=\"$PWD/server.key\" --require-secure-transport={required}"
+        );
+        home.write("server", &script.replace("--sync-binlog=1", &options));
+        run(&home, "s.yaml", &[]).expect(code, &[text]);
+    }
+}
