@@ -15,5 +15,6 @@ mod redundancy;
 mod runner_killed;
 mod steering;
 mod store;
+mod surges;
 mod target;
 mod teardown;

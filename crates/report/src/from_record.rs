@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use firedrill_check::check::{Case, CaseKind, Finding, Judgement};
 use firedrill_check::history::run::Run;
 use firedrill_check::history::{
-    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage,
-    Time,
+    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, RateCurve,
+    Record, Stage, Time,
 };
 use firedrill_check::inventory::NodeId;
 
@@ -51,6 +51,9 @@ impl RunReport {
                 model: workload.model.clone(),
                 workers: workload.workers,
                 rate_per_s: workload.rate.per_second(),
+                peak_rate_per_s: RateCurve::from_samples(&record.samples)
+                    .and_then(|curve| curve.corners().map(|(_, rate)| rate).reduce(f64::max))
+                    .filter(|peak| *peak > workload.rate.per_second()),
                 keys: workload.keys,
                 timeout_ms: workload.timeout.0.as_secs_f64() * 1e3,
             }),

@@ -134,6 +134,9 @@ pub struct WorkloadReport {
     pub workers: u32,
     /// The target rate, in operations per second.
     pub rate_per_s: f64,
+    /// The highest planned rate, if it is above the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peak_rate_per_s: Option<f64>,
     /// The number of objects.
     pub keys: u32,
     /// Timeout of an operation, in milliseconds.

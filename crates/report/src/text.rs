@@ -125,7 +125,10 @@ pub(super) fn describe_workload(w: &WorkloadReport) -> String {
         "client {}, model {}: {} operations/s by {} on {}, time-out {}",
         one_line(&w.client),
         one_line(&w.model),
-        layout::number(w.rate_per_s),
+        layout::number(w.rate_per_s)
+            + &w.peak_rate_per_s
+                .map(|peak| format!(" to {}", layout::number(peak)))
+                .unwrap_or_default(),
         plural(w.workers as usize, "worker"),
         plural(w.keys as usize, "key"),
         layout::millis(w.timeout_ms),

@@ -106,6 +106,7 @@ impl Runner {
             scenario.retarget(kind).map_err(invalid)?;
         }
         baseline::load(&mut scenario, file)?;
+        read_rates(&mut scenario, file).map_err(invalid)?;
         scenario
             .all_clients()
             .try_for_each(|(_, c)| check_client(&scenario, c))
@@ -167,6 +168,27 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
     let credentials =
         is_access.then(|| "the workload creates credentials, and removes them at the end".into());
     commands.chain(markers).chain(credentials).collect()
+}
+
+/// Reads the file of the workload's rate. Its path is relative to the scenario, or else to the current folder.
+fn read_rates(scenario: &mut Scenario, file: &Path) -> Result<(), Vec<Diagnostic>> {
+    let Some(rate) = scenario.workload.as_mut().map(|workload| &mut workload.rate) else {
+        return Ok(());
+    };
+    let Some(source) = rate.file.clone() else { return Ok(()) };
+    let (next_to, here) = (file.with_file_name(&source.file.value), Path::new(&source.file.value));
+    let path = if !next_to.exists() && here.exists() { here } else { &next_to };
+    let text = encoding::read(path).map_err(|error| error.to_string());
+    let read = text.and_then(|text| source.parse(&text).map_err(|error| error.to_string()));
+    *rate = read.map_err(|why| {
+        vec![scenario.sources.diagnose(
+            source.file.place,
+            format!("{}: {why}", path.display()),
+            None,
+        )]
+    })?;
+    rate.file = Some(source);
+    Ok(())
 }
 
 fn check_client(scenario: &Scenario, client: &At<ClientSpec>) -> Result<(), Vec<Diagnostic>> {

@@ -38,7 +38,9 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         scenario.recovery_commands().into_iter().filter(|command| command.nodes.is_none());
     let recovery =
         recovery.map(|command| (command.run.place, format!("it runs `{}`", command.run.join(" "))));
+    let rates = scenario.workload.iter().filter_map(|workload| workload.rate.file.as_ref());
     let all = required
+        .chain(rates.map(|rates| (rates.file.place, format!("it reads `{}`", rates.file.value))))
         .chain(recovery)
         .chain(node_commands)
         .chain(probes)

@@ -51,7 +51,7 @@ pub(crate) fn renewal(prepared: &Prepared) -> Option<NonZeroU64> {
     let workload = prepared.scenario.workload.as_ref()?;
     renewal_of(
         workload.http()?,
-        workload.rate.per_second(),
+        workload.rate.peak(),
         is_kubernetes(prepared),
         prepared.platform.is_forwarded(),
     )

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
 //! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
-//! | `target`, `group`, `workload`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
+//! | `target`, `group`, `workload`, `rate`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
 //! | `initialize`, `protection`, `probes`, `notify`, `limits` | the other sections |
 //! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
 //! | `redact`, `secrets` | find secrets in the text and in the fields |
@@ -46,6 +46,7 @@ mod placeholders;
 pub mod plan;
 mod probes;
 mod protection;
+mod rate;
 mod recover;
 mod redact;
 mod request;
@@ -90,6 +91,7 @@ pub use probes::{
     Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
 };
 pub use protection::{Backup, placeholders_in, replace_placeholders};
+pub use rate::{RateFile, RatePlan, Retries};
 pub use redact::ClearTextSecret;
 pub use schema::{config_schema, schema};
 pub use secrets::SecretField;
@@ -305,6 +307,14 @@ impl Scenario {
         let planned =
             self.faults.iter().flat_map(|step| step.faults.iter().map(|f| (step.place, f)));
         planned.chain(self.on_demand.iter().map(|entry| (entry.place, &entry.value.inject)))
+    }
+
+    /// The factors of all surges, each with its position.
+    pub fn surge_factors(&self) -> impl Iterator<Item = (fault::Place, f64)> {
+        self.all_faults().filter_map(|(place, fault)| match fault.value {
+            fault::Spec::Surge(surge) => Some((fault.place.or(place), surge.factor)),
+            _ => None,
+        })
     }
 
     /// The checks of the record, in order. Leaves out other kinds of checks, which the caller must judge separately.

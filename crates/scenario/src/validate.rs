@@ -16,6 +16,7 @@ use super::diagnostic::Diagnostic;
 use super::placeholders::Variable;
 use super::target::{Docker, EnvValue, LOCAL_NODES_MAX, Local, Target};
 use super::{ClientSpec, Scenario, Template};
+use crate::error::RateError;
 use crate::error::RuleError;
 use crate::fault::{At, NODE_KEYWORDS, Place};
 use firedrill_check::check::Spec;
@@ -38,6 +39,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.probes();
     rules.steering();
     rules.protection();
+    rules.surges();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()
 }
@@ -53,6 +55,17 @@ impl Rules<'_> {
         // All groups of local nodes share some fields.
         if !self.errors.contains(&found) {
             self.errors.push(found);
+        }
+    }
+
+    fn surges(&mut self) {
+        for (place, factor) in self.scenario.surge_factors() {
+            let error = match &self.scenario.workload {
+                None => RateError::SurgeWithoutWorkload,
+                Some(load) if load.rate.peak() * factor > 1e6 => RateError::SurgeTooHigh,
+                Some(_) => continue,
+            };
+            self.refuse(place, RuleError::Rate(error));
         }
     }
 

@@ -11,12 +11,12 @@ use super::http::{HttpClient, WebsocketClient};
 use super::tls::TlsOptions;
 use crate::error::RuleError;
 use crate::fault::{Argv, At};
-use firedrill_check::quantity::{Rate, Ratio, Span};
+use firedrill_check::quantity::{Ratio, Span};
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_core::ssl_mode::SslMode;
 
-/// The operations that clients perform during the drill, as an open loop with a constant arrival rate.
+/// The operations that clients perform during the drill, as an open loop with a planned arrival rate.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Workload {
@@ -32,8 +32,11 @@ pub struct Workload {
     #[serde(default, deserialize_with = "bounds::optional_integer::<_, 1, 10000>")]
     #[schemars(range(min = 1, max = 10000))]
     pub workers: Option<u32>,
-    /// Rate at which operations start, regardless of how fast the system responds.
-    pub rate: Rate,
+    /// Rate at which operations start, regardless of how fast the system responds: a constant, a list of stages, or a
+    /// file.
+    pub rate: crate::RatePlan,
+    /// How clients repeat an operation that did not succeed. Default: not at all.
+    pub retries: Option<crate::Retries>,
     /// Number of keys (counters, sets, queues, logs, channels, or accounts of a bank). 1 to 1000000; at least 2 for a
     /// bank. Default: 10.
     #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
@@ -119,9 +122,12 @@ impl Workload {
     }
 
     /// Maximum number of concurrent operations: the configured value, or else `rate` × `timeout`, so that an outage
-    /// does not look like a lack of clients.
-    pub fn workers(&self) -> u32 {
-        let enough = (self.rate.per_second() * self.timeout.0.as_secs_f64()).ceil();
+    /// does not look like a lack of clients. `surge` multiplies the highest rate, and retries add their time.
+    pub fn workers(&self, surge: f64) -> u32 {
+        let retrying = self.retries.map_or(0.0, |retries| {
+            f64::from(retries.max) * (self.timeout.0 + retries.backoff.0).as_secs_f64()
+        });
+        let enough = (self.rate.peak() * surge * (self.timeout.0.as_secs_f64() + retrying)).ceil();
         self.workers.unwrap_or(enough.clamp(1.0, 10_000.0) as u32)
     }
 

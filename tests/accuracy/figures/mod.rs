@@ -3,6 +3,7 @@
 //! within its stated resolution.
 
 mod probes;
+mod rates;
 mod scripted;
 mod unplanned;
 
@@ -56,7 +57,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     let effect = Binding::Known(effect);
     let (fault, written, after) = ("kill".into(), None, None);
     PlannedFault {
-        restore: None,
+        by_runner: None,
         gate: None,
         expect: None,
         id: 0,
@@ -163,6 +164,7 @@ fn drill_controlled(
         teardown: vec![],
         workload: Some(workload),
         messaging: None,
+        pace: None,
         settle: Duration::from_millis(100),
         redundancy: None,
         recovery: vec![],

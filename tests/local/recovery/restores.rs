@@ -129,8 +129,7 @@ mod long {
     #[test]
     fn archiving_on_the_standby_passes() {
         let Some(home) = home("psql") else { return };
-        run(&home, "postgres-failover", &["target.local.env.STANDBY_ARCHIVES=on"])
-            .expect(0, &[]);
+        run(&home, "postgres-failover", &["target.local.env.STANDBY_ARCHIVES=on"]).expect(0, &[]);
     }
 
     #[test]

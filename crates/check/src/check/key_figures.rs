@@ -11,7 +11,7 @@ use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::spec::{self, Since, When};
 use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
-use crate::history::{Record, Time};
+use crate::history::{RateCurve, Record, SampleValue, Time};
 use crate::quantity::{Ratio, Span};
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
@@ -29,6 +29,16 @@ impl KeyFigures {
         if workload.has_clients() {
             let load = format!("{}, {}, {}", workload.client, workload.model, workload.rate);
             figures.set_condition("workload", load);
+            let corners = record.samples.iter().filter(|sample| sample.probe == RateCurve::CORNER);
+            let rates = corners.filter_map(|sample| match sample.value {
+                SampleValue::Number(rate) => Some(rate),
+                _ => None,
+            });
+            if let Some(peak) =
+                rates.reduce(f64::max).filter(|peak| *peak > workload.rate.per_second())
+            {
+                figures.set_condition("peak rate", format!("{peak}/s"));
+            }
             figures.measure_service(record, &recovery_rule(checks));
         } else {
             figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));

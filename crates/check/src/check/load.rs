@@ -13,7 +13,7 @@
 //! [`LoadSpan`]: crate::history::LoadSpan
 
 use super::operations::NEVER;
-use crate::history::{FaultSpan, Operation, Record, Stage, Time};
+use crate::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
 #[derive(Debug, Clone, Copy)]
@@ -76,6 +76,8 @@ pub struct Load<'a> {
     /// Operations per second offered to the clients: the scenario's rate, or the actual rate of the steady state if
     /// that is lower.
     pub rate: f64,
+    /// The planned rate over time, if it changes.
+    pub curve: Option<RateCurve>,
 }
 
 impl<'a> Load<'a> {
@@ -112,7 +114,10 @@ impl<'a> Load<'a> {
             first_fault,
             steady_ratio: 1.0,
             rate: record.header.workload.rate.per_second(),
+            curve: RateCurve::from_samples(&record.samples),
         };
+        load.rate =
+            load.curve.as_ref().map_or(load.rate, |curve| curve.mean(started_at, first_fault));
         load.measure_steady();
         Some(load)
     }
@@ -131,6 +136,13 @@ impl<'a> Load<'a> {
         } else if let Some(measured) = self.record.steady {
             self.steady_ratio = measured.success.fraction();
         }
+    }
+
+    /// The operations per second that were offered in an interval, on average.
+    pub fn rate_between(&self, from: Time, to: Time) -> f64 {
+        let Some(curve) = &self.curve else { return self.rate };
+        // The record may have only some kinds of operations.
+        self.rate * curve.mean(from, to) / curve.mean(self.started_at, self.first_fault)
     }
 
     /// Returns the successful points, sorted by `returned`.

@@ -97,16 +97,25 @@ impl Success {
 
 /// Returns all outages of a load in order.
 pub fn outages(load: &Load, window: Duration) -> Vec<Outage> {
-    let normal = normal_gap(load);
+    let steady = normal_gap(load);
+    // In a planned trough, longer gaps are normal.
+    let normal = |from, to| {
+        steady
+            .mul_f64(load.rate / load.rate_between(from, to).max(1e-9))
+            .max(steady.min(STEADY_GAP))
+    };
+    let normal = |from, to| if load.curve.is_some() { normal(from, to) } else { steady };
     let mut found = vec![];
     let mut last = Success { invoked: load.started_at, returned: load.started_at };
     for answer in load.answers().map(Success::from_point) {
+        let normal = normal(last.returned, answer.returned);
         if answer.returned.since(last.returned) > normal {
             let usual = usual_latency(load, answer.returned, window);
             found.extend(outage(load, last, answer, usual, normal));
         }
         last = answer;
     }
+    let normal = normal(last.returned, load.ended_at);
     if load.ended_at.since(last.returned) > normal
         && !is_random_failure_run(load, last.returned, load.ended_at)
     {
@@ -212,6 +221,9 @@ fn last_sign_of_outage(load: &Load, from: Time, to: Time, max_wait: Option<Durat
     failures.next().map_or(from, Point::at)
 }
 
+/// A gap of this length can be normal at any rate.
+const STEADY_GAP: Duration = Duration::from_millis(100);
+
 /// Returns the longest time between answers in the steady state. The result is at least 2 arrival intervals, and at
 /// most 5 arrival intervals or 100 ms, whichever is longer.
 pub fn normal_gap(load: &Load) -> Duration {
@@ -223,7 +235,7 @@ pub fn normal_gap(load: &Load) -> Duration {
         longest = longest.max(last.map_or(Duration::ZERO, |l| answer.since(l)));
         last = Some(answer);
     }
-    longest.min(Duration::from_millis(100).max(interval * 5)).max(interval * 2)
+    longest.min(STEADY_GAP.max(interval * 5)).max(interval * 2)
 }
 
 /// Returns the 95th percentile of latency for operations invoked in the window after `from`.
@@ -303,7 +315,7 @@ fn find_return(
         if at + rule.window > bound {
             break;
         }
-        let enough = must_stay || scan.served(at, at + rule.window) as f64 >= scan.needed;
+        let enough = must_stay || scan.served(at, at + rule.window) as f64 >= scan.needed(at);
         if enough && scan.is_good_first_window(at) {
             let last_failure = last_failure
                 .unwrap_or_else(|| last_sign_of_outage(load, origin, at, None))
@@ -330,13 +342,12 @@ struct WindowScan<'a> {
     bound: Time,
     rule: Rule,
     steady: f64,
-    /// The minimum number of successful operations in a window.
-    needed: f64,
+    load: &'a Load<'a>,
 }
 
 impl<'a> WindowScan<'a> {
     fn new(
-        load: &Load,
+        load: &'a Load<'a>,
         outages: &'a [Outage],
         points: Vec<&'a Point<'a>>,
         bound: Time,
@@ -349,18 +360,14 @@ impl<'a> WindowScan<'a> {
         }
         let mut served: Vec<Time> = points.iter().filter(|p| p.is_ok()).map(|p| p.due()).collect();
         served.sort_unstable();
-        let offered = load.rate * rule.window.as_secs_f64();
-        let needed = (rule.rate * rule.success * load.steady_ratio * offered).floor() - 1.0;
-        WindowScan {
-            points,
-            failed,
-            served,
-            outages,
-            bound,
-            rule,
-            steady: load.steady_ratio,
-            needed,
-        }
+        WindowScan { points, failed, served, outages, bound, rule, steady: load.steady_ratio, load }
+    }
+
+    /// The minimum number of successful operations in the window that starts at this time.
+    fn needed(&self, from: Time) -> f64 {
+        let Rule { window, success, rate } = self.rule;
+        let offered = self.load.rate_between(from, from + window) * window.as_secs_f64();
+        (rate * success * self.steady * offered).floor() - 1.0
     }
 
     fn allowed(&self, n: usize) -> u32 {
@@ -392,7 +399,7 @@ impl<'a> WindowScan<'a> {
             }
             let (n, failed) = (high - low, self.failed[high] - self.failed[low]);
             let good = failed <= self.allowed(n).max(1)
-                && self.served(from, to) as f64 >= self.needed
+                && self.served(from, to) as f64 >= self.needed(from)
                 && self.stalled(from, to) <= slack;
             if !good {
                 return Some(from);

@@ -182,7 +182,7 @@ pub fn work(record: &Record) -> Finding {
     let mut count = |phase, from: Time, to: Time| {
         let points = load.between(from, to);
         let ok = points.iter().filter(|p| p.is_ok()).count();
-        let offered = (to.since(from).as_secs_f64() * load.rate) as usize;
+        let offered = (to.since(from).as_secs_f64() * load.rate_between(from, to)) as usize;
         // The system may never have seen the operations that the client program lost.
         let invoked = points.iter().filter(|point| !delays.is_lost(**point)).count();
         phases.push(PhaseCounts { phase, invoked, ok, offered });

@@ -17,6 +17,7 @@ mod orchestrator;
 mod packed;
 mod partial;
 pub mod protection;
+mod rate_curve;
 mod record;
 pub mod run;
 mod sample;
@@ -29,6 +30,7 @@ pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,
 };
 pub use orchestrator::Noticed;
+pub use rate_curve::RateCurve;
 pub use record::{
     Change, End, Evidence, FaultSpan, Header, LoadSpan, MemberStatus, NodeEvent, NodeEventKind,
     Record, Steady, WorkloadFacts,

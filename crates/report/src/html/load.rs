@@ -10,7 +10,7 @@ use crate::from_record::generalize_reason;
 use crate::layout::{count, millis, number};
 use firedrill_check::history::deliveries::{SubscriberEvent, Subscriptions};
 use firedrill_check::history::run::Run;
-use firedrill_check::history::{Outcome, Record, Stage, Time};
+use firedrill_check::history::{Outcome, RateCurve, Record, Stage, Time};
 use firedrill_check::quantity::Level;
 
 /// The colours of the most frequent kinds of errors. The other kinds share one series.
@@ -93,7 +93,11 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
     }
     let load = count_operations(axis, &run.record);
     let offered = workload.rate.per_second();
-    let offered = vec![(offered, format!("planned {}/s", number(offered)))];
+    let curve = RateCurve::from_samples(&run.record.samples);
+    let offered = Vec::from_iter(
+        curve.is_none().then(|| (offered, format!("planned {}/s", number(offered)))),
+    );
+    let comparison = curve.map(|curve| offered_and_useful(axis, &run.record, &curve));
     let uncounted = "before or after the plan";
     let successes = vec![
         rate(axis, "successful", "blue", load.ok),
@@ -115,8 +119,30 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
         stacked("Errors", errors, vec![]),
         latency(page, load.latencies),
     ];
+    charts.splice(..0, comparison);
     charts.extend(run.subscriptions.iter().flat_map(|all| deliveries(axis, all)));
     charts
+}
+
+/// Retries are offered in addition to the plan.
+fn offered_and_useful(axis: &Axis, record: &Record, curve: &RateCurve) -> Chart {
+    let all = || record.operations.iter().filter(|o| o.stage == Stage::Load);
+    let at = |interval: usize| Time(((axis.from + interval as f64 * axis.step) * 1e9) as u64);
+    let end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
+    let values =
+        (0..axis.intervals).map(|i| (at(i) < end).then(|| curve.mean(at(i), at(i + 1)))).collect();
+    let series = [
+        Some(Series { name: "planned".into(), colour: "grey", total: None, values }),
+        rate(axis, "offered", "orange", all().map(|o| axis.interval(o.invoked))),
+        rate(
+            axis,
+            "useful",
+            "blue",
+            all().filter(|o| o.outcome.is_ok()).map(|o| axis.interval(o.invoked)),
+        ),
+    ];
+    let title = "Offered and useful operations per second".into();
+    Chart::new(title, (Style::Lines, NUMBER), series.into_iter().flatten().collect(), vec![])
 }
 
 fn latency(page: Page, mut intervals: Vec<Vec<u64>>) -> Chart {

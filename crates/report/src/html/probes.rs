@@ -8,7 +8,7 @@ use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
 use firedrill_check::history::run::Run;
-use firedrill_check::history::{Detail, END_OF_PLAN, Record, Sample, SampleValue, Time};
+use firedrill_check::history::{Detail, END_OF_PLAN, RateCurve, Record, Sample, SampleValue, Time};
 use firedrill_check::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
@@ -32,8 +32,14 @@ pub(super) fn measured(record: &Record) -> impl Iterator<Item = &Sample> + Clone
     use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Unguarded};
     record.samples.iter().filter(|Sample { probe, .. }| {
         let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded];
-        let is_own =
-            [END_OF_PLAN, Sample::SATURATION, Sample::CLIENT_DELAY].contains(&probe.as_str());
+        let is_own = [
+            END_OF_PLAN,
+            Sample::SATURATION,
+            Sample::CLIENT_DELAY,
+            RateCurve::CORNER,
+            RateCurve::FACTOR,
+        ]
+        .contains(&probe.as_str());
         !is_own && details.iter().all(|detail| detail.probe(probe).is_none())
     })
 }

@@ -215,6 +215,7 @@ fn tls_config(options: scenario::TlsOptions) -> Tls {
 pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, Error> {
     let Prepared { scenario, plan, .. } = prepared;
     let workload = scenario.workload.as_ref();
+    let surge = scenario.surge_factors().map(|(_, factor)| factor).reduce(f64::max);
     let header = Header {
         run: paths.run.clone(),
         scenario: scenario.name.clone(),
@@ -230,8 +231,8 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         workload: workload.map_or_else(WorkloadFacts::none, |workload| WorkloadFacts {
             client: workload.client.name().into(),
             model: workload.model.to_string(),
-            workers: workload.workers(),
-            rate: workload.rate,
+            workers: workload.workers(surge.unwrap_or(1.0)),
+            rate: workload.rate.first(),
             keys: workload.keys.value,
             timeout: workload.timeout,
         }),
@@ -282,12 +283,13 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
             mix: mix(workload),
             keys: workload.keys.value,
             seed: plan.seed,
-            rate: workload.rate,
-            workers: workload.workers(),
+            rate: workload.rate.first(),
+            workers: workload.workers(surge.unwrap_or(1.0)),
             timeout: workload.timeout.0,
             from: Default::default(),
             until: Default::default(),
         }),
+        pace: workload.and_then(|workload| pace(workload, surge.is_some())),
         messaging: messages::options(scenario, plan.seed),
         settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
         redundancy: groups::redundancy(scenario, None),
@@ -307,6 +309,15 @@ fn has_outside_data(workload: &scenario::Workload) -> bool {
         ClientSpec::Nats(nats) => nats.jetstream.as_ref().is_some_and(|js| js.stream.is_some()),
         client => client.http().is_some(),
     }
+}
+
+fn pace(workload: &scenario::Workload, has_surge: bool) -> Option<drill::pace::Options> {
+    let retries = workload.retries.map(|r| engine::Retries { max: r.max, backoff: r.backoff.0 });
+    let is_paced = has_surge || retries.is_some() || !workload.rate.length().is_zero();
+    is_paced.then(|| drill::pace::Options {
+        corners: workload.rate.corners().collect(),
+        retries: retries.unwrap_or_default(),
+    })
 }
 
 fn mix(workload: &scenario::Workload) -> Mix {

@@ -21,6 +21,7 @@ mod members;
 mod monitor;
 mod nodes;
 pub mod observation;
+pub mod pace;
 pub mod probe_guard;
 pub mod probing;
 pub mod protection;
@@ -118,6 +119,8 @@ pub struct Options {
     pub teardown: Vec<Hook>,
     /// The clients' workload. `None`: the users are the load, and only probes observe the system.
     pub workload: Option<engine::Options>,
+    /// How its rate changes. `None`: it is constant, and clients do not retry.
+    pub pace: Option<pace::Options>,
     /// The subscribers, for the model `messages`.
     pub messaging: Option<subscribers::Messaging>,
     /// Pause before the final reads, in which the healed system settles.
@@ -222,6 +225,7 @@ pub async fn run(
         samples: Arc::default(),
         subscribers: Mutex::default(),
         protection: Default::default(),
+        pace: Default::default(),
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
@@ -273,6 +277,7 @@ struct Drill {
     /// The subscribers, from just before the load until the drain.
     subscribers: Mutex<Option<Subscribers>>,
     protection: protection::State,
+    pace: pace::State,
 }
 
 impl Drill {

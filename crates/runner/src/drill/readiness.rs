@@ -12,8 +12,8 @@ const MARGIN: Duration = Duration::from_secs(1);
 
 impl Drill {
     /// The number of operations that must return each second in the steady state.
-    fn steady_rate(&self) -> f64 {
-        self.options.header.workload.rate.per_second() * self.options.steady.rate.fraction()
+    fn steady_rate(&self, now: Time) -> f64 {
+        self.planned_rate(now, self.options.steady.window) * self.options.steady.rate.fraction()
     }
 
     /// Measures the steady state of the clients. Without clients, it holds.
@@ -21,7 +21,7 @@ impl Drill {
         let required = self.options.steady;
         match self.options.workload {
             Some(_) => {
-                self.monitor.steady(now, required.window, required.success, self.steady_rate())
+                self.monitor.steady(now, required.window, required.success, self.steady_rate(now))
             }
             None => Steady { from: now, to: now, success: Ratio::new(1.0), rate: 0.0, held: true },
         }
@@ -35,7 +35,7 @@ impl Drill {
             steady.success.rounded(),
             self.options.steady.success,
             steady.rate,
-            self.steady_rate(),
+            self.steady_rate(steady.to),
         )
     }
 
@@ -78,7 +78,7 @@ impl Drill {
 
     /// Returns the first guard whose condition holds now, or which has no result.
     pub(super) fn guard_objection(&self, now: Time) -> Option<String> {
-        let rate = self.options.header.workload.rate.per_second();
+        let rate = self.planned_rate(now, Duration::from_secs(1));
         guard::objection(&self.options.guards, &self.monitor, rate, now).or_else(|| {
             let mut guards = self.options.probe_guards.iter();
             guards

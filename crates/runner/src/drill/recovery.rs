@@ -15,12 +15,12 @@ const MARGIN: Duration = Duration::from_millis(500);
 const OPERATIONS: f64 = 10.0;
 
 /// Returns how much longer the load may have to continue. `None`: service is back, or too late for each check. `rate`:
-/// offered operations per second.
+/// the offered operations per second in a window before a time.
 pub(super) fn remaining(
     checks: &[spec::Recovery],
     monitor: &Monitor,
     steady: &SteadyState,
-    rate: f64,
+    rate: &dyn Fn(Time, Duration) -> f64,
     spans: &[&FaultSpan],
     now: Time,
 ) -> Option<Duration> {
@@ -47,12 +47,15 @@ fn has_recovered(
     check: &spec::Recovery,
     monitor: &Monitor,
     steady: &SteadyState,
-    rate: f64,
+    rate: &dyn Fn(Time, Duration) -> f64,
     now: Time,
 ) -> bool {
-    let window = check.window.0.max(Duration::from_secs_f64(OPERATIONS / rate.max(1e-3)));
+    let window = check
+        .window
+        .0
+        .max(Duration::from_secs_f64(OPERATIONS / rate(now, check.window.0).max(1e-3)));
     let success = Ratio::new(check.success.fraction() * steady.success.fraction());
-    let returned = rate * check.rate.fraction().min(steady.rate.fraction());
+    let returned = |to| rate(to, window) * check.rate.fraction().min(steady.rate.fraction());
     // A check also counts operations that were invoked in a good window and failed later, so one window is not enough.
-    [now, now - window].iter().all(|to| monitor.steady(*to, window, success, returned).held)
+    [now, now - window].iter().all(|to| monitor.steady(*to, window, success, returned(*to)).held)
 }

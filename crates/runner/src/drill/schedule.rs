@@ -19,7 +19,7 @@ use firedrill_check::history::action::ActionKind;
 use firedrill_check::history::{Change, END_OF_PLAN, LoadSpan, Sample, SampleValue, Time};
 use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::event::EventKind;
-use firedrill_scenario::fault::{Effect, Leaders};
+use firedrill_scenario::fault::{Effect, Leaders, Spec};
 use firedrill_scenario::plan::PlannedFault;
 
 /// How often the guards are checked.
@@ -151,11 +151,11 @@ impl Drill {
 
     /// Returns how much longer a `recovery` check allows, if the system has not recovered.
     fn time_to_recover(&self, timeline: &Timeline) -> Option<Duration> {
-        let Options { recovery: checks, steady, header, .. } = &self.options;
-        let rate = header.workload.rate.per_second();
+        let Options { recovery: checks, steady, .. } = &self.options;
+        let rate = |to, window| self.planned_rate(to, window);
         let spans: Vec<_> = timeline.spans.values().collect();
         let now = self.clock.now();
-        recovery::remaining(checks, &self.monitor, steady, rate, &spans, now)
+        recovery::remaining(checks, &self.monitor, steady, &rate, &spans, now)
     }
 
     /// Whether the load has to continue after its planned end, until the system has recovered and the subscribers are
@@ -334,9 +334,13 @@ impl Drill {
         };
         self.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(true));
-        let change = match fault.restore {
+        let change = match fault.by_runner.map(|spec| *spec) {
+            Some(Spec::Surge(surge)) => {
+                self.begin_surge(id, surge.factor, reconciler.inject(id, effect.clone()).await)
+                    .await
+            }
             Some(spec) => {
-                Box::pin(self.begin_restore(reconciler, systems, id, *spec, effect.clone())).await
+                Box::pin(self.begin_restore(reconciler, systems, id, spec, effect.clone())).await
             }
             None => reconciler.inject(id, effect.clone()).await,
         };
@@ -346,6 +350,7 @@ impl Drill {
     async fn heal(&self, reconciler: &Reconciler, systems: &Systems, id: u32) -> CompletedChange {
         self.emit(EventKind::Healing { id });
         let change = Box::pin(self.restore_and_heal(reconciler, systems, id)).await;
+        let change = self.end_surge(id, change).await;
         self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(false));
         CompletedChange { id, kind: Kind::Heal, change }
     }

@@ -193,7 +193,7 @@ impl Drill {
         self.start_probes(&end_of_load);
         let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
             let options = engine::Options { from: counts_from, until: NEVER, ..options };
-            let sink = self.sink();
+            let (sink, workers) = (self.sink(), workers.with_pace(self.start_pace(counts_from)));
             runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
         });
         let schedule = async {

@@ -22,8 +22,10 @@ impl Drill {
             let due_in = fault.at.saturating_sub(timeline.elapsed(now));
             Next { fault: fault.id, due_in, waits: blocked.map(|(_, why, _)| why) }
         });
-        let outage = self.options.workload.as_ref().map(|workload| {
-            let pause = Duration::from_secs_f64(3.0 / workload.rate.per_second().max(1e-3));
+        let outage = self.options.workload.as_ref().map(|_| {
+            let pause = Duration::from_secs_f64(
+                3.0 / self.planned_rate(now, Duration::from_secs(1)).max(1e-3),
+            );
             let time = now.since(self.monitor.last_success().max(timeline.counts_from));
             if time > pause.max(OUTAGE_MIN) { time } else { Duration::ZERO }
         });

@@ -172,6 +172,9 @@ pub enum NotAdmitted {
     /// Only planning checks what a restore may destroy.
     #[error("a fault with a restore must be in the scenario; add it to `on_demand`")]
     UnlistedRestore,
+    /// The load has neither the workers nor the schedule for it.
+    #[error("the workload is not prepared for a surge; add one to `on_demand`")]
+    UnpreparedSurge,
     /// The drill has no client that could find the leader.
     #[error("`{fault}` needs the leader, which only a `workload` finds")]
     LeaderWithoutWorkload {

@@ -5,6 +5,7 @@ use super::message::MessageError;
 use super::operation::OperationError;
 use super::pod::PodError;
 use super::protection::ProtectionError;
+use super::rate::RateError;
 use super::value::ValueError;
 use crate::suggest::name_hint;
 use firedrill_core::model::Model;
@@ -19,6 +20,8 @@ pub enum RuleError {
     Group(GroupError),
     #[error(transparent)]
     Pod(PodError),
+    #[error(transparent)]
+    Rate(RateError),
     #[error("this probe would replace the one that `preflight` in {0} asks; give it another name")]
     ReplacesPreflightProbe(String),
     #[error(transparent)]

@@ -29,6 +29,7 @@ mod resources;
 pub(crate) mod restore;
 mod rng;
 mod selection;
+mod surge;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
@@ -54,6 +55,7 @@ pub use resources::{
 pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy, RestorePhase, RestoreStep};
 pub use rng::SeededRng;
 pub use selection::{Leader, Leaders, Selector};
+pub use surge::Surge;
 
 use firedrill_check::catalogue::{Entry, entries};
 use firedrill_check::inventory::{Inventory, NodeId};
@@ -149,6 +151,8 @@ pub enum Spec {
     Disaster(Disaster),
     /// Restore the latest backup into a second target with your own commands, and read that copy.
     RestoreCopy(RestoreCopy),
+    /// Multiply the rate of the workload.
+    Surge(Surge),
     /// Run your own commands to inject, prove and heal a fault.
     Command(Command),
 }
@@ -296,6 +300,7 @@ impl Spec {
             Spec::RestoreCopy(c) => {
                 Parts::new("restore-copy", &[], c.effect().what, |_| Ok(c.effect()))
             }
+            Spec::Surge(s) => Parts::new("surge", &[], s.effect().what, |_| Ok(s.effect())),
             Spec::Command(c) => {
                 let description = c.describe(c.nodes.as_ref().map(Nodes::to_string));
                 Parts::new("command", c.nodes.as_slice(), description, |s| c.effect(s))

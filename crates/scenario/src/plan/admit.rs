@@ -42,6 +42,9 @@ pub fn admit(
     if spec.is_restore() && scenario.all_faults().all(|(_, fault)| fault.value != *spec) {
         return Err(NotAdmitted::UnlistedRestore);
     }
+    if matches!(spec, Spec::Surge(_)) && scenario.surge_factors().next().is_none() {
+        return Err(NotAdmitted::UnpreparedSurge);
+    }
     if length.is_zero() && !spec.is_restore() || length > LENGTH_MAX {
         return Err(NotAdmitted::Length(length));
     }

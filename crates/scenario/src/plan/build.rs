@@ -209,7 +209,8 @@ impl<'a> Builder<'a> {
     fn load(&mut self) -> Duration {
         let end = self.planned.iter().map(|p| p.fault.end()).max().unwrap_or_default();
         match self.scenario.duration {
-            None => end + self.scenario.recover.0,
+            None => (end + self.scenario.recover.0)
+                .max(self.scenario.workload.as_ref().map_or(end, |load| load.rate.length())),
             Some(duration) => {
                 if duration.value.0 < end {
                     let error =
@@ -370,7 +371,7 @@ impl<'a> Builder<'a> {
         let limits_sides = spec.has_two_sides() && !self.scenario.blast_radius.groups.is_empty();
         let written = match (&effect, self.written(spec)) {
             (_, Err(error)) => return self.refuse_fault(spec, error),
-            _ if matches!(spec.value, Spec::RestoreCopy(_)) => None,
+            _ if matches!(spec.value, Spec::RestoreCopy(_) | Spec::Surge(_)) => None,
             (Binding::Known(_), Ok(written))
                 if !is_rolling_restart && written.depends_on_zones() || limits_sides =>
             {
@@ -391,7 +392,8 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
-            restore: spec.is_restore().then(|| spec.value.clone().into()),
+            by_runner: (spec.is_restore() || matches!(spec.value, Spec::Surge(_)))
+                .then(|| spec.value.clone().into()),
         };
         let possible_effects = self.possible_effects(spec, &planned);
         let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))

@@ -87,9 +87,9 @@ pub struct PlannedFault {
     /// Its hypothesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// The fault as written, if it restores a backup.
+    /// The fault as written, if the runner itself carries it out: a restore or a surge.
     #[serde(skip)]
-    pub restore: Option<Box<Spec>>,
+    pub by_runner: Option<Box<Spec>>,
 }
 
 /// A fault as written in the scenario.

@@ -1,4 +1,4 @@
-//! The load engine: an open loop with a constant arrival rate.
+//! The load engine: an open loop with a planned arrival rate, which is constant unless a [`Pace`] changes it.
 //!
 //! Operations start at the configured rate, regardless of earlier ones. A system that stalls therefore faces as many
 //! clients as in production, and latency has no coordinated omission. The intended time of start `i` is `from + i /
@@ -20,6 +20,7 @@
 //! The engine does not decide when the load ends (the drill sets a time or stops it), writes no files, and does not
 //! judge results.
 
+mod pace;
 mod saturation;
 mod schedule;
 #[cfg(test)]
@@ -43,6 +44,8 @@ use firedrill_check::history::file::Invocation;
 use firedrill_check::history::{Call, Outcome, Process, Stage, Time};
 use firedrill_check::quantity::Rate;
 use schedule::{Claim, Schedule};
+
+pub use pace::{Pace, Retries};
 
 /// The load to generate.
 #[derive(Debug, Clone, PartialEq)]
@@ -99,6 +102,7 @@ pub struct Summary {
 pub struct Workers {
     sessions: Arc<Sessions>,
     ready: Vec<Session>,
+    pace: Option<Arc<Pace>>,
 }
 
 impl std::fmt::Debug for Workers {
@@ -131,7 +135,13 @@ impl Workers {
         )
         .await;
         ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
-        Workers { sessions, ready }
+        Workers { sessions, ready, pace: None }
+    }
+
+    /// Lets them follow a pace instead of the constant rate.
+    #[must_use]
+    pub fn with_pace(self, pace: Option<Arc<Pace>>) -> Workers {
+        Workers { pace, ..self }
     }
 }
 
@@ -161,7 +171,9 @@ pub async fn run_with(
     clock: Clock,
     stop: CancellationToken,
 ) -> Summary {
-    let shared = Arc::new(Shared::new(&options, workers.sessions, sink, clock));
+    let mut shared = Shared::new(&options, workers.sessions, sink, clock);
+    shared.schedule.get_mut().pace.clone_from(&workers.pace);
+    let shared = Arc::new(Shared { pace: workers.pace, ..shared });
     let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
     for session in workers.ready {
         tasks.spawn(work(Arc::clone(&shared), session));
@@ -202,6 +214,7 @@ struct Shared {
     /// Wakes workers that are waiting for a start after the end of the load.
     closed: CancellationToken,
     counts: Counts,
+    pace: Option<Arc<Pace>>,
 }
 
 #[derive(Default)]
@@ -227,6 +240,7 @@ impl Shared {
             generator: Mutex::new(Generator::new(model, keys, seed, mix)),
             closed: CancellationToken::new(),
             counts: Counts::default(),
+            pace: None,
         }
     }
 
@@ -275,7 +289,13 @@ impl Shared {
     /// the load is over.
     async fn next_start(&self, mut was_busy: bool) -> Option<Time> {
         let intended = loop {
-            match self.claim(std::mem::take(&mut was_busy)) {
+            let turn = match &self.pace {
+                Some(pace) => Some(self.await_horizon(pace, std::mem::take(&mut was_busy)).await),
+                None => None,
+            };
+            let claim = self.claim(std::mem::take(&mut was_busy));
+            drop(turn);
+            match claim {
                 (Claim::Start(intended), now) if intended <= now => return Some(intended),
                 (Claim::Start(intended), _) => break intended,
                 (Claim::Behind, _) => tokio::task::yield_now().await,
@@ -294,6 +314,37 @@ impl Shared {
         })
     }
 
+    /// Waits until this worker is the first idle one, and the next start is near.
+    async fn await_horizon<'a>(
+        &self,
+        pace: &'a Pace,
+        was_busy: bool,
+    ) -> tokio::sync::MutexGuard<'a, ()> {
+        if was_busy {
+            self.schedule().finish(self.clock.now());
+        }
+        let turn = pace.turn.lock().await;
+        while self.schedule().oldest().is_some_and(|next| next > self.clock.now() + pace::HORIZON) {
+            tokio::time::sleep(pace::HORIZON / 2).await;
+        }
+        turn
+    }
+
+    /// Makes a start, and the retries that its outcome calls for.
+    async fn attempt(&self, session: &mut Session, intended: Time) {
+        let mut failed = self.operate(session, intended, None).await;
+        let retries = self.pace.as_ref().map(|pace| pace.retries).unwrap_or_default();
+        for _ in 0..retries.max {
+            let Some(call) = failed else { return };
+            let due = self.clock.now() + retries.backoff;
+            if self.closed.run_until_cancelled(self.clock.sleep_until(due)).await.is_none() {
+                return;
+            }
+            // A write gets a new value, because the first one may still take effect.
+            failed = self.operate(session, due, Some(call).filter(Call::is_read)).await;
+        }
+    }
+
     /// Waits until a new client has started. Other workers make the starts in the meantime.
     async fn await_client(&self, session: &mut Session) {
         self.counts.starting.fetch_add(1, Ordering::Relaxed);
@@ -305,10 +356,16 @@ impl Shared {
         self.counts.starting.fetch_sub(1, Ordering::Relaxed);
     }
 
-    async fn operate(&self, session: &mut Session, intended: Time) {
+    /// Carries out this call, or else the next one. Returns it unless it succeeded.
+    async fn operate(
+        &self,
+        session: &mut Session,
+        intended: Time,
+        call: Option<Call>,
+    ) -> Option<Call> {
         self.counts.started.fetch_add(1, Ordering::Relaxed);
         let process = session.process();
-        let call = self.generator().next(process);
+        let call = call.unwrap_or_else(|| self.generator().next(process));
         let id = self.sink.invoked(Invocation {
             process,
             node: session.node(&call),
@@ -329,6 +386,7 @@ impl Shared {
         if session.renew(&outcome) && session.is_starting() {
             self.await_client(session).await;
         }
+        (!outcome.is_ok()).then_some(call)
     }
 
     fn summary(&self) -> Summary {
@@ -355,7 +413,8 @@ async fn work(shared: Arc<Shared>, mut session: Session) {
     let mut was_busy = false;
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;
-        shared.operate(&mut session, intended).await;
+        shared.pace.iter().for_each(|pace| _ = pace.started.fetch_add(1, Ordering::Relaxed));
+        shared.attempt(&mut session, intended).await;
         // Yield, so that a client that answers at once does not keep other tasks from running.
         tokio::task::coop::consume_budget().await;
     }

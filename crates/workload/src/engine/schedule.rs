@@ -8,8 +8,10 @@
 //! Pure: callers pass the current time.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::pace::Pace;
 use firedrill_check::history::Time;
 use firedrill_check::quantity::Rate;
 
@@ -30,6 +32,8 @@ pub(super) struct Schedule {
     from: Time,
     end: Time,
     rate: f64,
+    /// Replaces the constant rate.
+    pub(super) pace: Option<Arc<Pace>>,
     next: u64,
     is_closed: bool,
     workers: u32,
@@ -57,6 +61,7 @@ impl Schedule {
             from,
             end: until,
             rate: rate.per_second(),
+            pace: None,
             next: 0,
             is_closed: false,
             workers,
@@ -103,6 +108,9 @@ impl Schedule {
     }
 
     fn intended(&self, i: u64) -> Time {
+        if let Some(pace) = &self.pace {
+            return pace.time_of(i);
+        }
         let nanos = (i as f64 * 1e9 / self.rate).round();
         Time(self.from.0.saturating_add(nanos as u64))
     }

@@ -156,7 +156,8 @@ fn causes<'a>(
 ) -> Option<[Injected<'a>; 2]> {
     let last = last_before(faults, missed_at)?;
     // A write that exists during one fault, and is gone after a disaster, is a loss of that disaster.
-    let has_disaster = faults.iter().any(|f| f.is_disaster() && (seen_at..=missed_at).contains(&f.from));
+    let has_disaster =
+        faults.iter().any(|f| f.is_disaster() && (seen_at..=missed_at).contains(&f.from));
     let is_active = |f: &Injected| if has_disaster { f.from >= seen_at } else { f.to >= seen_at };
     let is_cause = |f: &&Injected| !f.is_copy() && f.from <= missed_at && is_active(f);
     Some([faults.iter().find(is_cause).copied().unwrap_or(last), last])

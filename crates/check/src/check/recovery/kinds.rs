@@ -80,7 +80,7 @@ impl<'a> Kinds<'a> {
             groups.entry(operation.call.kind()).or_default().push(operation);
         }
         let total: usize = groups.values().map(Vec::len).sum();
-        let seconds = total as f64 / load.rate.max(1e-3);
+        let seconds = total as f64 / load.rate_between(load.started_at, load.ended_at).max(1e-3);
         let is_mix = groups.len() > 1;
         let all = groups.into_iter().filter(|_| is_mix).map(|(number, mut operations)| {
             operations.sort_by_key(|o| o.invoked);

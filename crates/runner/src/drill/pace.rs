@@ -1,0 +1,101 @@
+//! The planned rate of the load, and the fault `surge`, which multiplies it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::Drill;
+use firedrill_check::history::{Change, Evidence, RateCurve, Sample, SampleValue, Time};
+use firedrill_check::inventory::NodeId;
+use firedrill_core::event::EventKind;
+use firedrill_workload::engine::{Pace, Retries};
+
+/// How long the operations are counted to prove a change, at least.
+const PROOF_WINDOW: Duration = Duration::from_secs(1);
+/// How many operations must be planned in that time.
+const PROOF_OPERATIONS: f64 = 20.0;
+/// The longest such time.
+const PROOF_LIMIT: Duration = Duration::from_secs(30);
+/// By which share the operations may differ from the plan.
+const TOLERANCE: f64 = 0.15;
+
+/// A load whose rate can change, or whose clients retry.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The rates by the time since the start of the load.
+    pub corners: Vec<(Duration, f64)>,
+    /// How clients retry.
+    pub retries: Retries,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pace: OnceLock<Arc<Pace>>,
+    /// The factors of the active surges.
+    surges: Mutex<BTreeMap<u32, f64>>,
+}
+
+impl Drill {
+    fn record_rate(&self, name: &str, at: Time, value: f64) {
+        let (probe, value) = (name.into(), SampleValue::Number(value));
+        self.emit(EventKind::Sample(Sample { probe, at, returned: at, value }));
+    }
+
+    /// Records the planned rate of a load that starts at this time. `None`: it is constant.
+    pub(super) fn start_pace(&self, start: Time) -> Option<Arc<Pace>> {
+        let options = self.options.pace.as_ref()?;
+        let curve = RateCurve::new(options.corners.iter().map(|(at, rate)| (start + *at, *rate)))?;
+        curve.corners().for_each(|(at, rate)| self.record_rate(RateCurve::CORNER, at, rate));
+        Some(self.pace.pace.get_or_init(|| Arc::new(Pace::new(curve, options.retries))).clone())
+    }
+
+    /// The operations per second that were planned in the time before `now`.
+    pub(super) fn planned_rate(&self, now: Time, window: Duration) -> f64 {
+        let constant = self.options.header.workload.rate.per_second();
+        self.pace.pace.get().map_or(constant, |pace| pace.mean(now - window, now))
+    }
+
+    pub(super) async fn begin_surge(&self, id: u32, factor: f64, change: Change) -> Change {
+        self.pace.surges.lock().insert(id, factor);
+        self.multiply_rate(factor, change).await
+    }
+
+    /// Completes the heal of a fault, if it is a surge.
+    pub(super) async fn end_surge(&self, id: u32, change: Change) -> Change {
+        let Some(factor) = self.pace.surges.lock().remove(&id) else { return change };
+        self.multiply_rate(1.0 / factor, change).await
+    }
+
+    /// Changes the rate, and counts the operations that start after that.
+    async fn multiply_rate(&self, factor: f64, change: Change) -> Change {
+        let Some(pace) = self.pace.pace.get() else { return change };
+        let effective = pace.multiply(self.clock.now(), factor);
+        self.record_rate(RateCurve::FACTOR, effective, factor);
+        self.clock.sleep_until(effective).await;
+        let (from, before) = (self.clock.now(), pace.started());
+        let (measured, is_proven) = loop {
+            let is_stopped = self.unless_stopped(tokio::time::sleep(PROOF_WINDOW)).await.is_err();
+            let (now, started) = (self.clock.now(), (pace.started() - before) as f64);
+            let planned = pace.mean(from, now) * now.since(from).as_secs_f64();
+            // After a surge, workers may still be busy, so fewer operations also show that it has ended.
+            let excess = if factor > 1.0 { planned - started } else { started - planned };
+            let is_proven = excess <= TOLERANCE * planned + 1.0;
+            let is_decided =
+                planned >= PROOF_OPERATIONS && (is_proven || now.since(from) >= 3 * PROOF_WINDOW);
+            if is_stopped || is_decided || now.since(from) >= PROOF_LIMIT {
+                let seconds = now.since(from).as_secs_f64();
+                break (
+                    format!(
+                        "{started} of {planned:.0} planned operations started within {seconds:.1} s"
+                    ),
+                    is_proven,
+                );
+            }
+        };
+        let unproven = (!is_proven).then(|| format!("{measured}; are there enough `workers`?"));
+        let evidence = vec![Evidence { node: NodeId::new("clients"), measured }];
+        Change { effective, measured: self.clock.now(), evidence, unproven, ..change }
+    }
+}

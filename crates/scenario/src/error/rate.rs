@@ -1,0 +1,33 @@
+//! Errors in a rate that changes.
+
+use firedrill_check::quantity::Span;
+
+/// A curve or a surge that cannot be planned.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[allow(missing_docs)] // the messages describe the variants
+pub enum RateError {
+    #[error("expected at least one rate")]
+    Empty,
+    #[error("the rates last {0}, but a load at most 24 h; shorten them, or raise `speed`")]
+    TooLong(Span),
+    #[error("each stage needs either `hold` or `ramp`")]
+    HoldOrRamp,
+    #[error("the first stage cannot be a `ramp`; begin with `hold`")]
+    StartsWithRamp,
+    #[error("`speed` and `scale` must be above 0")]
+    NotPositive,
+    #[error("it has more than {0} rows; export it with a longer step")]
+    TooManyRows(usize),
+    #[error("set `column` to the heading of the rates; the headings are: {}", .0.join(", "))]
+    Column(Vec<String>),
+    #[error("line {line}: expected a time that is not before the one above, found `{text}`")]
+    Time { line: u64, text: String },
+    #[error("line {line}: expected a rate from 0 to 1000000 per second, found `{text}`")]
+    Value { line: u64, text: String },
+    #[error("expected a `factor` above 1, and at most 1000")]
+    Factor,
+    #[error("a surge multiplies the rate of a `workload`, and this scenario has none")]
+    SurgeWithoutWorkload,
+    #[error("with this surge, the rate is above 1000000/s")]
+    SurgeTooHigh,
+}

@@ -1,0 +1,58 @@
+//! A load whose rate changes, or whose clients retry.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use firedrill_check::history::{RateCurve, Time};
+
+/// Workers claim no start that is further ahead, so the rate after that time can still change.
+pub(super) const HORIZON: Duration = Duration::from_millis(50);
+
+/// How clients repeat an operation that did not succeed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Retries {
+    /// The maximum number of further attempts.
+    pub max: u32,
+    /// The pause before each.
+    pub backoff: Duration,
+}
+
+/// The planned rate of a running load.
+#[derive(Debug)]
+pub struct Pace {
+    curve: Mutex<RateCurve>,
+    pub(super) retries: Retries,
+    /// Idle workers wait here, so that only the first of them watches the rate.
+    pub(super) turn: tokio::sync::Mutex<()>,
+    pub(super) started: AtomicU64,
+}
+
+impl Pace {
+    /// Creates the pace of a load that starts at the curve's first corner.
+    pub fn new(curve: RateCurve, retries: Retries) -> Pace {
+        Pace { curve: Mutex::new(curve), retries, turn: Default::default(), started: 0.into() }
+    }
+
+    /// Multiplies the rate as soon as possible, and returns from when.
+    pub fn multiply(&self, now: Time, factor: f64) -> Time {
+        let (from, mut curve) = (now + 2 * HORIZON, self.curve.lock());
+        curve.multiplied(from, factor).into_iter().for_each(|new| *curve = new);
+        from
+    }
+
+    /// See [`RateCurve::mean`].
+    pub fn mean(&self, from: Time, to: Time) -> f64 {
+        self.curve.lock().mean(from, to)
+    }
+
+    /// How many operations have started, without retries.
+    pub fn started(&self) -> u64 {
+        self.started.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn time_of(&self, number: u64) -> Time {
+        self.curve.lock().time_of(number)
+    }
+}
