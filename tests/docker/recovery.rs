@@ -128,7 +128,7 @@ fn copy_that_shares_something_with_the_source_is_refused() {
         [(server.target(), "container"), (other.target(), "volume"), (address, "the address")]
     {
         let text = format!(
-            "name: copy\ntarget: {}\nworkload: {{client: redis, model: set, rate: 20/s}}\nrecover: 1s\nfaults: [{{at: 3s, inject: \
+            "name: copy\ntarget: {}\nworkload: {{client: redis, model: set, rate: 20/s}}\nchecks: [{{data-loss: {{at_most: 1s}}}}]\nrecover: 1s\nfaults: [{{at: 3s, inject: \
              {{restore-copy: {{run: [touch, ran], into: {into}, cleanup: [touch, ran]}}}}}}]\n",
             server.target()
         );

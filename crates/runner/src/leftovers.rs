@@ -19,8 +19,8 @@ use firedrill_check::history::run::{Run, find_history};
 use firedrill_check::history::{Key, Outcome};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::files;
+use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Spec;
-use firedrill_scenario::{Scenario, Target};
 use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The time limit of a removal.
@@ -126,11 +126,7 @@ impl Runner {
         };
         let mut book = AddressBook::default();
         addresses.iter().for_each(|(node, endpoints)| _ = book.write(node, endpoints.clone()));
-        let is_running = match &scenario.target.value {
-            Target::Local(_) => false,
-            Target::Docker(docker) => docker.compose.is_none(),
-            Target::Kubernetes(_) => true,
-        };
+        let is_running = !scenario.target.is_created();
         // Faults may have changed the addresses, and forwarded ports have ended with the runner.
         let (run, folder_of_logs) = (format!("{}-heal", job.run), folder.join("heal"));
         let paths = RunPaths {

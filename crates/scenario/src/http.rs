@@ -185,7 +185,7 @@ pub struct HttpRequest {
     /// In `cas`: the status codes that mean that the register has another value. Default: 409 and 412.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mismatch: Option<StatusCodes>,
-    /// In `use`: the status codes that mean that the credential is refused. Default: 401 and 403.
+    /// In `use`: the status codes that mean that the credential is refused. Default: 302, 303, 307, 401 and 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied: Option<StatusCodes>,
     /// In `operations`: the status codes that mean that the operation did not happen, in addition to 4xx.

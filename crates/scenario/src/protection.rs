@@ -88,6 +88,17 @@ pub fn placeholders_in(argv: &[String]) -> Vec<Variable> {
     all
 }
 
+impl Target {
+    /// Whether the drill creates the nodes.
+    pub fn is_created(&self) -> bool {
+        match self {
+            Target::Local(_) => true,
+            Target::Docker(docker) => docker.compose.is_some(),
+            Target::Kubernetes(_) => false,
+        }
+    }
+}
+
 impl Scenario {
     /// The commands of `backup` and of all restores.
     pub fn recovery_commands(&self) -> Vec<Initialize> {

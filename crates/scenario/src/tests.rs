@@ -236,7 +236,7 @@ fn overrides_replace_and_add_values() {
         ("seed", "7"),
     ])
     .unwrap();
-    assert_eq!(scenario.workload.unwrap().rate.to_string(), "250/s");
+    assert_eq!(scenario.workload.unwrap().rate.first().to_string(), "250/s");
     let Target::Local(local) = &scenario.target.value else { panic!("not local") };
     assert_eq!(local.inventory().nodes().len(), 3);
     assert_eq!(scenario.faults[0].length.to_string(), "5s");
@@ -253,7 +253,7 @@ fn override_errors_point_to_the_override() {
     1 | workload.rte=1/s
       |          ^^^
       |
-      = did you mean `rate`? known: client, group, model, workers, rate, keys, subscribers, reconnect, clients_in, timeout, keep
+      = did you mean `rate`? known: client, group, model, workers, rate, retries, keys, subscribers, reconnect, clients_in, timeout, keep
 
     --set:1:15: expected a whole number, found `many`
       |

@@ -15,7 +15,7 @@ target:
 
 workload: {client: redis, model: set, rate: 20/s, keys: 5}
 
-backup: {run: [redis-cli, save], in: redis-0, every: 4s}
+backup: {run: [redis-cli, save], in: all, every: 4s}
 
 faults:
   - at: 11s

@@ -16,11 +16,18 @@ fn postgres_without_tls_has_clear_text_in_links_data_and_archives() {
     let Some(home) = home("psql") else { return };
     let places = "checks.1.no-plaintext.in=[links, data, backups, logs]";
     run(&home, "postgres-encryption", &["target.local.env.TLS=off", places])
-        .expect(1, &["accepts clients without TLS"]);
+        .expect(1, &["does not offer TLS"]);
     for place in ["links (primary to standby)", "data (primary/{data}/", "backups (wal/"] {
         assert_case(&home, "no-plaintext", "plaintext-found", place);
     }
     assert!(!home.read("j.json").contains("logs ("));
+}
+
+#[test]
+fn snapshot_that_redis_writes_at_its_end_is_searched() {
+    let Some(home) = home("redis-server") else { return };
+    let settings = ["backup=null", "faults=[]", "checks=[{no-plaintext: {in: [data]}}]"];
+    run(&home, "redis-restore", &settings).expect(1, &["dump.rdb"]);
 }
 
 #[test]

@@ -116,6 +116,13 @@ fn only_data_of_the_run_is_destroyed() {
         &with_faults("  - {at: 1s, inject: {disaster: {nodes: all, restore: [./missing]}}}\n"),
     );
     home.run("run s.yaml").expect(2, &["cannot find the program `./missing`"]);
+    home.write(
+        "copy.yaml",
+        &with_faults(
+            "  - {at: 1s, inject: {restore-copy: {run: [date], into: {address: 'localhost:1'}}}}\n",
+        ),
+    );
+    home.run("plan copy.yaml").expect(2, &["only the check `data-loss`"]);
     for target in ["{docker:{project:shop}}", "{kubernetes:{statefulset:db}}"] {
         let mut plan = home.command("plan s.yaml --set");
         plan.arg(format!("target={}", target.replace(':', ": ")));

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig};
@@ -26,6 +26,9 @@ use firedrill_check::history::SampleValue;
 use firedrill_check::inventory::{AddressBook, NodeId};
 
 pub use rustls::client::Resumption;
+
+/// The pause before a node is asked again.
+const PAUSE: Duration = Duration::from_millis(200);
 
 /// Whether the server at an address accepts a login without TLS. `Err`: why that is unknown.
 pub type Login = Box<dyn Fn(String) -> BoxFuture<'static, Result<bool, String>> + Send + Sync>;
@@ -214,7 +217,19 @@ impl Probe for Encryption {
             let (nodes, is_faulted) =
                 (&self.options.nodes, || self.active_faults.load(Ordering::Relaxed) > 0);
             let was_faulted = is_faulted();
-            let results = join_all(nodes.iter().map(|node| self.options.test(node))).await;
+            let deadline = Instant::now() + self.options.timeout;
+            // A node may accept connections shortly before it answers.
+            let test = async |node| loop {
+                match self.options.test(node).await {
+                    Err(flaw)
+                        if !flaw.is_violation() && !is_faulted() && Instant::now() < deadline =>
+                    {
+                        sleep(PAUSE).await
+                    }
+                    result => return result,
+                }
+            };
+            let results = join_all(nodes.iter().map(|node| test(node))).await;
             let (mut verified, mut value) = (self.verified.lock(), SampleValue::Holds);
             for (node, result) in nodes.iter().zip(results) {
                 match result {

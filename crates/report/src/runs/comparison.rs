@@ -14,6 +14,8 @@ use firedrill_check::check::statistics::{median, shift_interval};
 pub const RUNS_MAX: usize = 500;
 /// A median that is this many times as bad needs more runs, if the test sees no difference.
 const FAR_WORSE: f64 = 1.75;
+const FIVE_RUNS: &str =
+    "a test needs five runs with the figure on each side: firedrill run --repeat 5 --out DIR";
 
 /// How the second set differs from the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -121,7 +123,7 @@ pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> S
         Comparison { a: None, .. } | Comparison { b: None, .. } => {
             "only one side has a figure: do both have the same checks?"
         }
-        _ => "a test needs five runs with the figure on each side: firedrill run --repeat 5 --out DIR",
+        _ => FIVE_RUNS,
     });
     for note in notes.iter().map(String::as_str).chain(hint) {
         out += &(wrap("note: ", &one_line(note)).join("\n") + "\n");

@@ -143,7 +143,8 @@ impl Converter<'_> {
                 (Purpose::Read, &source.not_found, &[204, 404])
             }
             "dequeue" => (Purpose::Write, &source.not_found, &[204, 404]),
-            "use" => (Purpose::Read, &source.denied, &[401, 403]),
+            // It follows no redirect, which would lead to a login page.
+            "use" => (Purpose::Write, &source.denied, &[302, 303, 307, 401, 403]),
             "cas" => (Purpose::Write, &source.mismatch, &[409, 412]),
             _ => (Purpose::Write, &None, &[]),
         };

@@ -129,6 +129,11 @@ impl Reconciler {
         conditions.fold(Condition::default(), Condition::join)
     }
 
+    /// Whether no active fault has paused or ended the node.
+    pub fn is_running(&self, node: &NodeId) -> bool {
+        self.condition(node, &BTreeSet::new()).life == Condition::default().life
+    }
+
     /// Injects a fault and measures its effect.
     pub async fn inject(&self, id: u32, effect: Effect) -> Change {
         let nodes: Vec<NodeId> = effect.conditions.keys().cloned().collect();

@@ -317,7 +317,14 @@ impl Drill {
     ) -> CompletedChange {
         let id = fault.id;
         let issued = self.clock.now();
-        let leaders = find_leaders(systems, &fault).await;
+        let mut leaders = find_leaders(systems, &fault).await;
+        // People who ask for a follower mean one that runs.
+        for leader in
+            leaders.iter_mut().flat_map(|all| all.values_mut()).filter(|_| fault.line == 0)
+        {
+            let members = leader.members.get_or_insert_with(|| inventory.ids().cloned().collect());
+            members.retain(|node| reconciler.is_running(node));
+        }
         systems.all().for_each(|system| system.roster.freeze());
         let inventory = inventory.moved(&self.target.zones());
         let effect = leaders.map_err(|abort| abort.to_string());

@@ -113,7 +113,6 @@ impl Drill {
                 .await
                 .transpose()?;
             self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
-            self.unless_stopped(self.search_storage()).await?;
             self.check_health()
         };
         let read = read.await;
@@ -122,7 +121,8 @@ impl Drill {
         for system in clients().filter(|system| system.is_written()) {
             self.clean_up(system.driver.as_ref(), read.as_ref().err()).await;
         }
-        read
+        read?;
+        self.unless_stopped(self.search_storage()).await
     }
 
     /// Polls the members of a system if a check needs it. Also returns how long they may take to recover.

@@ -22,6 +22,8 @@ pub enum ProtectionError {
     KeepWithoutVolumes,
     #[error("firedrill does not start a Compose project for a copy")]
     ComposeCopy,
+    #[error("only the check `data-loss` judges what a copy contains, and this scenario lacks it")]
+    CopyWithoutCheck,
     #[error("the client sends its requests to a `url`, so it cannot read a copy")]
     CopyWithUrl,
     #[error("this command has no value for `{{{0}}}` on this target")]
@@ -56,6 +58,7 @@ impl ProtectionError {
             Self::NoDataFolder => "let the nodes keep their data in `{data}`",
             Self::KeepWithoutVolumes => "let the nodes write to `{backups}` instead",
             Self::ComposeCopy => "start it in `run`, and name it with `project`",
+            Self::CopyWithoutCheck => "add `data-loss: {at_most: DURATION}` to `checks`",
             Self::CopyWithUrl => "write `url: http://{address}`",
             Self::Placeholder(_) => {
                 "see docs/disaster-recovery.md for the placeholders of each target"

@@ -32,7 +32,7 @@ impl Rules<'_> {
             .for_each(|backup| self.placeholders(&backup.command(), Some(own), false));
         let in_nodes = scenario.initialize.iter().filter(|command| command.nodes.is_some());
         for command in in_nodes.filter(|c| placeholders_in(&c.run).contains(&Variable::Backups)) {
-            if !is_created(own) {
+            if !own.is_created() {
                 self.refuse_protection(command.run.place, Invalid::Placeholder("backups".into()));
             }
         }
@@ -41,7 +41,7 @@ impl Rules<'_> {
             match &fault.value {
                 Spec::Disaster(disaster) => {
                     self.disaster(place, !disaster.keep.is_empty());
-                    let steps = disaster.restore.0.iter().filter(|_| is_created(own));
+                    let steps = disaster.restore.0.iter().filter(|_| own.is_created());
                     steps.for_each(|step| self.placeholders(&step.command(), Some(own), true));
                 }
                 Spec::RestoreCopy(copy) => self.copy(place, copy),
@@ -67,7 +67,7 @@ impl Rules<'_> {
     fn placeholders(&mut self, command: &Initialize, target: Option<&Target>, is_disaster: bool) {
         let is_inside = command.nodes.is_some();
         let has_value = |variable: &Variable| match (variable, target) {
-            (Variable::Backups, _) => !is_inside || target.is_some_and(is_created),
+            (Variable::Backups, _) => !is_inside || target.is_some_and(Target::is_created),
             (_, None) => false,
             (Variable::Name | Variable::Zone, _) => true,
             (_, Some(Target::Local(local))) => {
@@ -97,7 +97,7 @@ impl Rules<'_> {
             Target::Local(local) if !local.parts().iter().any(|(_, part)| uses_data(part)) => {
                 self.refuse_protection(place, Invalid::NoDataFolder);
             }
-            target if !is_created(target) => self.refuse_protection(place, Invalid::NotCreated),
+            target if !target.is_created() => self.refuse_protection(place, Invalid::NotCreated),
             _ => {}
         }
         let is_set = scenario.workload.as_ref().is_none_or(|load| load.model == Model::Set);
@@ -116,6 +116,9 @@ impl Rules<'_> {
     fn copy(&mut self, place: Place, copy: &RestoreCopy) {
         let (scenario, target) = (self.scenario, copy.into.target());
         self.require_model(place, "restore-copy", OF_COPIES);
+        if !scenario.has_check("data-loss") {
+            self.refuse_protection(place, Invalid::CopyWithoutCheck);
+        }
         let http = scenario.client().and_then(|client| client.http());
         if http.is_some_and(|http| http.node_access().is_none()) {
             self.refuse_protection(place, Invalid::CopyWithUrl);
@@ -169,14 +172,5 @@ impl Rules<'_> {
             _ => None,
         };
         error.into_iter().for_each(|error| self.refuse_protection(place, error));
-    }
-}
-
-/// Whether the drill creates the nodes.
-fn is_created(target: &Target) -> bool {
-    match target {
-        Target::Local(_) => true,
-        Target::Docker(docker) => docker.compose.is_some(),
-        Target::Kubernetes(_) => false,
     }
 }

@@ -1,9 +1,9 @@
 //! Erased data stays erased: no read that begins later than the limit after an acknowledged removal sees the element.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::facts::Sighting;
-use super::{Injected, injected, last_before, text};
+use super::{Injected, have_ceased, injected, last_before, text, writes};
 use crate::check::operations::reply;
 use crate::check::{Code, Finding};
 use crate::history::protection::{Observation, Source};
@@ -50,18 +50,22 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
 
 pub(super) fn check(run: &Run, within: Span) -> Finding {
     let (faults, reads) = (injected(&run.record), reads(run));
-    let (mut erased, mut failure) = (BTreeMap::new(), None);
+    let (mut erased, mut failures) = (BTreeMap::new(), vec![]);
     for observation in &run.protection {
         match observation {
             Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } => {
                 erased.entry((*key, *element)).or_insert(*to);
             }
             Observation::Removal {
-                outcome: Outcome::Fail(why) | Outcome::Unknown(why), ..
-            } => failure = Some(&**why),
+                from,
+                outcome: Outcome::Fail(why) | Outcome::Unknown(why),
+                ..
+            } => failures.push((*from, &**why)),
             _ => {}
         }
     }
+    let (failure, is_altered) =
+        (failures.last().map(|(_, why)| *why), has_altered_element(run, &reads));
     let (mut sightings, mut last_reads) = (BTreeMap::new(), HashMap::new());
     for Read { source, from, key, elements } in reads {
         let copy = faults.iter().copied().find(|fault| source == Source::Copy(fault.span.id));
@@ -105,9 +109,36 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
         (_, Some(((key, _), _)), _) => Finding::new(Code::NotReadAtEnd, text::erasure_unread(*key)),
         (.., Some(fault)) => Finding::new(Code::TooShort, text::untested(text::REMOVAL, *fault))
             .during(Some(fault.span)),
-        _ => Finding::pass(text::erased(erased.len(), within)),
+        _ if is_altered => Finding::new(Code::TooUncertain, text::ALTERED),
+        _ if has_empty_restore(run, &faults) => Finding::new(Code::NoSuccess, text::EMPTY_RESTORE),
+        _ if have_ceased(&faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) => {
+            Finding::new(Code::NoSuccess, text::ceased(text::REMOVAL, failure))
+        }
+        _ => Finding::pass(text::erased(erased.len(), failures.len(), within)),
     };
     finding
         .with_figure("erased_elements", erased.len() as f64)
         .with_figure("erased_elements_found", sightings.len() as f64)
+}
+
+/// Whether a read has an element that was never inserted into its set. It may be an erased one in another form.
+fn has_altered_element(run: &Run, reads: &[Read]) -> bool {
+    let inserted = run.record.operations.iter().filter_map(|operation| match operation.call {
+        Call::Insert { key, element } => Some((key, element)),
+        _ => None,
+    });
+    let inserted: HashSet<_> = inserted.collect();
+    reads
+        .iter()
+        .any(|read| read.elements.iter().any(|element| !inserted.contains(&(read.key, *element))))
+}
+
+/// Whether no element has outlasted a disaster, so that none could have come back.
+fn has_empty_restore(run: &Run, faults: &[Injected]) -> bool {
+    faults.iter().rfind(|fault| fault.is_disaster()).is_some_and(|disaster| {
+        writes::follow(run, faults, None)
+            .surviving
+            .iter()
+            .all(|write| write.acknowledged_at > disaster.from)
+    })
 }

@@ -153,3 +153,14 @@ fn injected(record: &Record) -> Vec<Injected<'_>> {
 fn last_before<'a>(faults: &[Injected<'a>], at: Time) -> Option<Injected<'a>> {
     faults.iter().copied().rfind(|fault| fault.from <= at && !fault.is_copy())
 }
+
+/// Whether changes have failed repeatedly after the last heal, and none has succeeded since. The arguments are their
+/// times.
+fn have_ceased(
+    faults: &[Injected],
+    mut succeeded: impl Iterator<Item = Time>,
+    failed: impl Iterator<Item = Time>,
+) -> bool {
+    let healed = faults.iter().map(|fault| fault.to).max().unwrap_or_default();
+    failed.filter(|at| *at > healed).nth(1).is_some() && !succeeded.any(|at| at > healed)
+}

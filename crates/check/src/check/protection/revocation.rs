@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::facts::Use;
-use super::{Injected, injected, last_before, text};
+use super::{Injected, have_ceased, injected, last_before, text};
 use crate::check::operations::{latest_effect, may_take_effect};
 use crate::check::{Code, Finding};
 use crate::history::protection::AccessCall;
 use crate::history::run::Run;
-use crate::history::{Key, Operation, Stage, Time};
+use crate::history::{Key, Stage, Time};
 use crate::quantity::Span;
 
 pub(super) fn check(run: &Run, within: Span) -> Finding {
@@ -78,14 +78,27 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
     };
     let unread = [AccessCall::ANONYMOUS].into_iter().chain(granted.keys().copied());
     let unread = unread.into_iter().find(|key| !last.contains_key(&(None, *key)));
+    let failed = run.record.operations.iter().filter(|operation| !operation.outcome.is_ok());
+    let failed_revocations =
+        failed.filter(|o| matches!(AccessCall::of(&o.call), Some(AccessCall::Revoke(_))));
+    let error = text::last_error(&run.record);
     let finding = match (violations.next(), unread, faults.iter().find(|fault| !is_tested(fault))) {
         (Some(first), ..) => first.with_evidence(violations.map(|other| other.summary)),
         _ if late.is_empty() || granted.is_empty() => {
-            Finding::new(Code::NoSuccess, text::no_revocation(&run.record))
+            Finding::new(Code::NoSuccess, text::no_revocation(error))
         }
-        (_, Some(key), _) => Finding::new(Code::NotReadAtEnd, text::credential_unread(key)),
+        (_, Some(key), _) => Finding::new(Code::NotReadAtEnd, text::credential_unread(key, error)),
         (.., Some(fault)) => Finding::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
-            .during(Some(fault.span)),
+            .during(Some(fault.span))
+            .with_evidence(error.map(text::error)),
+        _ if have_ceased(
+            &faults,
+            revoked.values().copied(),
+            failed_revocations.map(|o| o.invoked),
+        ) =>
+        {
+            Finding::new(Code::NoSuccess, text::ceased(text::REVOCATION, error))
+        }
         _ => Finding::pass(text::revoked(
             revoked.len(),
             late.len(),

@@ -142,6 +142,12 @@ fn erasures() -> Vec<(Code, Finding)> {
         (Code::ErasedDataFound, with(erased(done(), false), [on_replica(70.1)])),
         (Code::TooShort, with(set(&DISASTER, |e| e != 3), [removal(3, 75.0, done())])),
         (Code::NotReadAtEnd, with(erased(done(), false), [removal(4, 99.0, done())])),
+        (
+            Code::TooUncertain,
+            with(erased(done(), false), [read(Source::System, 90.0, Reply::Values(vec![0]))]),
+        ),
+        (Code::NoSuccess, with(set(&DISASTER, |e| e > 70), [removal(3, 65.0, done())])),
+        (Code::NoSuccess, with(erased(done(), false), [4, 5].map(|e| removal(e, 75.0, unknown())))),
     ];
     cases.map(|(code, run)| (code, ProtectionCheck::Erasure(WITHIN).check(&run))).into()
 }
@@ -249,6 +255,9 @@ fn each_history_has_its_verdict() {
     erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.000 s, was read on n2 5.100 s later, before any fault
     too-short: no earlier removal was tested after fault 1: disaster; start it later, or shorten `within`
     not-read-at-end: k0 was not read after the time limit of its last removal
+    too-uncertain: an answer has one of the drill's values in another form, or under another key; it may be an erased one
+    no-success: the restore brought back no element, so it does not show that erased ones stay erased
+    no-success: no removal succeeded after the last heal; the last error: timed out
     ok: refused 1 request later than 5s after 1 revocation, and 1 request without a credential; accepted all 1 granted credential at the end
     anonymous-access: the system accepted a request without a credential at 101.000 s, after fault 1: kill
     revoked-access: 1 revoked credential accepted later than 5s: the system accepted credential 2, revoked at 10.010 s, 90.990 s later, after fault 1: kill

@@ -15,6 +15,12 @@ use crate::quantity::Span;
 
 pub(super) const REMOVAL: &str = "removal";
 pub(super) const REVOCATION: &str = "revocation";
+pub(super) const ALTERED: &str = "an answer has one of the drill's values in another form, or \
+ under another key; it may be an erased one";
+pub(super) const EMPTY_RESTORE: &str =
+    "the restore brought back no element, so it does not show that erased ones stay erased";
+const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing write: a part of \
+ the archive may be missing, or was not replayed";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
@@ -169,28 +175,25 @@ pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
             )
         }));
     }
-    let archived_at = facts::destruction(run, loss.fault.span.id).and_then(|(_, at)| at);
-    let backup_end = facts::latest_backup(run, loss.fault.span).map(|backup| backup.to);
-    let oldest = loss.missing.first().map(|write| write.acknowledged_at + Duration::from_secs(1));
-    lines.extend((oldest.is_some() && archived_at > oldest.max(backup_end)).then(|| {
-        "the backup folder changed after the oldest missing write: a part of the archive may be \
-         missing, or was not replayed"
-            .into()
-    }));
-    let kept_at = loss.newest_kept.map(|write| write.acknowledged_at);
+    let kept_at = loss.newest_kept.map(|write| write.operation.invoked);
     let is_end = |fault: &Injected| {
-        let has_later = loss.missing.iter().any(|write| write.operation.invoked > fault.to);
+        let at = fault.span.injected.as_ref().map_or(fault.from, |change| change.effective);
+        let has_later = loss.missing.iter().any(|write| write.operation.invoked > at);
         !fault.is_copy()
             && has_later
             && fault.from < loss.fault.from
-            && kept_at.is_some_and(|at| at < fault.from)
+            && kept_at.is_some_and(|kept| kept < at)
     };
-    lines.extend(injected(&run.record).into_iter().find(is_end).map(|fault| {
-        format!(
-            "no write after {} was restored: do backups and archiving still work after it?",
-            name(fault)
-        )
-    }));
+    let archived_at = facts::destruction(run, loss.fault.span.id).and_then(|(_, at)| at);
+    let backup_end = facts::latest_backup(run, loss.fault.span).map(|backup| backup.to);
+    let oldest = loss.missing.first().map(|write| write.acknowledged_at + Duration::from_secs(1));
+    if let Some(fault) = injected(&run.record).into_iter().find(is_end).map(name) {
+        lines.push(format!(
+            "no write after {fault} was restored: do backups and archiving still work after it?"
+        ));
+    } else if oldest.is_some() && archived_at > oldest.max(backup_end) {
+        lines.push(ARCHIVE_GAP.into());
+    }
     lines
 }
 
@@ -214,14 +217,6 @@ pub(super) fn step_failed(name: &str, error: &str) -> String {
 
 pub(super) fn steps(all: &[Step]) -> String {
     Vec::from_iter(all.iter().map(|step| format!("{} {}", step.name, time(step.time)))).join(", ")
-}
-
-pub(super) fn left_out(removed: usize, lost: usize) -> String {
-    format!(
-        "without {}, and {} that `data-loss` judges",
-        count(removed, "removed element"),
-        count(lost, "lost element")
-    )
 }
 
 pub(super) fn copy_time(fault: Injected, taken: Option<Duration>, limit: Span) -> String {
@@ -269,13 +264,6 @@ pub(super) fn untested(change: &str, fault: Injected) -> String {
     )
 }
 
-pub(super) fn erased(all: usize, within: Span) -> String {
-    format!(
-        "none of {} was read later than {within} after its removal",
-        count(all, "erased element")
-    )
-}
-
 fn server(used: &Use) -> String {
     used.operation.node.as_ref().map_or("the system".into(), ToString::to_string)
 }
@@ -312,18 +300,6 @@ pub(super) fn access_lost(used: &Use, fault: Option<Injected>, lost: usize, all:
         server(used),
         used.credential
     )
-}
-
-pub(super) fn no_revocation(record: &Record) -> String {
-    let failure = record.operations.iter().rev().find_map(|o| match &o.outcome {
-        Outcome::Fail(why) | Outcome::Unknown(why) => Some(format!("; the last error: {why}")),
-        Outcome::Ok(_) => None,
-    });
-    format!("no revoked credential was tried after the time limit{}", failure.unwrap_or_default())
-}
-
-pub(super) fn credential_unread(key: Key) -> String {
-    format!("the last use of credential {key} got no answer")
 }
 
 pub(super) fn revoked(
@@ -373,4 +349,49 @@ pub(super) fn no_plaintext(examined: &BTreeMap<Place, u64>) -> String {
          and compression than gzip and zstd, nor whether disks are encrypted",
         all.join(", ")
     )
+}
+
+pub(super) fn left_out(removed: usize, lost: usize) -> String {
+    let lost = (lost > 0)
+        .then(|| format!(", and {} that `data-loss` judges", count(lost, "lost element")));
+    format!("without {}{}", count(removed, "removed element"), lost.unwrap_or_default())
+}
+
+pub(super) fn erased(all: usize, failed: usize, within: Span) -> String {
+    let failed =
+        (failed > 0).then(|| format!("; {} did not succeed", count(failed, "other removal")));
+    let all = count(all, "erased element");
+    format!(
+        "none of {all} was read later than {within} after its removal{}",
+        failed.unwrap_or_default()
+    )
+}
+
+pub(super) fn last_error(record: &Record) -> Option<&str> {
+    record.operations.iter().rev().find_map(|o| match &o.outcome {
+        Outcome::Fail(why) | Outcome::Unknown(why) => Some(&**why),
+        Outcome::Ok(_) => None,
+    })
+}
+
+pub(super) fn error(why: &str) -> String {
+    format!("the last error: {why}")
+}
+
+fn with_error(text: String, why: Option<&str>) -> String {
+    why.iter().fold(text, |text, why| format!("{text}; {}", error(why)))
+}
+
+pub(super) fn ceased(change: &str, why: Option<&str>) -> String {
+    with_error(format!("no {change} succeeded after the last heal"), why)
+}
+
+pub(super) fn no_revocation(why: Option<&str>) -> String {
+    with_error("no revoked credential was tried after the time limit".into(), why)
+}
+
+pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
+    let request =
+        if key == 0 { "without a credential".into() } else { format!("with credential {key}") };
+    with_error(format!("the last request {request} was neither accepted nor refused"), why)
 }

@@ -3,9 +3,12 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use crate::drill::Drill;
 use firedrill_agent::plaintext::Scan;
 use firedrill_check::history::protection::{Observation, Place};
+use firedrill_core::condition::{Condition, Life};
 use firedrill_target::provider::backups_in;
 
 /// How often the results of links are collected. An agent loses its own when its node ends.
@@ -65,6 +68,15 @@ impl Drill {
         self.search_links().await;
         self.search_folder(Place::Backups, backups_in(&options.paths.data)).await;
         if let Some(storage) = self.target.storage().filter(|_| self.searches(Place::Data)) {
+            // Many servers write their data only when they stop.
+            let stopped = Condition { life: Life::Stopped, ..Condition::default() };
+            let own = self
+                .options
+                .plan
+                .inventory
+                .ids()
+                .filter(|_| options.prepared.scenario.target.is_created());
+            join_all(own.map(|node| self.target.apply(node, &stopped))).await;
             for node in self.options.plan.inventory.ids() {
                 let mut scan = Scan::default();
                 match storage.examine(node, &self.marks(), None).await {
