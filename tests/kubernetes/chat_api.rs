@@ -26,7 +26,7 @@ mod long {
     fn assert_passes_unchanged(target: &str) {
         let home = Home::new();
         std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-        assert_passes(&home, || home.command(&format!("run {SCENARIO} --target {target}")));
+        assert_passes(&home, || home.command(&format!("run {SCENARIO} --target {target} -v")));
     }
 
     #[test]
@@ -67,7 +67,7 @@ mod long {
         members.home.write("s.yaml", &text);
         let account = members.account("s.yaml --target kubernetes").unwrap();
         assert_passes(&members.home, || {
-            let mut command = members.home.command("run s.yaml --target kubernetes");
+            let mut command = members.home.command("run s.yaml --target kubernetes -v");
             command.env("KUBECONFIG", &account);
             command
         });

@@ -126,7 +126,7 @@ mod exclusive {
         members.home.write("s.yaml", &text);
         let kube_node = members.node_of("etcd-0");
         let expected = ["fault 1 cordon: healed", "fault 2 scale: healed"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &expected);
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
         let run = members.home.run_folder().file_name().unwrap().to_string_lossy().to_string();
         for (describe, fault) in
             [(format!("node {kube_node}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]

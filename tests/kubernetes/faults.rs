@@ -47,7 +47,7 @@ fn second_drill_of_the_same_pods_is_refused() {
     let mut first = members.home.start_command(members.command("run s.yaml"));
     first.wait_for("fault 1: injected");
     let second = members.home.start_command(members.command("run s.yaml")).end();
-    let second = second.expect(3, &["has an agent there", "drill pods-"]);
+    let second = second.expect(3, &["not run: another drill holds etcd-0"]);
     assert!(!second.out.contains("NOT RESTORED"), "{}", second.out);
     assert!(members.network("etcd-1").contains("drop"), "the first drill's fault holds");
     first.interrupt().expect(3, &["fault 1 partition: healed"]);

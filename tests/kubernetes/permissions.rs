@@ -369,7 +369,7 @@ mod exclusive {
         members.home.start_command(as_drill("plan s.yaml")).end().expect(0, &without);
         members
             .home
-            .run_until_conclusive(|| as_drill("run s.yaml"))
+            .run_until_conclusive(|| as_drill("run s.yaml -v"))
             .expect(0, &["fault 1 partition: healed"]);
     }
 

@@ -128,7 +128,7 @@ mod exclusive {
         members.home.run("new s.yaml --target kubernetes").expect(2, &["not overwritten"]);
         let plan = members.home.start_command(members.command("plan s.yaml"));
         plan.end().expect(0, &["kill web-"]);
-        let run = || members.command("run s.yaml");
+        let run = || members.command("run s.yaml -v");
         members.home.run_until_conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
 
         // An agent's image does not change which faults work there.

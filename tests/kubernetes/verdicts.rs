@@ -325,17 +325,12 @@ fn scale_that_is_undone_or_refused_does_not_pass() {
     let mut first = start();
     first.wait_for("scale to 2, without web-1");
 
-    // Only the first drill may change the Deployment. The second one does not change it later either.
+    // Only the first drill may change the Deployment.
     change(&members, "to: 2", "to: 1");
-    let mut second = start();
-    second.wait_for("has not given it back");
+    start().end().expect(3, &["not run: another drill holds"]);
     members.kubectl("scale deployment web --replicas 3");
     first.wait_for("the fault ended early");
     first.interrupt().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
-    let generation = || members.get("deployments/web")["metadata"]["generation"].clone();
-    let before = generation();
-    second.interrupt().expect(3, &["fault 1: healed in"]);
-    assert_eq!(generation(), before);
 }
 
 #[test]

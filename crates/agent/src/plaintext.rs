@@ -72,7 +72,7 @@ impl Scan {
         self.skipped.insert(format!("{name}: {why}"));
     }
 
-    /// Searches all files below a folder, and calls them `name/...`. Follows no links. Blocks.
+    /// Searches all files below a folder, and calls them `name/...`. Follows only links to files. Blocks.
     pub fn search_folder(&mut self, marks: &Marks, name: &str, folder: &Path) {
         let mut paths = vec![folder.to_path_buf()];
         while let Some(path) = paths.pop() {
@@ -81,7 +81,7 @@ impl Scan {
             let result = fs::symlink_metadata(&path).and_then(|found| {
                 if found.is_dir() {
                     paths.extend(fs::read_dir(&path)?.flatten().map(|entry| entry.path()));
-                } else if found.is_file() {
+                } else if path.is_file() {
                     self.search(marks, &name, &mut File::open(&path)?);
                 } else if leaves_folder(&path, folder) {
                     return Err(io::Error::other("it is a link to another folder"));
@@ -127,6 +127,15 @@ impl Scan {
             // pzstd begins with a frame that has no data.
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50, 0x2a, 0x4d, 0x18, ..] => {
                 self.unpack(marks, name, &mut zstd::Decoder::new(file)?, depth + 1)
+            }
+            // xz, bzip2, zip, lz4 and 7-Zip
+            [0xfd, b'7', b'z', b'X', ..]
+            | [b'B', b'Z', b'h', _, b'1', b'A', ..]
+            | [b'P', b'K', 3, 4, ..]
+            | [4, 0x22, 0x4d, 0x18, ..]
+            | [b'7', b'z', 0xbc, 0xaf, ..] => {
+                self.skip(name, "firedrill cannot open its compression");
+                Ok(())
             }
             _ if is_tar => tar::Archive::new(file).entries()?.try_for_each(|entry| {
                 let mut entry = entry?;

@@ -13,6 +13,15 @@ fn settings(copy: &str) -> [String; 2] {
     ]
 }
 
+/// A copy whose restore makes it a replica of the source, and ends with this command.
+fn following(other: &Redis, end: &str) -> String {
+    format!(
+        "{{into: {{address: 'localhost:{0}'}}, cleanup: [touch, cleaned], run: [sh, -c, 'redis-cli -p {0} replicaof \
+         {{nodes.db.client.host}} {{nodes.db.client.port}}; until redis-cli -p {0} role | grep connected; do sleep 1; done; {end}']}}",
+        other.port
+    )
+}
+
 fn early(home: &Home, copy: &str) -> firedrill_testkit::RunningProcess {
     home.start_command(command(home, "redis-restore", &[&settings(copy)[0], "faults.0.at=6s"]))
 }
@@ -33,14 +42,19 @@ fn copy_in_local_processes_is_read() {
 fn copy_that_follows_the_source_is_not_cleaned_up() {
     let Some(home) = home("redis-server") else { return };
     let other = Redis::start(&home);
-    let copy = format!(
-        "{{into: {{address: 'localhost:{0}'}}, cleanup: [touch, cleaned], run: [sh, -c, 'redis-cli -p {0} replicaof \
-         {{nodes.db.client.host}} {{nodes.db.client.port}}; until redis-cli -p {0} role | grep connected; do sleep 1; done']}}",
-        other.port
-    );
-    early(&home, &copy).end().expect(3, &["`cleanup` did not run", "follows it"]);
+    early(&home, &following(&other, "true"))
+        .end()
+        .expect(3, &["`cleanup` did not run", "follows it"]);
     assert!(!home.path("cleaned").exists());
     home.assert_nothing_left();
+}
+
+#[test]
+fn failed_restore_does_not_clean_up_what_follows_the_source() {
+    let Some(home) = home("redis-server") else { return };
+    let other = Redis::start(&home);
+    early(&home, &following(&other, "false")).end().expect(1, &["`cleanup` did not run"]);
+    assert!(!home.path("cleaned").exists());
 }
 
 #[test]

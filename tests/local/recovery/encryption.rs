@@ -31,6 +31,20 @@ fn snapshot_that_redis_writes_at_its_end_is_searched() {
 }
 
 #[test]
+fn link_or_unknown_compression_gives_no_pass() {
+    let Some(home) = home("redis-server") else { return };
+    let backup = |end: &str| {
+        format!("backup={{run: [sh, -c, 'redis-cli -u redis://{{listen.client}} save && {end}']}}")
+    };
+    let drill = |end| {
+        let settings = [&backup(end), "faults=[]", "checks=[{no-plaintext: {in: [backups]}}]"];
+        home.start_command(super::command(&home, "redis-restore", &settings)).end()
+    };
+    drill("ln -s {data}/dump.rdb {backups}/latest").expect(1, &["backups (latest)"]);
+    drill("xz <{data}/dump.rdb >{backups}/dump.xz").expect(3, &["cannot open its compression"]);
+}
+
+#[test]
 fn each_requirement_of_tls_can_fail() {
     let Some(home) = home("redis-server") else { return };
     certificates::make(&home.path(""));

@@ -19,8 +19,8 @@ pub enum Observation {
     /// A disaster or the end of the load interrupted the command of `backup`.
     BackupInterrupted { from: Time, to: Time },
     /// A disaster destroyed data. `has_writes`: the drill's own values were found in it. `archived_at`: the last change
-    /// of the backup folder.
-    Destroyed { fault: u32, has_writes: bool, archived_at: Option<Time> },
+    /// of the backup folder. `keeps`: it spared some volumes.
+    Destroyed { fault: u32, has_writes: bool, archived_at: Option<Time>, keeps: bool },
     /// A step of a restore ran.
     RestoreStep { fault: u32, name: String, from: Time, to: Time, error: Option<String> },
     /// A client removed an element from a set, or tried to.

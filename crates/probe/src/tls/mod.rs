@@ -229,7 +229,7 @@ impl Probe for Encryption {
                     result => return result,
                 }
             };
-            let results = join_all(nodes.iter().map(|node| test(node))).await;
+            let results = join_all(nodes.iter().map(test)).await;
             let (mut verified, mut value) = (self.verified.lock(), SampleValue::Holds);
             for (node, result) in nodes.iter().zip(results) {
                 match result {

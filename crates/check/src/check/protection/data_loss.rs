@@ -103,7 +103,15 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
         (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
             Finding::new(Code::DataNotDestroyed, text::not_destroyed(fault))
         }
-        _ => Finding::pass(summary),
+        _ => match fault.is_copy().then(|| writes::age_of_newer_copy(run, fault)).flatten() {
+            // A slow restore must not improve the result.
+            Some(age) if age > limit.0 => {
+                Finding::new(Code::TooUncertain, text::newer_copy(fault, age))
+            }
+            age => {
+                Finding::pass(summary).with_evidence(age.map(|age| text::newer_copy(fault, age)))
+            }
+        },
     };
     let oldest =
         loss.missing.first().filter(|_| finding.verdict == Verdict::Fail && loss.hole.is_none());

@@ -80,11 +80,12 @@ pub(super) fn latest_backup<'a>(run: &'a Run, fault: &FaultSpan) -> Option<Backu
     backups(run).filter(|backup| backup.to <= at).last()
 }
 
-/// Whether the drill's values were in the data that a disaster destroyed, and the last change of the backup folder.
+/// Whether a disaster hit the drill's values and the archive may be out of sight, and the last change of the backup
+/// folder.
 pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
     run.protection.iter().find_map(|observation| match observation {
-        Observation::Destroyed { fault, has_writes, archived_at } if *fault == id => {
-            Some((*has_writes, *archived_at))
+        Observation::Destroyed { fault, has_writes, archived_at, keeps } if *fault == id => {
+            Some((*has_writes && (*keeps || archived_at.is_none()), *archived_at))
         }
         _ => None,
     })

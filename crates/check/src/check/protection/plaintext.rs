@@ -7,6 +7,9 @@ use crate::check::{Code, Finding};
 use crate::history::protection::{Observation, Place};
 use crate::history::run::Run;
 
+/// No protocol replicates a write in fewer bytes.
+const WRITE_SIZE_MIN: u64 = 8;
+
 pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
     let mut examined: BTreeMap<Place, u64> = places.iter().map(|place| (*place, 0)).collect();
     let (mut all_found, mut all_skipped) = (BTreeSet::new(), BTreeSet::new());
@@ -17,18 +20,31 @@ pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
         all_found.extend(found.iter().map(|name| (*place, name.as_str())));
         all_skipped.extend(skipped.iter().map(|name| (*place, name.as_str())));
     }
-    let has_write = run.record.operations.iter().any(|o| !o.call.is_read() && o.outcome.is_ok());
+    let writes =
+        run.record.operations.iter().filter(|o| !o.call.is_read() && o.outcome.is_ok()).count();
+    let links = examined
+        .get(&Place::Links)
+        .copied()
+        .filter(|bytes| *bytes < WRITE_SIZE_MIN * writes as u64);
     let empty = examined.iter().find(|(_, bytes)| **bytes == 0);
     let finding = match (all_skipped.first(), empty) {
         _ if !all_found.is_empty() => {
             Finding::new(Code::PlaintextFound, text::plaintext(&all_found))
         }
-        _ if !has_write => Finding::new(Code::NoSuccess, text::NO_WRITE),
+        _ if writes == 0 => Finding::new(Code::NoSuccess, text::NO_WRITE),
         (Some((place, why)), _) => Finding::new(Code::NotExamined, text::skipped(*place, why)),
         (_, Some((place, _))) => Finding::new(Code::NotExamined, text::nothing_examined(*place)),
-        _ => Finding::pass(text::no_plaintext(&examined)),
+        _ => match links {
+            Some(bytes) => Finding::new(Code::NotExamined, text::little_traffic(bytes, writes)),
+            None => Finding::pass(text::no_plaintext(&examined)),
+        },
     };
-    let finding = finding.with_evidence(text::places(&all_found));
+    let is_interrupted =
+        |observation: &Observation| matches!(observation, Observation::BackupInterrupted { .. });
+    let is_cut = places.contains(&Place::Backups) && run.protection.iter().any(is_interrupted);
+    let finding = finding
+        .with_evidence(text::places(&all_found))
+        .with_evidence(is_cut.then(|| text::INTERRUPTED.to_string()));
     examined.iter().fold(finding, |finding, (place, bytes)| {
         finding.with_figure(format!("{place}_examined_bytes"), *bytes as f64)
     })

@@ -28,14 +28,14 @@ pub fn steps<'a>(run: &'a Run, span: &FaultSpan) -> Vec<Step<'a>> {
     all.collect()
 }
 
-/// Whether a write of this time outlasted a disaster, although no backup has it and the destroyed data lacked it.
+/// Whether a write of this time outlasted a disaster, although no backup can have it.
 pub(super) fn is_unexplained(run: &Run, fault: Injected, written_at: Time) -> bool {
     let mut backups = run.protection.iter().filter_map(|observation| match observation {
         Observation::Backup { to, .. } | Observation::BackupInterrupted { to, .. } => Some(*to),
         _ => None,
     });
     let Some((false, archived_at)) = destruction(run, fault.span.id) else { return false };
-    archived_at.is_none_or(|at| at < written_at)
+    archived_at.is_none_or(|at| at + Duration::from_millis(100) < written_at)
         && !backups.any(|to| (written_at..fault.to).contains(&to))
 }
 

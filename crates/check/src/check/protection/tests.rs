@@ -71,7 +71,12 @@ const WITHIN: Deadline = Deadline { within: Span::secs(5) };
 fn losses() -> Vec<(Code, Finding)> {
     let lost = |range: std::ops::RangeInclusive<i64>| move |element| !range.contains(&element);
     let two = [("kill", 45.5), ("disaster", 70.5)];
-    let destroyed = |has_writes| Observation::Destroyed { fault: 0, has_writes, archived_at: None };
+    let destroyed = |has_writes| Observation::Destroyed {
+        fault: 0,
+        has_writes,
+        archived_at: None,
+        keeps: false,
+    };
     let mut unreadable = set(&DISASTER, |_| true);
     unreadable.record.operations.truncate(70);
     let unread = unreadable.clone();
@@ -123,6 +128,41 @@ fn losses() -> Vec<(Code, Finding)> {
         (Code::Ok, with(set(&DISASTER, lost(3..=3)), [removal(3, 9.0, unknown())])),
     ];
     cases.map(|(code, run)| (code, LOSS.check(&run))).into()
+}
+
+#[test]
+fn data_from_after_the_backups_gives_no_pass() {
+    let destroyed = |keeps| Observation::Destroyed {
+        fault: 0,
+        has_writes: true,
+        archived_at: Some(at(60.0)),
+        keeps,
+    };
+    let codes = [false, true]
+        .map(|keeps| LOSS.check(&with(set(&DISASTER, |_| true), [destroyed(keeps)])).code);
+    assert_eq!(codes, [Code::DataNotDestroyed, Code::Ok]);
+    let copy = |second| {
+        let start = Observation::RestoreStep {
+            fault: 0,
+            name: "start".into(),
+            from: at(second),
+            to: at(second),
+            error: None,
+        };
+        let run = set(&[("restore-copy", 40.5)], |_| true);
+        LOSS.check(&with(run, [start, read(Source::Copy(0), second, values(45, |_| true))])).code
+    };
+    assert_eq!([50.0, 90.0].map(copy), [Code::Ok, Code::TooUncertain]);
+}
+
+#[test]
+fn links_must_carry_the_writes() {
+    let check = ProtectionCheck::NoPlaintext(NoPlaintext { places: vec![Place::Links] });
+    let scan =
+        |bytes| Observation::Scan { place: Place::Links, bytes, found: vec![], skipped: vec![] };
+    let codes =
+        [126, 9_000].map(|bytes| check.check(&with(set(&[], |_| true), [scan(bytes)])).code);
+    assert_eq!(codes, [Code::NotExamined, Code::Ok]);
 }
 
 fn erasures() -> Vec<(Code, Finding)> {
@@ -239,7 +279,7 @@ fn each_history_has_its_verdict() {
     ok: 20.490 s of data lost (21 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: kill
     too-uncertain: 24.490 s of data lost (25 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 2: disaster
     data-loss-too-high: 45.490 s of data lost (46 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 2: disaster
-    data-not-destroyed: writes that are newer than every backup outlasted fault 1: disaster, and the destroyed data had none of the drill's values; does the system keep its data elsewhere?
+    data-not-destroyed: writes that are newer than every backup outlasted fault 1: disaster, so the restore may be untested: do other nodes or other storage keep the data?
     ok: no acknowledged write lost, allowed 30s, by fault 1: disaster
     restore-failed: no operation succeeded after the restore of fault 1: disaster; the last error: no table
     not-read-at-end: k0 was not read after fault 1: disaster

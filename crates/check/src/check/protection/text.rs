@@ -21,6 +21,7 @@ pub(super) const EMPTY_RESTORE: &str =
     "the restore brought back no element, so it does not show that erased ones stay erased";
 const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing write: a part of \
  the archive may be missing, or was not replayed";
+pub(super) const INTERRUPTED: &str = "a backup was still running when it was interrupted";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
@@ -118,15 +119,6 @@ pub(super) fn idle(loss: &Loss) -> String {
         "no write was acknowledged in the last {} before {}",
         time(loss.resolution),
         name(loss.fault)
-    )
-}
-
-pub(super) fn not_destroyed(fault: Injected) -> String {
-    format!(
-        "writes that are newer than every backup outlasted {}, and the destroyed data had none \
-         of the drill's values; \
-         does the system keep its data elsewhere?",
-        name(fault)
     )
 }
 
@@ -394,4 +386,30 @@ pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
     let request =
         if key == 0 { "without a credential".into() } else { format!("with credential {key}") };
     with_error(format!("the last request {request} was neither accepted nor refused"), why)
+}
+
+pub(super) fn not_destroyed(fault: Injected) -> String {
+    format!(
+        "writes that are newer than every backup outlasted {}, so the restore may be untested: \
+         do other nodes or other storage keep the data?",
+        name(fault)
+    )
+}
+
+pub(super) fn newer_copy(fault: Injected, age: Duration) -> String {
+    format!(
+        "the copy of {} has writes from after its start, and its newest was {} old when the \
+         restore ended",
+        name(fault),
+        time(age)
+    )
+}
+
+pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
+    format!(
+        "{} on the links are too few for {}: do the nodes replicate, through their \
+         `{{address.PORT}}`?",
+        size(bytes),
+        count(writes, "write")
+    )
 }

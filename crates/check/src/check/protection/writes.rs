@@ -1,6 +1,7 @@
 //! Follows each acknowledged write of a set, a log or a list: whether it is still there, and when it went missing.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::time::Duration;
 
 use super::{Injected, last_before};
 use crate::check::operations::{client_operations, latest_effect, reply};
@@ -161,4 +162,32 @@ fn causes<'a>(
     let is_active = |f: &Injected| if has_disaster { f.from >= seen_at } else { f.to >= seen_at };
     let is_cause = |f: &&Injected| !f.is_copy() && f.from <= missed_at && is_active(f);
     Some([faults.iter().find(is_cause).copied().unwrap_or(last), last])
+}
+
+/// How old the newest write of a copy was when its restore ended, if that write came after the start of the restore.
+pub(super) fn age_of_newer_copy(run: &Run, copy: Injected) -> Option<Duration> {
+    let (mut items, mut ended) = (HashSet::new(), copy.from);
+    for observation in &run.protection {
+        match observation {
+            Observation::Read { source: Source::Copy(id), call, reply, .. }
+                if *id == copy.span.id =>
+            {
+                items.extend(
+                    found(call, reply)
+                        .into_iter()
+                        .flat_map(|(key, _, all)| all.into_iter().map(move |item| (key, item))),
+                );
+            }
+            Observation::RestoreStep { fault, name, from, .. }
+                if *fault == copy.span.id && name == "start" =>
+            {
+                ended = *from
+            }
+            _ => {}
+        }
+    }
+    let later = client_operations(&run.record).filter(|operation| operation.invoked > copy.from);
+    let restored =
+        later.filter(|operation| written(&operation.call).iter().any(|item| items.contains(item)));
+    Some(ended.since(restored.map(|operation| operation.invoked).max()?))
 }

@@ -75,11 +75,11 @@ impl Drill {
         while let Some(at) = due {
             let turn = async {
                 sleep_until(at).await;
+                let turn = self.protection.backups.lock().await;
                 let _ = disasters.wait_for(|count| *count == 0).await;
+                turn
             };
-            if end.run_until_cancelled(turn).await.is_none() {
-                return;
-            }
+            let Some(_turn) = end.run_until_cancelled(turn).await else { return };
             due = backup.every.map(|every| Instant::now() + every.0);
             let (before, from) = (self.backup_folder().await, self.clock.now());
             let disaster = async { drop(disasters.wait_for(|count| *count > 0).await) };

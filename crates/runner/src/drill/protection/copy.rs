@@ -190,6 +190,20 @@ impl Restored<'_> {
         if reader.shows(&write).await { Err(CopyError::Follows) } else { Ok(()) }
     }
 
+    /// Fails unless it is separate from the source, and closes it. A restore that failed may still have opened a way to
+    /// the source. Only nodes that do not start cannot show a write.
+    async fn check(&mut self) -> Result<(), CopyError> {
+        let checked = async {
+            if self.check_resources().await? && self.book.is_none() {
+                let _ = self.start().await;
+            }
+            self.check_data().await
+        };
+        let checked = checked.await;
+        self.close().await;
+        checked
+    }
+
     /// Runs the steps, starts the copy, and returns its reads. `None`: a step has failed, and is recorded.
     async fn restore(&mut self) -> Result<Option<Vec<Observation>>, CopyError> {
         let Restored { drill, systems, id, spec, .. } = *self;
@@ -262,8 +276,7 @@ impl Restored<'_> {
     async fn run(&mut self) -> Result<&'static str, CopyError> {
         let (drill, entry) = (self.drill, self.journal_cleanup()?);
         let restored = self.restore().await;
-        let checked = async { self.check_resources().await.and(self.check_data().await) }.await;
-        self.close().await;
+        let checked = self.check().await;
         let (journal, mut cleaned) = (drill.safety.journal.as_ref().zip(entry), Ok(()));
         if let Err(error) = checked {
             let error = if entry.is_some() { CopyError::Kept(error.into()) } else { error };
@@ -314,14 +327,7 @@ impl Drill {
         id: u32,
         spec: &RestoreCopy,
     ) -> Result<&'static str, CopyError> {
-        let mut copy = self.copy(systems, id, spec)?;
-        // Nodes that do not start cannot show a write.
-        if copy.check_resources().await? && copy.start().await.is_ok() {
-            let checked = copy.check_data().await;
-            copy.close().await;
-            checked?;
-        }
-        copy.close().await;
+        self.copy(systems, id, spec)?.check().await?;
         Ok("the place of the copy shares no node, volume or address with the source, and shows \
              no fresh write")
     }

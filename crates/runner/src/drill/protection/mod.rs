@@ -60,6 +60,8 @@ pub(super) struct State {
     marks: OnceLock<Marks>,
     /// How many disasters are active. No backup runs meanwhile.
     disasters: watch::Sender<u32>,
+    /// Locked by a running backup, and by the restore of a copy, which must not get a backup from after its start.
+    backups: Arc<tokio::sync::Mutex<()>>,
     /// The restores that the heals of active faults will run.
     restores: Mutex<BTreeMap<u32, restore::Pending>>,
     healed: Notify,

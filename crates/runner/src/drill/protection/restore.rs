@@ -1,6 +1,7 @@
 //! The injection and the heal of a fault that restores a backup, and the fault `disaster`.
 
 use futures::future::join_all;
+use tokio::sync::OwnedMutexGuard;
 
 use crate::drill::Drill;
 use crate::drill::commands::Purpose;
@@ -19,6 +20,8 @@ pub(super) struct Pending {
     nodes: Vec<NodeId>,
     /// Whether its injection is proven. Otherwise no command runs.
     is_proven: bool,
+    /// Holds back the backups.
+    _backups: Option<OwnedMutexGuard<()>>,
 }
 
 impl Drill {
@@ -30,9 +33,11 @@ impl Drill {
         spec: Spec,
         effect: Effect,
     ) -> Change {
-        let nodes = effect.victims.clone();
+        let (nodes, mut backups) = (effect.victims.clone(), None);
         let change = match &spec {
             Spec::RestoreCopy(copy) => {
+                backups =
+                    self.unless_stopped(self.protection.backups.clone().lock_owned()).await.ok();
                 let checked = self.check_copy_before(systems, id, copy).await;
                 self.with_proof(reconciler.inject(id, effect).await, checked)
             }
@@ -46,10 +51,10 @@ impl Drill {
             }
             _ => reconciler.inject(id, effect).await,
         };
-        self.protection
-            .restores
-            .lock()
-            .insert(id, Pending { spec, nodes, is_proven: change.unproven.is_none() });
+        self.protection.restores.lock().insert(
+            id,
+            Pending { spec, nodes, is_proven: change.unproven.is_none(), _backups: backups },
+        );
         change
     }
 
@@ -85,7 +90,12 @@ impl Drill {
             }
         }
         change.measured = self.clock.now();
-        self.observe(Observation::Destroyed { fault, has_writes, archived_at });
+        self.observe(Observation::Destroyed {
+            fault,
+            has_writes,
+            archived_at,
+            keeps: !disaster.keep.is_empty(),
+        });
     }
 
     /// Heals a fault. If it has a restore, the heal includes that.
@@ -101,10 +111,12 @@ impl Drill {
                 let restored = self.restore_copy(systems, id, copy).await;
                 Change { issued, ..self.with_proof(reconciler.heal(id).await, restored) }
             }
-            Some(Pending { spec: Spec::Disaster(disaster), nodes, is_proven: true }) => Change {
-                issued,
-                ..self.restore_nodes(reconciler, systems, id, &disaster.restore.0, nodes).await
-            },
+            Some(Pending { spec: Spec::Disaster(disaster), nodes, is_proven: true, .. }) => {
+                Change {
+                    issued,
+                    ..self.restore_nodes(reconciler, systems, id, &disaster.restore.0, nodes).await
+                }
+            }
             _ => reconciler.heal(id).await,
         };
         if pending.is_some_and(|pending| matches!(pending.spec, Spec::Disaster(_))) {
