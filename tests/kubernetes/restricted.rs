@@ -160,7 +160,7 @@ mod exclusive {
             let healed: Vec<&str> = healed.iter().map(String::as_str).collect();
             members
                 .home
-                .run_until_conclusive(|| members.command("run all.yaml"))
+                .run_until_conclusive(|| members.command("run all.yaml -v"))
                 .expect(0, &healed);
         }
 
