@@ -68,6 +68,8 @@ impl Namespace {
             upcoming: vec![],
             commands: Commands::default(),
             guard: None,
+            scaled_groups: vec![],
+            other_clients: vec![],
         }
     }
 

@@ -181,6 +181,7 @@ fn scenarios_of_pods_can_be_planned() {
         "rolling-restart",
         "rollout",
         "store-leader-lost",
+        "web-autoscaled",
         "web-upgraded",
         "zone-lost-with-machines",
     ];
@@ -198,7 +199,7 @@ fn scenarios_of_pods_can_be_planned() {
         assert!(matches!(scenario.target.value, Target::Kubernetes(_)), "{name}");
         let plan = firedrill::plan::build(&scenario, &pods, 1, &|_, _| None);
         let plan = plan.unwrap_or_else(|found| panic!("{name}: {}", found[0].render()));
-        assert!(plan.faults[0].at > scenario.steady_state.window.0, "{name}");
+        assert!(plan.faults.iter().all(|f| f.at > scenario.steady_state.window.0), "{name}");
     }
 }
 

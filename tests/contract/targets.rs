@@ -114,6 +114,7 @@ pub fn container() -> Option<TestTarget> {
         data: std::env::temp_dir(),
         has_backups: false,
         searches_links: false,
+        scaling: None,
         run: run.clone(),
         folder: containers.0.home.path("run"),
         engine: None,
@@ -220,6 +221,8 @@ pub fn pod() -> Option<TestTarget> {
             .into(),
         commands: Commands::default(),
         guard: Some(binary()),
+        scaled_groups: vec![],
+        other_clients: vec![],
     };
     let (inspected, paused, joined, gone) =
         (members.clone(), members.clone(), members.clone(), members.clone());

@@ -24,6 +24,7 @@ mod recovery;
 mod remote;
 mod resources;
 mod safety;
+mod scaling;
 mod services;
 mod shaping;
 mod steering;

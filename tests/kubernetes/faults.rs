@@ -50,7 +50,7 @@ fn second_drill_of_the_same_pods_is_refused() {
     let second = second.expect(3, &["not run: another drill holds etcd-0"]);
     assert!(!second.out.contains("NOT RESTORED"), "{}", second.out);
     assert!(members.network("etcd-1").contains("drop"), "the first drill's fault holds");
-    first.interrupt().expect(3, &["fault 1 partition: healed"]);
+    first.interrupt().expect(3, &["fault 1: healed"]);
     members.assert_no_agents();
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use address_book::{AddressBook, Backend, Endpoints, Location};
+pub use address_book::{AddressBook, Backend, Endpoints, Location, Snapshot};
 
 /// The name of a node, as given by the user; stable across restarts. It is a single thin pointer, because every
 /// operation of a long history contains one.

@@ -15,6 +15,7 @@ use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
 use firedrill_check::history::protection::Observation;
 use firedrill_check::history::run::{GroupOperation, GroupRecord, Stage, Step};
+use firedrill_check::history::scaling::SizeSample;
 use firedrill_check::history::{
     End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
 };
@@ -164,7 +165,7 @@ pub enum EventKind {
         /// Maximum time that the `recovery` checks still allow.
         remaining: Duration,
     },
-    /// The plan is complete, but checks of probes or alerts need further samples. The load continues.
+    /// The plan is complete, but checks of probes, alerts or scaling need further samples. The load continues.
     Observing {
         /// Maximum time that the checks need.
         remaining: Duration,
@@ -197,6 +198,15 @@ pub enum EventKind {
     },
     /// A backup, a step of a restore, or another observation about the protection of data.
     Protection(Observation),
+    /// A remark that limits what the figures mean, and was not known at the start.
+    Note(String),
+    /// The size of a group.
+    Size {
+        /// The sample.
+        sample: SizeSample,
+        /// Whether the number of its ready nodes, or the autoscaler's decision, has changed.
+        is_change: bool,
+    },
     /// The drill has ended.
     Ended(End),
 }

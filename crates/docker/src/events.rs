@@ -87,6 +87,10 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
                 Some(code) => (format!("exit code {code}"), Some(Exit::Code(code))),
                 None => ("unknown".to_string(), None),
             };
+            if !member.expects_exit.load(Ordering::Acquire) && target.is_scaled_down(member).await {
+                member.expects_exit.store(true, Ordering::Release);
+                return report_exit(target, member, "scaled down".into(), None);
+            }
             report_exit(target, member, cause, exit);
         }
         (Some("start"), Some(member)) => {

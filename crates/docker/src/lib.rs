@@ -15,6 +15,7 @@
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
+//! | containers that are added and removed | `scaling` |
 //! | the nodes' data, for disasters | `storage` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
@@ -60,6 +61,7 @@ mod resource_faults;
 pub mod restore;
 mod route;
 mod running;
+mod scaling;
 mod ssh;
 mod state_store;
 mod storage;
@@ -82,6 +84,7 @@ pub use leftover::{PROJECT_PREFIX, sweep};
 pub use ports::PortNumber;
 pub use provider::{DockerProvider, project_of};
 pub use restore::revert;
+pub use scaling::Scaling;
 pub use target::Docker;
 
 use discover::{ContainerState, DiscoveredNode};
@@ -103,6 +106,8 @@ pub struct Options {
     pub has_backups: bool,
     /// Whether the nodes' traffic is searched for clear text.
     pub searches_links: bool,
+    /// Set if containers may be added and removed during the drill.
+    pub scaling: Option<Scaling>,
     /// The engine's address, if it differs from the one that the environment sets.
     pub engine: Option<String>,
     /// The Compose project to create, and whether to keep it after the drill.

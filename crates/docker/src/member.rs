@@ -47,6 +47,10 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub(super) struct Member {
     pub id: NodeId,
     pub zone: String,
+    /// Its Compose service.
+    pub service: Option<String>,
+    /// Whether the engine removes its container when it ends.
+    pub is_auto_removed: bool,
     /// Its ports, by name.
     pub ports: Ports,
     /// The first port on which it accepted a connection, if none of its ports is the ready port.
@@ -167,12 +171,15 @@ impl Member {
         ports: Ports,
     ) -> Member {
         let container = parking_lot::Mutex::new(observed.container.clone());
+        let (service, is_auto_removed) = (observed.service.clone(), observed.auto_remove);
         let state =
             tokio::sync::Mutex::new(NodeState { observed, ready: true, ..NodeState::default() });
         let (expects_exit, exit_reported) = (AtomicBool::new(false), AtomicBool::new(false));
         Member {
             id,
             zone,
+            service,
+            is_auto_removed,
             ports,
             fallback_port: OnceLock::new(),
             state,

@@ -164,6 +164,7 @@ fn target(
         searches_links: prepared
             .scenario
             .searches(firedrill_check::history::protection::Place::Links),
+        scaling: docker::Scaling::of(&prepared.scenario, spec),
         engine: spec.engine.clone(),
         compose: compose.map(|compose| (compose, spec.keep)),
         selector,

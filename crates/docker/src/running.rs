@@ -46,6 +46,7 @@ pub(super) struct RunningTarget {
     pub(super) ports: BTreeMap<NodeId, Ports>,
     pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
+    pub(super) additions: crate::scaling::Additions,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
     /// Whether all agents have started. If not, the engine may still be creating some.

@@ -26,6 +26,7 @@ use crate::{
 use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Shaping;
+use firedrill_check::history::scaling::GroupSize;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_target::handle::Handle;
@@ -93,6 +94,7 @@ impl Docker {
             ports,
             addresses,
             bypasses,
+            additions: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,
@@ -249,6 +251,13 @@ async fn blocking<T: Send + 'static>(
 impl Target for Docker {
     fn inventory(&self) -> Inventory {
         managed::inventory(&self.options.nodes)
+    }
+
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
     }
 
     fn restores_start(&self) -> Vec<Restore> {

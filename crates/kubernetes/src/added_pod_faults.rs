@@ -54,7 +54,10 @@ impl RunningTarget {
         };
         tracing::info!("pod {} appears in {zone}, with the faults of that zone", current.pod);
         let uid = current.uid.clone();
-        let added_pod = Arc::new(Member::new(NodeId::new(current.pod.clone()), zone, current));
+        let added_pod = Arc::new(
+            Member::new(NodeId::new(current.pod.clone()), zone, current)
+                .with_clients(&self.context.options),
+        );
         self.context.added_pods.add(uid, added_pod.clone());
         self.spawn_zone_faults(added_pod);
     }

@@ -135,6 +135,8 @@ pub(super) fn running_target(
         upcoming: vec![],
         commands: Commands::default(),
         guard: None,
+        scaled_groups: vec![],
+        other_clients: vec![],
     };
     let shutdown = CancellationToken::new();
     shutdown.cancel();
@@ -146,6 +148,7 @@ pub(super) fn running_target(
         addresses: Default::default(),
         forwards: Default::default(),
         routing: Default::default(),
+        pod_counts: Default::default(),
         book: Default::default(),
         pinned: Which::default(),
         machine_zones: Default::default(),

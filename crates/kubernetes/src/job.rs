@@ -10,6 +10,7 @@
 //! rotated), and a volume (needs a claim).
 
 pub mod claims;
+pub mod generators;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -60,6 +61,8 @@ pub struct Job {
     deadline: Instant,
     /// Whether the drill has its own Secret.
     has_secret: bool,
+    /// The Job as the cluster created it.
+    created: DynamicObject,
 }
 
 /// The output of a drill's pod. Remembers how many lines were read.
@@ -131,8 +134,8 @@ impl Job {
         let created = created.map_err(|e| not_created("job", &name, e))?;
         let (pod, deadline) = (String::new(), Instant::now() + limit);
         let has_secret = !drill.secrets.is_empty();
-        let mut started = Job { cluster, name, pod, deadline, has_secret };
-        match started.create_objects(scenario, &drill.secrets, &created).await {
+        let mut started = Job { cluster, name, pod, deadline, has_secret, created };
+        match started.create_objects(scenario, &drill.secrets).await {
             Ok(()) => Ok(started),
             Err(cause) => match started.remove().await {
                 Ok(()) => Err(cause.into()),
@@ -147,13 +150,8 @@ impl Job {
         &mut self,
         mut scenario: DynamicObject,
         secrets: &[SecretKey],
-        job: &DynamicObject,
     ) -> Result<(), JobStartError> {
-        let uid = job.metadata.uid.clone().unwrap_or_default();
-        let owner =
-            json!([{"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": uid}]);
-        // The cluster deletes this object together with the Job.
-        scenario.metadata.owner_references = serde_json::from_value(owner).ok();
+        scenario.metadata.owner_references = serde_json::from_value(self.as_owner()).ok();
         // Create the Secret before the scenario, because the pod starts as soon as the scenario exists.
         if self.has_secret {
             let mut secret = secret(&self.name, secrets).map_err(JobStartError::Secret)?;
@@ -163,49 +161,49 @@ impl Job {
         }
         let created = self.cluster.config_maps().create(&PostParams::default(), &scenario).await;
         created.map_err(|e| not_created("config map", &self.name, e))?;
-        self.pod = self.wait_for_pod().await?;
-        self.wait_until_started().await
+        self.pod = self.wait_for_pods(&self.name, 1).await?.swap_remove(0);
+        self.wait_until_started(&self.pod).await
     }
 
-    /// Waits until the cluster creates the Job's pod.
-    async fn wait_for_pod(&self) -> Result<String, JobStartError> {
+    /// Makes the cluster delete an object together with the Job.
+    fn as_owner(&self) -> Value {
+        let uid = &self.created.metadata.uid;
+        json!([{"apiVersion": "batch/v1", "kind": "Job", "name": self.name, "uid": uid}])
+    }
+
+    /// Waits until the cluster creates the pods of a Job, and returns their names.
+    async fn wait_for_pods(&self, name: &str, count: usize) -> Result<Vec<String>, JobStartError> {
         let (started_at, api) = (Instant::now(), self.cluster.pods());
-        let params = ListParams::default().labels(&format!("{JOB_LABEL}={}", self.name));
+        let params = ListParams::default().labels(&format!("{JOB_LABEL}={name}"));
         while started_at.elapsed() < POD_CREATION_TIMEOUT {
             let pods = retry_request(JobError::ListPods, started_at + POD_CREATION_TIMEOUT, || {
                 api.list(&params)
             })
             .await?;
-            if let Some(name) = pods.into_iter().find_map(|pod| pod.metadata.name) {
-                return Ok(name);
+            if pods.items.len() >= count {
+                return Ok(pods.into_iter().filter_map(|pod| pod.metadata.name).collect());
             }
             sleep(POLL_INTERVAL).await;
         }
-        let name = &self.name;
         let events = ListParams::default().fields(&format!("involvedObject.name={name}"));
         let events = self.cluster.events().list(&events).await.ok();
         // Include the cluster's reason, because the Job and its events will be gone when the user looks for them.
         let event =
             events.and_then(|all| all.items.into_iter().rev().find_map(|event| event.message));
-        Err(JobStartError::NoPod { name: name.clone(), timeout: POD_CREATION_TIMEOUT, event })
+        Err(JobStartError::NoPod { name: name.into(), timeout: POD_CREATION_TIMEOUT, event })
     }
 
-    /// Gets the pod. Retries until the API server answers. Fails if the pod is gone, or at the end of the drill's
+    /// Gets a pod. Retries until the API server answers. Fails if the pod is gone, or at the end of the drill's
     /// time limit.
-    async fn get_pod(&self) -> Result<Pod, JobError> {
+    async fn get_pod(&self, name: &str) -> Result<Pod, JobError> {
         let api = self.cluster.pods();
-        retry_request(
-            |e| JobError::GetPod(self.pod.clone(), e),
-            self.deadline,
-            || api.get(&self.pod),
-        )
-        .await
+        retry_request(|e| JobError::GetPod(name.into(), e), self.deadline, || api.get(name)).await
     }
 
-    async fn wait_until_started(&self) -> Result<(), JobStartError> {
+    async fn wait_until_started(&self, name: &str) -> Result<(), JobStartError> {
         let started_at = Instant::now();
         loop {
-            let pod = self.get_pod().await?;
+            let pod = self.get_pod(name).await?;
             if !is_waiting(&pod) {
                 return Ok(());
             }
@@ -213,11 +211,7 @@ impl Job {
             if IMAGE_PULL_FAILURES.contains(&reason.as_str())
                 || started_at.elapsed() >= POD_START_TIMEOUT
             {
-                return Err(JobStartError::PodNotStarted {
-                    pod: self.pod.clone(),
-                    reason,
-                    message,
-                });
+                return Err(JobStartError::PodNotStarted { pod: name.into(), reason, message });
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -282,7 +276,7 @@ impl Job {
                 Ok(out) => return Ok(out),
                 Err(error) => error,
             };
-            if !is_running(&self.get_pod().await?) || Instant::now() >= self.deadline {
+            if !is_running(&self.get_pod(&self.pod).await?) || Instant::now() >= self.deadline {
                 return Err(error);
             }
             if !std::mem::replace(&mut warned, true) {
@@ -354,7 +348,7 @@ impl Output<'_> {
         let params = LogParams { follow: true, ..LogParams::default() };
         loop {
             // Check this before reading, so that the last lines of a pod that ends in the meantime are read, too.
-            let was_running = is_running(&self.job.get_pod().await?);
+            let was_running = is_running(&self.job.get_pod(&self.job.pod).await?);
             let stream = timeout(REQUEST_TIMEOUT, api.log_stream(&self.job.pod, &params)).await;
             let is_complete = match stream {
                 Ok(Ok(stream)) => {

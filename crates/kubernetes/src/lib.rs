@@ -22,6 +22,7 @@
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
 //! | changes that others share | `shared_change`, `setting`, `ownership` |
 //! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `service_backends`, `forward` |
+//! | the sizes of groups | `group_sizes`, `autoscalers` |
 //! | commands in pods | `execute` |
 //! | evidence | `prove`, `detection_times`, `logs`, `events`, `event_objects` |
 //! | cleanup after a killed drill | `restore`, `sweep`, `running_drills` |
@@ -32,6 +33,7 @@ mod added_pod_faults;
 mod added_pods;
 mod admission;
 mod agent;
+mod autoscalers;
 mod backends;
 mod cluster;
 mod cluster_faults;
@@ -51,6 +53,7 @@ mod exit_cause;
 #[cfg(test)]
 mod fake;
 mod forward;
+mod group_sizes;
 mod heartbeat;
 mod job;
 mod kubeconfig;
@@ -106,6 +109,7 @@ pub use error::{JobError, RestoreError};
 pub use forward::ClientAccess;
 pub use heartbeat::{MONITOR_LEASE, is_api_server_up};
 pub use job::claims::{Claim, ClaimReader, claims};
+pub use job::generators::GeneratorPods;
 pub use job::{JOB_RETENTION, Job};
 pub use kubeconfig::{describe_cluster, login_program};
 pub use machines::{CommandPair, Commands};
@@ -157,6 +161,10 @@ pub struct Options {
     pub upcoming: Vec<Condition>,
     /// The user's commands for Kubernetes nodes, for faults that the Kubernetes API cannot inject.
     pub commands: Commands,
+    /// The addresses of clients other than this process.
+    pub other_clients: Vec<std::net::IpAddr>,
+    /// The groups whose autoscalers a check judges.
+    pub scaled_groups: Vec<String>,
     /// The firedrill binary that starts these commands.
     pub guard: Option<PathBuf>,
 }

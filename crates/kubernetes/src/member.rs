@@ -56,6 +56,8 @@ pub(super) struct Member {
 pub(super) struct NodeState {
     /// The pod at the last refresh.
     pub current: PodState,
+    /// The addresses of clients other than this process.
+    pub other_clients: Vec<IpAddr>,
     pub life: Life,
     /// The node's network, and its network agent.
     pub node_network: NodeNetwork,
@@ -108,7 +110,7 @@ impl NodeState {
             paused: false, // its network keeps responding
             addresses: addresses.clone(),
             networks: Default::default(), // pods reach each other at every address
-            clients: from.collect(),
+            clients: from.chain(self.other_clients.iter().copied()).collect(),
             clock: machine.clone(),
         }
     }
@@ -178,6 +180,12 @@ impl Member {
             requested_links: Mutex::default(),
             expects_termination: AtomicBool::new(false),
         }
+    }
+
+    /// Lets faults of the clients' links apply to all clients of a drill.
+    pub fn with_clients(mut self, options: &super::Options) -> Member {
+        self.state.get_mut().other_clients.clone_from(&options.other_clients);
+        self
     }
 
     pub fn causes(&self) -> MutexGuard<'_, ExitCauses> {

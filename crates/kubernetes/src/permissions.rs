@@ -264,6 +264,17 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     permissions
 }
 
+/// Adds optional permissions that the printed roles grant.
+pub(super) fn with_advised(mut all: Vec<Permission>, advised: Vec<Permission>) -> Vec<Permission> {
+    for new in advised {
+        match all.iter_mut().find(|old| old.action() == new.action() && old.names == new.names) {
+            Some(old) => old.advised |= old.optional,
+            None => all.push(new),
+        }
+    }
+    all
+}
+
 /// Optional permissions for marking changed Kubernetes nodes and controllers with Events, and for finding them later by
 /// their labels.
 fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {

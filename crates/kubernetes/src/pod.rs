@@ -24,6 +24,8 @@ pub(super) struct PodState {
     pub uid: String,
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
     pub terminating: bool,
+    /// The controller of a pod that is being deleted, and how many pods it had left then. Only the watch knows this.
+    pub removal: Option<(super::autoscalers::Workload, usize)>,
     /// The pod's termination grace period.
     pub grace: Duration,
     /// The Kubernetes node that the pod runs on. Empty until the pod is scheduled.
@@ -235,6 +237,7 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
         terminating: is_terminating(pod),
+        removal: None,
         grace: spec
             .termination_grace_period_seconds
             .map_or(DEFAULT_GRACE_PERIOD, Duration::from_secs),

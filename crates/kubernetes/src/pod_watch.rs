@@ -28,9 +28,8 @@ use super::surge_pods::{StartupTimes, SurgePod};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
-use firedrill_target::Exit;
-use firedrill_target::TargetError;
 use firedrill_target::managed::{self, NewAgent};
+use firedrill_target::{Exit, Notice, TargetError};
 
 /// Watches until the end of the drill. `agents` receives each new agent, to replace it when it is gone.
 pub(super) fn watch(target: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewAgent>) {
@@ -128,6 +127,8 @@ impl PodWatch {
                 self.surge_pods.retain(|uid, _| self.listed.contains(uid));
                 let target = self.target.clone();
                 target.remove_backends(|uid| !self.listed.contains(uid));
+                target.pod_counts.remove(|uid| !self.listed.contains(uid));
+                target.pod_counts.is_listed.cancel();
                 let is_gone = |added_pod: &Arc<Member>| {
                     !self.listed.contains(&added_pod.current.borrow().uid)
                 };
@@ -148,6 +149,7 @@ impl PodWatch {
                 self.surge_pods.remove(&uid);
                 self.target.remove_added_pod(&uid);
                 self.target.remove_backends(|other| other == uid);
+                self.target.pod_counts.remove(|other| other == uid);
                 let (target, has_uid) =
                     (self.target.clone(), |member: &&Member| member.current.borrow().uid == uid);
                 if let Some(member) = target.members.values().find(has_uid) {
@@ -194,6 +196,7 @@ impl PodWatch {
         if has_stop_request(&pod, &target.context.options.run) {
             target.stop_requested.store(true, Ordering::Release);
         }
+        current.removal = target.pod_counts.update(pods, &pod, &current);
         let has_uid = |member: &&Member| member.current.borrow().uid == current.uid;
         let member = target
             .members
@@ -318,13 +321,17 @@ fn update_member(
     }
     // An end before `Started` is that of the previous process.
     let mut exit = if same_pod { container.reason.exit() } else { Some(Exit::Deleted) };
-    for (at, kind) in startup.timed(events) {
+    let notices = startup.timed(events).into_iter().map(|(at, kind)| {
         if kind == NodeEventKind::Started {
             exit = container.reason.exit();
         }
         let exit = exit.filter(|_| matches!(kind, NodeEventKind::Died(_)));
-        member.notice_at(&target.context, at, kind, exit);
-    }
+        Notice { at, node: member.id.clone(), kind, exit }
+    });
+    target.notify(
+        notices.collect(),
+        if same_pod { current.removal.clone() } else { before.removal.clone() },
+    );
     if started {
         spawn_reinjection(target, member, "it was started");
     } else if is_scheduled {

@@ -281,6 +281,12 @@ fn target(
             off: spec.node_commands.off.as_ref().map(pair),
             cut: spec.node_commands.cut.as_ref().map(pair),
         },
+        other_clients: prepared.generators.clone(),
+        scaled_groups: prepared
+            .scenario
+            .scaling_checks()
+            .map(|(_, check)| check.group.clone())
+            .collect(),
         guard: Some(paths.binary.clone()),
     })))
 }
@@ -310,6 +316,16 @@ impl Platform for KubernetesPlatform {
 
     fn scope(&self) -> Option<Scope> {
         Some(Scope::Namespace(which(&self.spec, &self.file)))
+    }
+
+    fn notes(&self, plan: &plan::Plan) -> Vec<String> {
+        let scaled = plan
+            .upcoming()
+            .into_iter()
+            .filter(|(_, condition)| condition.controller.replicas.is_some());
+        let notes = scaled
+            .filter_map(|(node, _)| self.survey.autoscaled.get(self.survey.controller_of(&node)?));
+        BTreeSet::from_iter(notes.cloned()).into_iter().collect()
     }
 
     fn lock_name(&self, node: &NodeId) -> Option<String> {

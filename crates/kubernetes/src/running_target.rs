@@ -52,6 +52,8 @@ pub(super) struct RunningTarget {
     pub forwards: Mutex<BTreeMap<NodeId, Forwards>>,
     /// The nodes that clients use.
     pub routing: Routing,
+    /// All selected pods, including those that are not nodes.
+    pub pod_counts: super::group_sizes::PodCounts,
     /// The addresses that clients use.
     pub book: AddressBook,
     /// The cluster, and the settings with which another process finds the same one.

@@ -43,6 +43,8 @@ pub struct Survey {
     pub(super) entry_point: Option<EntryPoint>,
     /// The controllers that faults scale or restart.
     pub(super) changed_controllers: BTreeSet<(Kind, String)>,
+    /// Those that an autoscaler owns, each with a note on that.
+    pub(super) autoscaled: BTreeMap<(Kind, String), String>,
     /// The controllers whose rollout would not replace their pods.
     rollout_blockers: BTreeMap<(Kind, String), RolloutBlocker>,
     /// Pods that match but are not nodes, because they have ended or are being deleted.
@@ -62,6 +64,8 @@ pub struct Needs {
     pub(super) entry_point: Option<EntryRequest>,
     /// Whether it runs commands in pods.
     pub(super) executes: bool,
+    /// Whether a check judges an autoscaler.
+    pub(super) judges_scaling: bool,
     /// The groups whose controllers it scales or restarts. `None` stands for all nodes.
     pub(super) controller_groups: Vec<Option<String>>,
 }
@@ -87,10 +91,12 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         groups.any(|group| group.as_ref().is_none_or(|group| found.origin.groups.contains(group)))
     };
     let changed = nodes.iter().filter(is_changed).filter_map(|f| f.origin.controller.clone());
+    let changed: BTreeSet<_> = changed.collect();
     Ok(Survey {
+        autoscaled: super::autoscalers::notes(&cluster, &changed).await,
         which: which.clone(),
         pods: pods.clone(),
-        changed_controllers: changed.collect(),
+        changed_controllers: changed,
         found: nodes,
         rollout_blockers,
         terminating_pods,
@@ -191,7 +197,9 @@ impl Survey {
     pub fn permissions(&self, faults: &[(String, Condition)]) -> Vec<Permission> {
         let has_generated_name = self.found.iter().any(|found| found.has_generated_name);
         let names = self.found.iter().map(|found| found.state.pod.clone());
-        permissions::required_permissions(&permissions::DrillFacts {
+        let workloads = self.found.iter().filter_map(|found| found.origin.workload.as_ref());
+        let scaling = self.needs.judges_scaling.then(|| super::autoscalers::permissions(workloads));
+        let required = permissions::required_permissions(&permissions::DrillFacts {
             selectors: self.pods.sources.iter().map(|source| &source.selector).collect(),
             changed_controllers: self.changed_controllers.clone(),
             executes: self.needs.executes,
@@ -201,12 +209,13 @@ impl Survey {
                 .iter()
                 .flat_map(EntryRequest::permissions)
                 .collect(),
-            names: (!has_generated_name).then(|| names.collect()),
+            names: (!has_generated_name && scaling.is_none()).then(|| names.collect()),
             machines: self.machines,
             forwarded: self.forwarded,
             release: self.release,
             faults,
-        })
+        });
+        permissions::with_advised(required, scaling.unwrap_or_default())
     }
 
     /// Checks these permissions. Returns messages about missing optional ones, and fails if others are missing.

@@ -22,6 +22,7 @@ use super::{
 };
 use firedrill_agent::control::{NodeAddresses, cannot_shape};
 use firedrill_agent::network::probe::Prober;
+use firedrill_check::history::scaling::GroupSize;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
@@ -66,8 +67,9 @@ impl Kubernetes {
         let origins = found.iter().map(|f| (f.node.clone(), f.origin.clone())).collect();
         let controllers = found.iter().filter_map(|found| found.origin.controller.clone());
         let controller_changes = controllers.map(|key| (key, Default::default())).collect();
-        let member =
-            |f: discover::FoundNode| (f.node.clone(), Member::new(f.node, f.zone, f.state));
+        let member = |f: discover::FoundNode| {
+            (f.node.clone(), Member::new(f.node, f.zone, f.state).with_clients(options))
+        };
         let target = Arc::new(RunningTarget {
             context: Context {
                 pods: cluster.pods(),
@@ -95,6 +97,7 @@ impl Kubernetes {
             addresses,
             forwards: Default::default(),
             routing: Default::default(),
+            pod_counts: Default::default(),
             book: self.handle.book(),
             machine_zones: machines.unwrap_or_default(),
             label_selector,
@@ -318,6 +321,13 @@ impl Target for Kubernetes {
         let absent =
             target.members.values().filter(|member| member.current.borrow().uid.is_empty());
         absent.map(|member| member.id.clone()).collect()
+    }
+
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
     }
 
     fn stop_request(&self) -> Option<String> {

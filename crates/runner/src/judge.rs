@@ -49,7 +49,8 @@ pub(crate) fn after_drill(
     if let Err(e) = write_pages(&mut report, &paths.folder) {
         tracing::warn!("{e}");
     }
-    report.notes = crate::traffic::notes(prepared);
+    let recorded = run.iter().flatten().map(|run| run.notes.clone()).next();
+    report.notes = recorded.unwrap_or_else(|| crate::traffic::notes(prepared));
     report.left_behind = end.left_behind.clone();
     report.attachment = history.map(|history| display_path(&history));
     (report, run.and_then(Result::ok))

@@ -38,6 +38,7 @@ pub mod drill;
 pub mod error;
 mod events;
 pub mod folder;
+pub mod generators;
 pub mod journal;
 pub mod judge;
 mod leftovers;

@@ -124,7 +124,18 @@ impl Runner {
         let plan = plan::build(&scenario, &inventory, seed, &cannot).map_err(invalid)?;
         let (file, shaping) = (file.display().to_string(), platform.shaping());
         notes.extend(platform.notes(&plan));
-        Ok(Prepared { file, source, set, scenario, plan, shaping, notes, platform, keeps_data })
+        Ok(Prepared {
+            file,
+            source,
+            set,
+            scenario,
+            plan,
+            shaping,
+            notes,
+            platform,
+            keeps_data,
+            generators: vec![],
+        })
     }
 }
 

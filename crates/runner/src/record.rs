@@ -65,6 +65,8 @@ impl Recorder {
                 self.append(Entry::GroupOperation { group, operation })
             }
             EventKind::Protection(observation) => self.append(Entry::Protection(observation)),
+            EventKind::Note(note) => self.append(Entry::Note(note)),
+            EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),
             EventKind::Hypothesis { id, text } => self.append(Entry::Hypothesis(id, text)),
             EventKind::Ended(end) => history.end(&end),

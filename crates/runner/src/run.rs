@@ -23,6 +23,7 @@ use firedrill_core::event::{Event, EventKind};
 use firedrill_report::RunReport;
 use firedrill_scenario::TargetKind;
 use firedrill_target::provider::{Prepared, RunPaths};
+use firedrill_workload::remote::Generators;
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.
 pub type FolderHook<'a> = Box<dyn FnOnce(&Path) -> Result<(), Error> + Send + 'a>;
@@ -43,6 +44,8 @@ pub struct RunOptions<'a> {
     pub wait: Duration,
     /// Whether faults that the scenario does not list can be requested, so that the drill locks all nodes.
     pub takes_any_fault: bool,
+    /// The processes that run the clients. `None`: this one does.
+    pub generators: Option<Arc<Generators>>,
 }
 
 impl RunOptions<'_> {
@@ -56,6 +59,7 @@ impl RunOptions<'_> {
             override_reason: None,
             wait: Duration::ZERO,
             takes_any_fault: false,
+            generators: None,
         }
     }
 
@@ -113,6 +117,7 @@ impl Runner {
             Ok(end) => judge::after_drill(prepared, &paths, &end),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
+        let note = note.filter(|note| !report_of_run.notes.contains(note));
         report_of_run.notes.extend(note);
         let report;
         (report, notifier.page) = save(prepared, &paths, report_of_run, run);
@@ -166,7 +171,7 @@ impl Runner {
         notifier: &mut Notifier,
     ) -> Result<End, Error> {
         let note = options.note();
-        let RunOptions { metrics, mut subscribers, on_folder, .. } = options;
+        let RunOptions { metrics, mut subscribers, on_folder, generators, .. } = options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
         let target = prepared.platform.create(prepared, paths)?;
         let safety = self.safety(prepared, paths)?;
@@ -175,6 +180,7 @@ impl Runner {
         }
         let mut options = assemble::options(prepared, paths)?;
         options.notes.extend(note);
+        options.generators = generators;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);

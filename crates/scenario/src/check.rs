@@ -18,6 +18,7 @@ use crate::tree::{Entry, Node, Value};
 use firedrill_check::check::delivery::MessageCheck;
 use firedrill_check::check::protection::ProtectionCheck;
 use firedrill_check::check::regression::RegressionCheck;
+use firedrill_check::check::scaling::ScalingCheck;
 use firedrill_check::check::{Scope, Spec};
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
@@ -45,14 +46,18 @@ pub enum CheckSpec {
     Regression(RegressionCheck),
     /// A check of the protection of data.
     Protection(ProtectionCheck),
+    /// A check of an autoscaler.
+    Scaling(ScalingCheck),
 }
 
-/// The checks that need other runs, as scenarios contain them.
+/// The checks that have no enum of their own, as scenarios contain them.
 #[derive(Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-enum ComparingCheck {
+enum SingleCheck {
     /// Recovery time and latency are no worse than in the runs of a baseline.
     Regression(RegressionCheck),
+    /// A group grows in time when the rate rises, and shrinks after it.
+    Scaling(ScalingCheck),
 }
 
 impl CheckSpec {
@@ -62,6 +67,7 @@ impl CheckSpec {
             CheckSpec::Record(spec, _) => spec.name(),
             CheckSpec::Messages(check) => check.name(),
             CheckSpec::Regression(_) => "regression",
+            CheckSpec::Scaling(_) => "scaling",
             CheckSpec::Protection(check) => check.name(),
         }
     }
@@ -155,6 +161,7 @@ pub(super) const NAMES: &[&str] = &[
     "erasure",
     "revocation",
     "no-plaintext",
+    "scaling",
 ];
 
 /// Reads the name of a check, and then passes the check to the enum that has this name.
@@ -174,8 +181,10 @@ impl<'de> Visitor<'de> for ByName {
             "data-loss" | "erasure" | "revocation" | "no-plaintext" => {
                 ProtectionCheck::deserialize(check).map(CheckSpec::Protection)
             }
-            "regression" => ComparingCheck::deserialize(check)
-                .map(|ComparingCheck::Regression(check)| CheckSpec::Regression(check)),
+            "regression" | "scaling" => SingleCheck::deserialize(check).map(|check| match check {
+                SingleCheck::Regression(check) => CheckSpec::Regression(check),
+                SingleCheck::Scaling(check) => CheckSpec::Scaling(check),
+            }),
             _ => Spec::deserialize(check).map(|spec| CheckSpec::Record(spec, At::default())),
         }
     }
@@ -239,7 +248,7 @@ impl JsonSchema for CheckSpec {
         }
         for mut others in [
             MessageCheck::json_schema(generator),
-            ComparingCheck::json_schema(generator),
+            SingleCheck::json_schema(generator),
             ProtectionCheck::json_schema(generator),
         ] {
             let [all, others] =

@@ -28,6 +28,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use firedrill_check::history::NodeEventKind;
+use firedrill_check::history::scaling::GroupSize;
 use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
@@ -174,6 +175,14 @@ pub trait Target: Send + Sync {
     /// The nodes that their controller has removed and not replaced.
     fn absent_nodes(&self) -> Vec<NodeId> {
         vec![]
+    }
+    /// Counts the current pods or containers of these groups, in the same order, including those that are not nodes.
+    /// Also lets clients use them, unless they do anyway. Empty: the target's nodes are fixed.
+    fn group_sizes<'a>(
+        &'a self,
+        _groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        async { Ok(vec![]) }.boxed()
     }
     /// The reason to end the drill, if a user has requested that through the platform.
     fn stop_request(&self) -> Option<String> {

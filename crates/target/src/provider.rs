@@ -153,6 +153,8 @@ pub struct Prepared {
     pub platform: Arc<dyn Platform>,
     /// Whether the system's data outlives the drill.
     pub keeps_data: bool,
+    /// The addresses of the load generators. Faults of the clients' links also apply to them.
+    pub generators: Vec<std::net::IpAddr>,
 }
 
 impl Prepared {

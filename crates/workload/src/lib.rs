@@ -10,6 +10,7 @@
 //! | [`final_reads`] | reads all data back after the heal, from the system and from each replica |
 //! | [`messages`] | the subscribers and publishers of the model `messages` |
 //! | [`client`] | the traits for clients and drivers, and one implementation for each kind of system |
+//! | [`remote`] | runs the clients in other processes, the load generators |
 //! | `session` | a worker's process number and client, and their replacement after an unknown outcome |
 //! | `clock` | the drill's [`Clock`] |
 //! | `error` | all errors, and their messages |
@@ -24,6 +25,7 @@ pub mod final_reads;
 pub mod generate;
 pub mod ledger;
 pub mod messages;
+pub mod remote;
 mod session;
 
 pub use clock::Clock;

@@ -141,6 +141,20 @@ impl Session {
         let (process, client) = next;
         Session { sessions: Arc::clone(sessions), process, client }
     }
+    /// Creates the client of a process whose number the runner has chosen.
+    pub(super) fn of_process(sessions: &Arc<Sessions>, process: Process) -> Session {
+        Session { sessions: Arc::clone(sessions), process, client: sessions.create_client(process) }
+    }
+
+    /// Carries out a call for the runner, which has chosen its request, and which replaces retired clients.
+    pub(super) async fn invoke_for_runner(&mut self, call: &Call, request: u32) -> Outcome {
+        if self.client.is_err() {
+            self.client = self.sessions.create_client(self.process);
+        }
+        self.client.iter_mut().for_each(|client| client.use_request(request));
+        self.invoke(call).await
+    }
+
     /// Takes only a process number, for operations that the driver carries out itself.
     pub(super) fn without_client(sessions: &Arc<Sessions>) -> Session {
         let process = sessions.next.fetch_add(1, Ordering::Relaxed);

@@ -1,6 +1,7 @@
 //! Defines the command line for clap. The subcommands are implemented elsewhere.
 
 pub mod check;
+pub mod generators;
 pub mod internal;
 pub mod runs;
 pub mod steering;
@@ -322,6 +323,9 @@ pub struct RunArgs {
     #[arg(long, value_name = "NAME=QUANTITY", requires = "in_cluster")]
     #[arg(value_delimiter = ',', value_parser = resource)]
     pub limits: Vec<(String, String)>,
+    /// The load generators.
+    #[command(flatten)]
+    pub load: generators::GeneratorArgs,
     /// Do not ask for confirmation before injecting faults into a target that is not local
     #[arg(long, short)]
     pub yes: bool,

@@ -16,6 +16,8 @@ use firedrill_runner::consent::Programs;
 use firedrill_runner::{Prepared, baseline, programs};
 use firedrill_scenario::{self as scenario, Target, plan};
 
+/// Makes a drill in the cluster read the rates of a file from the copy next to its scenario.
+pub const RATE_OVERRIDE: &str = "workload.rate={file: rate.csv}";
 const NO_CLAIM: &str = "without --claim, the runs are deleted with their pods";
 
 pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
@@ -133,6 +135,14 @@ pub fn drill_in_cluster(
         let name = format!("baseline-{at}.json");
         arguments.extend(["--set".into(), format!("checks.{at}.regression.baseline={name}")]);
         files.push((name, serde_json::to_string(&check.contents).map_err(CliError::failed)?));
+    }
+    if let Some(workload) =
+        prepared.scenario.workload.as_ref().filter(|load| load.rate.file.is_some())
+    {
+        let rows =
+            workload.rate.corners().map(|(at, rate)| format!("{},{rate}\n", at.as_secs_f64()));
+        files.push(("rate.csv".into(), format!("time,rate\n{}", rows.collect::<String>())));
+        arguments.extend(["--set".into(), RATE_OVERRIDE.into()]);
     }
     let faults = plan::possible_faults(&prepared.scenario, &prepared.plan.inventory);
     Ok(DrillManifest {

@@ -59,7 +59,7 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
             let left = clock(*left + Duration::from_secs(1));
             (
                 Severity::Plain,
-                format!("probes need more samples; the {load} continues for up to {left}"),
+                format!("checks need more samples; the {load} continues for up to {left}"),
             )
         }
         EventKind::Steady(s) if real_traffic => match s.held {
@@ -89,6 +89,10 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         }
         EventKind::Action(action) => {
             (Severity::Change, firedrill_report::actions::describe(action))
+        }
+        EventKind::Size { sample, is_change: true } => {
+            let (ready, decided) = (sample.size.ready, sample.size.decided());
+            (Severity::Plain, format!("{}: {ready} of {decided} nodes ready", sample.group))
         }
         EventKind::Protection(Observation::Backup { error: Some(why), .. }) => {
             (Severity::Alarm, format!("the backup FAILED: {why}"))

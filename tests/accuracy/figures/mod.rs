@@ -173,6 +173,8 @@ fn drill_controlled(
         probe_guards: vec![],
         steady_probes: vec![],
         awaited: vec![],
+        scaling: Default::default(),
+        generators: None,
         live_checker: None,
         cleanup: None,
     };

@@ -1,4 +1,4 @@
-//! The times in which the client program of an `exec` client was slow or did not run, as samples of
+//! The times in which the program of an `exec` client, or a generator, was slow or did not run, as samples of
 //! [`Sample::CLIENT_DELAY`].
 //!
 //! Such a program also causes timeouts, which look like an outage of the system. As with [`super::saturation`], a
@@ -24,7 +24,7 @@ impl ClientDelays {
     }
 
     /// Returns the longest delay while an operation was in flight.
-    fn during(&self, point: Point) -> Option<Duration> {
+    pub fn during(&self, point: Point) -> Option<Duration> {
         let first = self.intervals.partition_point(|(_, to, _)| *to < point.due());
         let end = point.returned().min(point.at() + self.timeout);
         let overlapping = self.intervals[first..].iter().take_while(|(from, ..)| *from <= end);

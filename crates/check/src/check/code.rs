@@ -125,6 +125,10 @@ codes! {
         NotReconnected "not-reconnected",
         /// Service is not back when the limit has passed.
         NotRecovered "not-recovered",
+        /// A group did not grow to the required size.
+        NotScaled "not-scaled",
+        /// A group did not shrink to its earlier size.
+        NotScaledBack "not-scaled-back",
         /// A restore brought back none of the acknowledged writes.
         NothingRestored "nothing-restored",
         /// The subscribers of a channel received its messages in different orders.
@@ -171,6 +175,8 @@ codes! {
         RestoreFailed "restore-failed",
         /// A credential was accepted later than the limit after its revocation.
         RevokedAccess "revoked-access",
+        /// A group grew or shrank as required, but later than the limit.
+        ScalingTooSlow "scaling-too-slow",
         /// An operation read an old value after a newer one was acknowledged or read.
         StaleRead "stale-read",
         /// Servers announced more gaps than the limit allows.

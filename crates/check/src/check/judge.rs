@@ -127,6 +127,10 @@ fn judge_parts(
                 Some(run) => check.check(run),
                 None => continue,
             },
+            RunCheck::Scaling(check, _) => match run {
+                Some(run) => check.check(run),
+                None => continue,
+            },
             RunCheck::Regression(..) => Finding::new(Code::Undecided, String::new()),
         };
         let finding = match run.zip(check.as_record()) {

@@ -66,11 +66,14 @@ impl KeyFigures {
         let step = 100.0 / load.points.len().max(1) as f64;
         let availability = measured.get("availability_percent");
         self.set(Metric::Availability, availability.map(|percent| Figure::new(*percent, step)));
-        let since_due = |end: fn(&Point) -> Time| -> Vec<u64> {
+        let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
             load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
         };
-        // A late start is the runner's delay, so it adds to the resolution.
-        let (mut latencies, mut delays) = (since_due(|p| p.returned()), since_due(|p| p.at()));
+        // A late start and a slow client are the runner's delays, so they add to the resolution.
+        let clients = super::client_delay::ClientDelays::from_record(record);
+        let mut delays =
+            since_due(&|point| point.at() + clients.during(*point).unwrap_or_default());
+        let mut latencies = since_due(&|point| point.returned());
         for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {
             let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1);
             let figure = rank.map(|rank| {

@@ -151,6 +151,7 @@ mod redundancy_tests;
 pub mod regression;
 mod run_check;
 mod saturation;
+pub mod scaling;
 mod scope;
 mod service;
 pub mod sessions;

@@ -3,6 +3,7 @@
 use super::delivery::MessageCheck;
 use super::protection::ProtectionCheck;
 use super::regression::RegressionCheck;
+use super::scaling::ScalingCheck;
 use super::scope::ScopedCheck;
 use super::spec::{self, Spec};
 
@@ -18,6 +19,8 @@ pub enum RunCheck {
     Regression(RegressionCheck, Option<u32>),
     /// A check of the protection of data, with its line in the scenario.
     Protection(ProtectionCheck, Option<u32>),
+    /// A check of an autoscaler, with its line in the scenario.
+    Scaling(ScalingCheck, Option<u32>),
 }
 
 impl RunCheck {
@@ -33,7 +36,7 @@ impl RunCheck {
         match self {
             RunCheck::Record(check) => check.spec.needs_fault(),
             RunCheck::Messages(check, _) => check.needs_fault(),
-            RunCheck::Regression(..) | RunCheck::Protection(..) => false,
+            RunCheck::Regression(..) | RunCheck::Protection(..) | RunCheck::Scaling(..) => false,
         }
     }
 
@@ -45,6 +48,7 @@ impl RunCheck {
             },
             RunCheck::Messages(check, line) => (check.name().into(), *line),
             RunCheck::Protection(check, line) => (check.name().into(), *line),
+            RunCheck::Scaling(_, line) => ("scaling".into(), *line),
             RunCheck::Regression(_, line) => ("regression".into(), *line),
         }
     }

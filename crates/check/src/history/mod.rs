@@ -21,6 +21,7 @@ mod rate_curve;
 mod record;
 pub mod run;
 mod sample;
+pub mod scaling;
 mod time;
 pub mod transactions;
 

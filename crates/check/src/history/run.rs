@@ -17,6 +17,7 @@ use super::action::Action;
 use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
+use super::scaling::SizeSample;
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
 
@@ -53,6 +54,8 @@ pub struct Run {
     pub hypotheses: BTreeMap<u32, String>,
     /// Backups, restores, erasures and searches for clear text, in the order of their ends.
     pub protection: Vec<Observation>,
+    /// The sizes of the groups, in order, if the rate changes or a check needs them.
+    pub sizes: Vec<SizeSample>,
 }
 
 /// What a fault changed on one node.
@@ -233,6 +236,8 @@ pub enum Entry {
     Hypothesis(u32, String),
     /// An observation about the protection of data.
     Protection(Observation),
+    /// The size of a group.
+    Size(SizeSample),
 }
 
 impl From<Record> for Run {
@@ -249,6 +254,7 @@ impl From<Record> for Run {
             actions: vec![],
             hypotheses: BTreeMap::new(),
             protection: vec![],
+            sizes: vec![],
         }
     }
 }
@@ -312,6 +318,7 @@ impl Run {
             Entry::Requests(names) => self.requests = names,
             Entry::Changes(changes) => self.changes.extend(changes),
             Entry::Protection(observation) => self.protection.push(observation),
+            Entry::Size(sample) => self.sizes.push(sample),
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }

@@ -4,6 +4,7 @@
 //! down keeps its address, as in an application's own list, until another node receives it or the target withdraws
 //! the node. Clients are not notified of changes: like applications, they keep a connection until it breaks.
 
+mod snapshot;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,15 +13,17 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
+use serde::{Deserialize, Serialize};
 
 use super::{Inventory, NodeId};
+pub use snapshot::Snapshot;
 use view::View;
 
 /// The addresses of a node, as `host:port` by the name of the port (`client`, ...).
 pub type Endpoints = BTreeMap<String, String>;
 
 /// All addresses of a container or pod. Servers may announce any of them to clients.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Location {
     /// Its own IP addresses.
@@ -51,7 +54,7 @@ impl Location {
 }
 
 /// A server that the platform's load balancer sends new connections to.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Backend {
     /// Its name on the platform, such as that of a pod.
@@ -85,17 +88,18 @@ enum Access {
     Direct,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entries {
     edition: u64,
     nodes: BTreeMap<NodeId, Endpoints>,
     /// The nodes' internal addresses, by port name and address, where these differ from the addresses for clients.
-    inner: BTreeMap<(String, String), NodeId>,
+    inner: BTreeMap<String, BTreeMap<String, NodeId>>,
     /// The nodes whose addresses are hidden from clients.
     withdrawn: BTreeSet<NodeId>,
     /// See [`AddressBook::write_direct`].
     direct: BTreeMap<NodeId, Endpoints>,
     locations: BTreeMap<NodeId, Location>,
+    #[serde(skip)]
     backends: Option<Arc<[Backend]>>,
 }
 
@@ -179,7 +183,7 @@ impl AddressBook {
     /// Adds an internal address of a node, which other nodes use and may return to clients.
     pub fn write_inner(&self, node: &NodeId, port: &str, address: String) {
         let mut entries = self.0.write();
-        entries.inner.insert((port.into(), address), node.clone());
+        entries.inner.entry(port.into()).or_default().insert(address, node.clone());
     }
 
     /// Replaces the location of a node. Its IP addresses no longer belong to other nodes, unless they had exactly the
@@ -243,7 +247,7 @@ impl AddressBook {
         let is_here =
             |addresses: &Endpoints| addresses.get(port).is_some_and(|known| known == address);
         let for_clients = nodes.find(|(_, addresses)| is_here(addresses)).map(|(node, _)| node);
-        let inner = || entries.inner.get(&(port.to_string(), address.to_string()));
+        let inner = || entries.inner.get(port)?.get(address);
         let located = || entries.locations.iter().find(|(_, at)| at.has(port, address));
         for_clients
             .or_else(inner)

@@ -74,3 +74,8 @@ pub(crate) fn describe_watch_error(error: &watcher::Error) -> String {
 fn join(errors: &[impl Display]) -> String {
     errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
+
+/// The watch of the pods is interrupted, so their known states may be outdated.
+#[derive(Debug, thiserror::Error)]
+#[error("the cluster's pods are not watched")]
+pub(super) struct PodsNotWatched;

@@ -24,6 +24,7 @@ mod people;
 mod probes;
 mod restores;
 mod row;
+mod sizes;
 mod summary;
 #[cfg(test)]
 mod tests;

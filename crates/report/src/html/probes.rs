@@ -15,6 +15,8 @@ use firedrill_check::quantity::Level;
 const ALERTS: [&str; 3] = ["alert ", "alerts other than ", "notification of "];
 /// A sample counts until the next one, but at most for this many usual intervals.
 const GAP_MAX: u64 = 3;
+/// The shortest delay of a client that its lane shows, in seconds.
+const CLIENT_DELAY_MIN: f64 = 0.04;
 
 /// A limit of a check or a guard, which a chart shows as a line.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,6 +63,12 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
         [(Sample::SATURATION, "runner busy"), (Sample::CLIENT_DELAY, "client slow")]
     {
         let samples = run.record.samples.iter().filter(|sample| sample.probe == probe);
+        // Generators report each delay.
+        let is_short = |sample: &&Sample| match sample.value {
+            SampleValue::Number(delay) => delay < CLIENT_DELAY_MIN,
+            _ => false,
+        };
+        let samples = samples.filter(|sample| probe != Sample::CLIENT_DELAY || !is_short(sample));
         let times = samples.map(|sample| (sample.at.as_secs_f64(), sample.returned.as_secs_f64()));
         let bars: Vec<Bar> = times.map(|time| Bar::new(axis, time, "degraded", text)).collect();
         lanes.extend((!bars.is_empty()).then(|| Row::Lane(Lane::new(text, bars))));

@@ -74,3 +74,15 @@ pub(super) fn redundancy(scenario: &Scenario, group: Option<&str>) -> Option<Dur
     });
     within.max()
 }
+
+/// The groups whose sizes a drill records, and the checks that need them.
+pub(super) fn scaling(scenario: &Scenario) -> crate::drill::scaling::Options {
+    let checks: Vec<_> = scenario.scaling_checks().map(|(_, check)| check.clone()).collect();
+    let named = scenario.members.keys().chain(checks.iter().map(|check| &check.group));
+    let mut groups = Vec::from_iter(std::collections::BTreeSet::from_iter(named.cloned()));
+    if groups.is_empty() {
+        groups.push(firedrill_check::history::scaling::ALL_NODES.into());
+    }
+    groups.retain(|_| scenario.observes_sizes());
+    crate::drill::scaling::Options { groups, checks }
+}

@@ -29,8 +29,8 @@ use firedrill_http::tls::Tls;
 use firedrill_scenario::{self as scenario, CheckSpec, ClientSpec, Hook, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
-#[cfg(feature = "etcd")]
 use firedrill_workload::client::access::WithAccess;
+#[cfg(feature = "etcd")]
 use firedrill_workload::client::etcd;
 #[cfg(feature = "http")]
 use firedrill_workload::client::http::Http;
@@ -290,6 +290,8 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
             until: Default::default(),
         }),
         pace: workload.and_then(|workload| pace(workload, surge.is_some())),
+        generators: None,
+        scaling: groups::scaling(scenario),
         messaging: messages::options(scenario, plan.seed),
         settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
         redundancy: groups::redundancy(scenario, None),
@@ -370,6 +372,9 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
         }
         if let CheckSpec::Protection(spec) = &check.value {
             return Some(RunCheck::Protection(spec.clone(), line(check.place)));
+        }
+        if let CheckSpec::Scaling(spec) = &check.value {
+            return Some(RunCheck::Scaling(spec.clone(), line(check.place)));
         }
         if let CheckSpec::Regression(spec) = &check.value {
             return Some(RunCheck::Regression(spec.clone(), line(check.place)));

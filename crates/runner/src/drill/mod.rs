@@ -29,6 +29,7 @@ mod readiness;
 mod reconcile;
 mod recovery;
 mod samples;
+pub mod scaling;
 mod schedule;
 mod stages;
 mod status;
@@ -119,8 +120,12 @@ pub struct Options {
     pub teardown: Vec<Hook>,
     /// The clients' workload. `None`: the users are the load, and only probes observe the system.
     pub workload: Option<engine::Options>,
+    /// The processes that run its clients. `None`: this one does.
+    pub generators: Option<Arc<firedrill_workload::remote::Generators>>,
     /// How its rate changes. `None`: it is constant, and clients do not retry.
     pub pace: Option<pace::Options>,
+    /// The groups whose sizes are observed.
+    pub scaling: scaling::Options,
     /// The subscribers, for the model `messages`.
     pub messaging: Option<subscribers::Messaging>,
     /// Pause before the final reads, in which the healed system settles.
@@ -226,6 +231,7 @@ pub async fn run(
         subscribers: Mutex::default(),
         protection: Default::default(),
         pace: Default::default(),
+        scaling: Default::default(),
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
@@ -278,6 +284,7 @@ struct Drill {
     subscribers: Mutex<Option<Subscribers>>,
     protection: protection::State,
     pace: pace::State,
+    scaling: scaling::State,
 }
 
 impl Drill {
@@ -300,6 +307,7 @@ impl Drill {
         if self.safety.watchdog.as_ref().is_some_and(Watchdog::is_lost) {
             return Err(Abort::WatchdogLost);
         }
+        self.options.generators.iter().try_for_each(|all| all.check()).map_err(Abort::failed)?;
         if let Some(reason) = self.target.stop_request() {
             self.stop.soft.cancel(); // also skips the remaining drills, as Ctrl-C does
             return Err(Abort::Requested(reason));

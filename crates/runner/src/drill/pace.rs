@@ -51,6 +51,11 @@ impl Drill {
         Some(self.pace.pace.get_or_init(|| Arc::new(Pace::new(curve, options.retries))).clone())
     }
 
+    /// The planned rate over time, with the surges so far. `None`: it is constant.
+    pub(super) fn rate_curve(&self) -> Option<RateCurve> {
+        self.pace.pace.get().map(|pace| pace.curve())
+    }
+
     /// The operations per second that were planned in the time before `now`.
     pub(super) fn planned_rate(&self, now: Time, window: Duration) -> f64 {
         let constant = self.options.header.workload.rate.per_second();

@@ -169,11 +169,12 @@ impl Drill {
         left.is_some()
     }
 
-    /// Whether the load has to continue, until the checks of probes and alerts have their samples.
+    /// Whether the load has to continue, until the checks of probes, alerts and scaling have their samples.
     fn waits_for_samples(&self, timeline: &mut Timeline) -> bool {
         let (now, spans) = (self.clock.now(), Vec::from_iter(timeline.spans.values()));
         let end = timeline.end_of_plan.unwrap_or(now);
         let left = observation::remaining(&self.options.awaited, &self.samples, &spans, end, now);
+        let left = left.max(self.time_to_scale(&spans));
         if let Some(left) = left.filter(|_| timeline.end_of_plan.replace(end).is_none()) {
             let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
             self.emit(EventKind::Sample(Sample { probe, at: end, returned: end, value }));

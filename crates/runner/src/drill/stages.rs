@@ -15,7 +15,7 @@ use super::{Drill, MakeDriver};
 use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_check::history::run::Stage;
-use firedrill_check::history::{LoadSpan, Membership, Time};
+use firedrill_check::history::{Header, LoadSpan, Membership, Time};
 use firedrill_check::inventory::Inventory;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
@@ -183,10 +183,22 @@ impl Drill {
         reconciler.command_targets = self.command_targets.clone();
         let end_of_load = CancellationToken::new();
         let driver = self.subscribe(&systems.workload.driver).await?;
+        let Header { run, workload, .. } = &self.options.header;
+        let remote = self.options.generators.as_ref();
+        let remote = remote.map(|all| {
+            all.start(driver.clone(), systems.workload.book.clone(), run, workload.timeout.0)
+        });
+        let remote = self
+            .unless_stopped(OptionFuture::from(remote))
+            .await?
+            .transpose()
+            .map_err(Abort::failed)?;
+        let driver = remote.clone().map_or(driver, |remote| remote);
         let start = |options| engine::Workers::start(options, driver);
         let workers = OptionFuture::from(self.options.workload.as_ref().map(start));
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;
+        self.count_nodes(false).await.map_err(Abort::failed)?;
         let mut counts_from = clock.now();
         self.bus.emit_at(counts_from, EventKind::Stage(Stage::Load));
         self.emit(EventKind::LoadStarted(LoadSpan { began: counts_from, ended: None }));
@@ -208,7 +220,8 @@ impl Drill {
             scheduled
         };
         let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
-        let (scheduled, _) = tokio::join!(biased; schedule, Box::pin(protection));
+        let sizes = self.stop.hard.run_until_cancelled(self.follow_sizes(&end_of_load));
+        let (scheduled, ..) = tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes));
         let ended = tokio::select! {
             biased;
             () = self.stop.hard.cancelled() => Err(Abort::Interrupted),
@@ -216,6 +229,14 @@ impl Drill {
                 ended.transpose().map_err(Abort::Workload)
             }
         };
+        if let Some(Some(note)) = self
+            .stop
+            .hard
+            .run_until_cancelled(OptionFuture::from(remote.as_ref().map(|r| r.finish())))
+            .await
+        {
+            self.emit(EventKind::Note(note));
+        }
         scheduled.and(ended)
     }
 

@@ -104,6 +104,8 @@ pub enum PlanError {
     Selection(FaultError),
     #[error(transparent)]
     Group(GroupError),
+    #[error(transparent)]
+    Rate(super::RateError),
     #[error("{fault}: {error}")]
     Fault { fault: &'static str, error: FaultError },
     #[error("the load ends at {duration}, before the last fault ends at {end}")]
@@ -132,6 +134,7 @@ impl PlanError {
         let help = match self {
             Self::Selection(error) | Self::Fault { error, .. } => return error.help(),
             Self::Group(error) => return error.help(),
+            Self::Rate(_) => return None,
             Self::LoadTooShort { end, .. } => {
                 &format!("set `duration` to at least {end} plus time to recover, or leave it out")
             }

@@ -2,7 +2,7 @@
 
 use firedrill_check::quantity::Span;
 
-/// A curve or a surge that cannot be planned.
+/// A curve, a surge or a check of scaling that cannot be planned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)] // the messages describe the variants
 pub enum RateError {
@@ -30,4 +30,19 @@ pub enum RateError {
     SurgeWithoutWorkload,
     #[error("with this surge, the rate is above 1000000/s")]
     SurgeTooHigh,
+    #[error(
+        "the number of local nodes is fixed; `scaling` needs the target `docker` or `kubernetes`"
+    )]
+    ScalingOfLocalNodes,
+    #[error("expected `at_least` to be above 0")]
+    ScalingToZero,
+    #[error(
+        "`scaling` needs a reason to scale: let the `rate` rise, or add a fault such as `surge`"
+    )]
+    ScalingWithoutRise,
+    #[error(
+        "`back_within` counts from the return of the rate; end its stages at the rate from which \
+         it rose"
+    )]
+    ScalingWithoutReturn,
 }

@@ -80,7 +80,10 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
     let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
     let selections = selections().cloned().chain(probed);
-    errors.chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes))).collect()
+    errors
+        .chain(super::scaling::check(scenario))
+        .chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes)))
+        .collect()
 }
 
 /// Returns why these nodes cannot be selected.

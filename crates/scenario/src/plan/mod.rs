@@ -20,6 +20,7 @@ mod footprint;
 mod gate;
 mod groups;
 mod possible;
+mod scaling;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

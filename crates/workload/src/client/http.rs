@@ -24,6 +24,7 @@ mod pages;
 mod prepare;
 mod request;
 mod session;
+mod state;
 mod template;
 mod trial;
 mod user;
@@ -452,16 +453,20 @@ impl Driver for Http {
     }
 
     fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let ((options, api), own) = (self.settings.clone(), &self.service);
-        Some(Http::with_texts(book, options, api, own.texts.clone()).map(|copy| {
-            copy.service.variables.copy_from(&own.variables);
-            copy.service
-                .data
-                .iter()
-                .zip(&own.data)
-                .for_each(|(new, old)| new.values.copy_from(&old.values));
-            Arc::new(copy) as _
-        }))
+        Some(self.with_state(book, self.mapping()).map(|copy| Arc::new(copy) as _))
+    }
+
+    fn state(&self) -> serde_json::Value {
+        serde_json::to_value(self.whole_state()).unwrap_or_default()
+    }
+
+    fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let resumed = self.with_state(&self.service.book, serde_json::from_value(state).ok()?);
+        Some(resumed.map(|driver| Arc::new(driver.with_renewal(self.renewal)) as _))
+    }
+
+    fn merge(&self, state: serde_json::Value) {
+        serde_json::from_value(state).into_iter().for_each(|state| self.add_findings(state));
     }
 
     fn data(&self) -> Option<String> {

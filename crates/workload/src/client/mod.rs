@@ -99,6 +99,8 @@ pub trait Client: Send {
     fn choose_request(&mut self) -> u32 {
         0
     }
+    /// Makes the next call send the request that another client has chosen.
+    fn use_request(&mut self, _index: u32) {}
     /// How much longer than the timeout the next call may take, because the client itself is still starting. A slow
     /// start of the client must not count as a slow system.
     fn startup_allowance(&self) -> std::time::Duration {
@@ -185,6 +187,18 @@ pub trait Driver: Send + Sync {
     fn for_copy(&self, _book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
         None
     }
+
+    /// What the driver knows about this run's data that a new one would not. It may contain secrets.
+    fn state(&self) -> serde_json::Value {
+        serde_json::Value::Null
+    }
+    /// A driver that continues from the [state](Driver::state) of one in another process, without a
+    /// [`Driver::prepare`]. `None`: this driver can do that.
+    fn resume(&self, _state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        None
+    }
+    /// Adds what such a driver has learned.
+    fn merge(&self, _state: serde_json::Value) {}
 
     /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
     fn data(&self) -> Option<String> {

@@ -210,6 +210,14 @@ impl Driver for StoreDriver {
         .boxed()
     }
 
+    fn state(&self) -> serde_json::Value {
+        self.run.into()
+    }
+
+    fn resume(&self, run: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        Some(Ok(Arc::new(StoreDriver { run: serde_json::from_value(run).ok()?, ..self.clone() })))
+    }
+
     fn data(&self) -> Option<String> {
         Some(format!("the store's objects of drill {}", self.run))
     }

@@ -42,6 +42,11 @@ impl Pace {
         from
     }
 
+    /// The current curve.
+    pub fn curve(&self) -> RateCurve {
+        self.curve.lock().clone()
+    }
+
     /// See [`RateCurve::mean`].
     pub fn mean(&self, from: Time, to: Time) -> f64 {
         self.curve.lock().mean(from, to)

@@ -10,6 +10,7 @@ mod messaging;
 mod mysql;
 mod postgres;
 mod redis;
+mod remote;
 mod sql;
 mod store;
 
@@ -25,6 +26,8 @@ pub(crate) use self::{
     mysql::MysqlError, postgres::PostgresError, redis::RedisClientError, sql::SqlError,
     store::StoreError,
 };
+
+pub use remote::GeneratorError;
 
 /// An error that prevents the creation of a client, as opposed to a failed operation.
 #[derive(Debug, thiserror::Error)]

@@ -9,6 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
+
 use super::{confirm, not_started, signals};
 use crate::cli::args::{RunArgs, Verbosity};
 use crate::cli::commands::in_pod::{JSON, JUNIT, LAST_LINE, STDOUT};
@@ -17,12 +19,15 @@ use crate::cli::display::{output, terminal};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, runner};
 use firedrill_core::runtime::{self, Runtime};
+use firedrill_core::secret::Secret;
 use firedrill_core::secret::files;
 use firedrill_kubernetes::{
-    CONFIG_PATH, JOB_RETENTION, Job, PodResources, SCENARIO_PATH, provider,
+    CONFIG_PATH, GeneratorPods, JOB_RETENTION, Job, PodResources, SCENARIO_PATH, SecretKey,
+    provider,
 };
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
+use firedrill_runner::generators;
 use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, scenario_files, secrets};
 use firedrill_scenario::Target;
 use firedrill_target::provider::display_path;
@@ -85,6 +90,18 @@ fn run_job(
     drill.arguments.extend(verbose.chain(verbosity.quiet.then(|| "-q".to_string())));
     drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
     confirm::needs_nobody(&prepared)?;
+    let generators = args.load.generators.map(|count| {
+        let (name, field) = (generators::TOKEN_VARIABLE.into(), "--generators".into());
+        let value = Secret::literal(format!("{:032x}", rand::random::<u128>()));
+        drill.secrets.push(SecretKey { name, field, value });
+        drill.arguments.push(format!("--await-generators={count}"));
+        let zone_label = args.load.spread_zones.then(|| spec.zone_label.clone());
+        GeneratorPods { count, runner_port: super::generators::PORT, zone_label }
+    });
+    generators
+        .iter()
+        .try_for_each(|_| generators::check(&prepared, false))
+        .map_err(CliError::invalid)?;
     drill
         .arguments
         .extend(args.permit.override_reason.iter().map(|reason| format!("--override={reason}")));
@@ -128,7 +145,21 @@ fn run_job(
         };
         let paths = PathMap::of(&prepared, &args.out).without(&references);
         let heartbeats = runtime::spawn(job.heartbeats());
-        let watched = watch(&job, args, &paths, &commands).await;
+        let start = generators.as_ref().map(|pods| job.start_generators(pods));
+        let started = tokio::select! {
+            started = OptionFuture::from(start) => started,
+            () = commands.stopped() => None,
+        };
+        let watched = match started {
+            Some(Err(refused)) => {
+                *refusal = Some(InvalidScenario::from_diagnostics(
+                    file,
+                    &refused.diagnose(&prepared.scenario),
+                ));
+                Ok(Exit::Invalid)
+            }
+            _ => watch(&job, args, &paths, &commands).await,
+        };
         heartbeats.abort();
         // If the records could not be copied, keep the job that holds them.
         if watched.is_err()
@@ -157,7 +188,9 @@ impl PathMap {
         // The local scenario names its baselines itself.
         let baselines = (0..prepared.scenario.checks.len())
             .map(|at| format!(" --set checks.{at}.regression.baseline=baseline-{at}.json"));
-        let baselines = baselines.map(|option| (option, String::new()));
+        let baselines = baselines
+            .chain([format!(" --set '{}'", manifests::RATE_OVERRIDE)])
+            .map(|option| (option, String::new()));
         PathMap([record, file].into_iter().chain(config).chain(baselines).collect())
     }
 

@@ -31,6 +31,8 @@ pub struct Launch<'a> {
     pub is_open_ended: bool,
     /// Whether the API takes faults that the scenario does not list.
     pub takes_any_fault: bool,
+    /// The processes that run the clients. `None`: this one does.
+    pub generators: Option<std::sync::Arc<firedrill_workload::remote::Generators>>,
     pub show: Show,
     pub logs: &'a Logs,
 }
@@ -74,6 +76,7 @@ impl Launch<'_> {
             override_reason: self.permit.override_reason.clone(),
             wait: self.permit.wait.unwrap_or_default(),
             takes_any_fault: self.takes_any_fault,
+            generators: self.generators,
             ..RunOptions::new(self.out)
         };
         let drill = self.runner.run(self.drill, options, commands);

@@ -1,6 +1,7 @@
 //! `firedrill run`: reads and plans all scenarios, then runs the drills one after another, and reports all.
 
 pub mod confirm;
+mod generators;
 #[cfg(feature = "kubernetes")]
 pub mod in_cluster;
 pub mod launch;
@@ -26,13 +27,16 @@ use firedrill_runner::{
 /// Runs all scenarios. Rewrites the reports before and after each run; until a run ends, its report says that the
 /// runner died. If the reports cannot be written, no further drill starts, but the results so far still count.
 pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, CliError> {
+    if let Some(address) = &args.load.generate_for {
+        return generators::serve(&args, address);
+    }
     let runner = crate::cli::runner();
     let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
     let outputs = outputs.with_metrics(args.metrics.clone());
     // Detect unwritable paths before the long run.
     let usage_error = |e: CliError| not_started::report_error(CliError::invalid(e), &args);
     outputs.write(&[], Exit::Inconclusive).map_err(usage_error)?;
-    let (drills, invalid) = prepare_all(&runner, &args).map_err(usage_error)?;
+    let (mut drills, invalid) = prepare_all(&runner, &args).map_err(usage_error)?;
     let show = terminal::show(verbosity);
     if args.ui.is_some() && drills.len() > 1 {
         return Err(usage_error(UsageError::Expected("one scenario with --ui").into()));
@@ -71,7 +75,9 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let runtime = Runtime::multi_thread()?;
     let (controller, mut commands) = firedrill_runner::channel();
     runtime.block_on(async { signals::forward_to(controller.clone(), is_open_ended) })?;
-    let mut output_error: Option<CliError> = None;
+    let accepted = runtime.block_on(generators::accept(&args, &mut drills, &commands));
+    let (generators, mut output_error) =
+        accepted.map_or_else(|e| (None, Some(e)), |all| (all, None));
     for drill in &drills {
         let is_stopped = controller.is_stopped();
         if !is_stopped && output_error.is_none() && missing_program(drill).is_none() {
@@ -100,6 +106,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                 ui: args.ui.as_ref(),
                 is_open_ended,
                 takes_any_fault: false,
+                generators: generators.clone(),
                 show,
                 logs,
             };

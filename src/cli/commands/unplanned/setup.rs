@@ -110,6 +110,7 @@ impl Drill<'_> {
             ui: listen,
             is_open_ended: until.is_some(),
             takes_any_fault: listen.is_some(),
+            generators: None,
             show,
             logs,
         };

@@ -9,7 +9,7 @@ use crate::inventory::NodeId;
 const CLIENT: &str = "client";
 
 /// See [`AddressBook::view`](super::AddressBook::view).
-#[derive(Debug)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(super) struct View {
     pub nodes: Option<Vec<NodeId>>,
     pub port: String,

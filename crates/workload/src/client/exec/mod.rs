@@ -134,6 +134,27 @@ impl Exec {
         self.options.start_child(&self.env, SEQUENTIAL, process)
     }
 
+    /// A driver for a system that another one has prepared.
+    fn copy(
+        &self,
+        book: &AddressBook,
+        is_multiplexed: bool,
+    ) -> Result<Arc<dyn Driver>, ClientError> {
+        let copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
+            .with_env(self.env.clone());
+        if is_multiplexed {
+            let (options, env) = (Arc::clone(&copy.options), self.env.clone());
+            let start = move || options.start_child(&env, MULTIPLEXED, None);
+            let child = start().map_err(client_error)?;
+            _ = copy.multiplexer.set(Arc::new(Multiplexer::new(
+                child,
+                self.options.timeout,
+                start,
+            )));
+        }
+        Ok(Arc::new(copy))
+    }
+
     /// Switches to the version that the child has chosen.
     async fn use_version(&self, version: u32) -> Result<(), ExecError> {
         if ![SEQUENTIAL, MULTIPLEXED].contains(&version) {
@@ -262,23 +283,18 @@ impl Driver for Exec {
     }
 
     fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
-            .with_env(self.env.clone());
-        if self.multiplexer.get().is_some() {
-            let (options, env) = (Arc::clone(&copy.options), self.env.clone());
-            let start = move || options.start_child(&env, MULTIPLEXED, None);
-            match start() {
-                Ok(child) => {
-                    _ = copy.multiplexer.set(Arc::new(Multiplexer::new(
-                        child,
-                        self.options.timeout,
-                        start,
-                    )))
-                }
-                Err(error) => return Some(Err(client_error(error))),
-            }
-        }
-        Some(Ok(Arc::new(copy)))
+        Some(self.copy(book, self.multiplexer.get().is_some()))
+    }
+
+    fn state(&self) -> serde_json::Value {
+        self.multiplexer.get().is_some().into()
+    }
+
+    fn resume(
+        &self,
+        is_multiplexed: serde_json::Value,
+    ) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        Some(self.copy(&self.options.book, is_multiplexed == true))
     }
 
     fn take_client_delay(&self) -> Option<Duration> {

@@ -15,9 +15,11 @@ pub type Encode = fn(&str) -> String;
 pub(super) struct Variables(RwLock<HashMap<String, HashMap<Option<Key>, Value>>>);
 
 impl Variables {
-    /// Takes the values of others.
-    pub(super) fn copy_from(&self, other: &Variables) {
-        self.0.write().clone_from(&other.0.read());
+    pub(super) fn all(&self) -> Vec<(String, Option<Key>, Value)> {
+        let all = self.0.read();
+        let values =
+            all.iter().flat_map(|(name, values)| values.iter().map(move |one| (name, one)));
+        values.map(|(name, (key, value))| (name.clone(), *key, value.clone())).collect()
     }
 
     pub(super) fn set(&self, name: &str, key: Option<Key>, value: Value) {

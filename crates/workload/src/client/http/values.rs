@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use firedrill_check::history::{Key, Message};
 
 /// A value of this run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub(super) enum Item {
     /// The value of a register, or an element. Generators begin with 1.
     Number(i64),
@@ -58,17 +58,12 @@ impl Found {
 pub(super) struct Values {
     mark: String,
     /// The texts around the trial values that came back, as in `<p>drill {value}</p>`.
-    frames: RwLock<HashSet<String>>,
+    pub(super) frames: RwLock<HashSet<String>>,
 }
 
 impl Values {
     pub(super) fn new(run: &str) -> Values {
         Values { mark: format!("{run}v"), frames: RwLock::default() }
-    }
-
-    /// Takes what the trial of another driver has learned.
-    pub(super) fn copy_from(&self, other: &Values) {
-        self.frames.write().clone_from(&other.frames.read());
     }
 
     pub(super) fn text(&self, key: Key, item: Item) -> String {

@@ -6,7 +6,7 @@ use firedrill_check::history::deliveries::DAMAGED;
 use firedrill_check::history::{Key, Message};
 
 /// Writes and recognizes the texts of one run.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
 pub struct Texts {
     prefix: String,
 }

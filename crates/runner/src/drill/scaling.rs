@@ -1,0 +1,88 @@
+//! Records the sizes of the groups during the load, and keeps the load running until `scaling` can decide.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use super::Drill;
+use firedrill_check::check::scaling::{Demand, ScalingCheck};
+use firedrill_check::history::scaling::SizeSample;
+use firedrill_check::history::{FaultSpan, Time};
+use firedrill_core::event::EventKind;
+
+/// The pause between two counts.
+const PERIOD: Duration = Duration::from_millis(500);
+/// How long a count may take.
+const COUNT_LIMIT: Duration = Duration::from_secs(5);
+/// After this time, the record repeats an unchanged size. So it also shows each longer time without a count.
+const REPETITION: Duration = Duration::from_secs(5);
+
+/// What to observe.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// The groups whose sizes are recorded.
+    pub groups: Vec<String>,
+    /// The checks that the load waits for.
+    pub checks: Vec<ScalingCheck>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    samples: Mutex<Vec<SizeSample>>,
+    /// The start of the last count that succeeded.
+    counted_at: Mutex<Option<Time>>,
+}
+
+impl Drill {
+    /// Counts the nodes once, and records the changes. `is_last`: also records sizes that have not changed.
+    pub(super) async fn count_nodes(&self, is_last: bool) -> Result<(), String> {
+        let (groups, started_at) = (&self.options.scaling.groups, self.clock.now());
+        if groups.is_empty() {
+            return Ok(());
+        }
+        let sizes = tokio::time::timeout(COUNT_LIMIT, self.target.group_sizes(groups)).await;
+        let sizes = sizes.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        let previous_at = self.scaling.counted_at.lock().replace(started_at).unwrap_or(started_at);
+        let (at, mut samples) = (self.clock.now(), self.scaling.samples.lock());
+        for (group, size) in groups.iter().zip(sizes) {
+            let last = samples.iter().rfind(|sample| sample.group == *group);
+            if !is_last
+                && last.is_some_and(|last| last.size == size && at.since(last.at) < REPETITION)
+            {
+                continue;
+            }
+            let is_change = last.is_some_and(|last| {
+                (last.size.ready, last.size.decided()) != (size.ready, size.decided())
+            });
+            let sample = SizeSample::new(group.clone(), previous_at, at, size);
+            samples.push(sample.clone());
+            self.emit(EventKind::Size { sample, is_change });
+        }
+        Ok(())
+    }
+
+    /// Counts the nodes until `end`.
+    pub(super) async fn follow_sizes(&self, end: &CancellationToken) {
+        let mut has_failed = false;
+        while !self.options.scaling.groups.is_empty() {
+            let is_last = end.run_until_cancelled(tokio::time::sleep(PERIOD)).await.is_none();
+            let result = self.count_nodes(is_last).await;
+            if let (Err(error), false) = (&result, has_failed) {
+                tracing::warn!("cannot count the nodes: {error}");
+            }
+            has_failed = result.is_err();
+            if is_last {
+                return;
+            }
+        }
+    }
+
+    /// How much longer the load may have to continue for the checks.
+    pub(super) fn time_to_scale(&self, faults: &[&FaultSpan]) -> Option<Duration> {
+        let demand = Demand::find(self.rate_curve().as_ref(), faults.iter().copied())?;
+        let (samples, checks) = (self.scaling.samples.lock(), self.options.scaling.checks.iter());
+        let until = checks.filter_map(|check| check.needs_load_until(&samples, demand)).max()?;
+        Some(until.since(self.clock.now())).filter(|left| !left.is_zero())
+    }
+}

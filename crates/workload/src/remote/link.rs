@@ -1,0 +1,127 @@
+//! The runner's connection to one generator: matches answers with orders, and measures the delay and the clock.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use super::GeneratorError;
+use super::protocol::{Answer, Order, Receiver, Sender};
+use firedrill_core::runtime;
+
+const PING_PAUSE: Duration = Duration::from_millis(50);
+
+pub(super) struct Link {
+    pub name: String,
+    pub address: IpAddr,
+    pub sender: Sender,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    next_id: u64,
+    waiting: HashMap<u64, oneshot::Sender<Answer>>,
+    loss: Option<GeneratorError>,
+    /// The start of the ping that has no answer yet.
+    pinged_at: Option<Instant>,
+    /// The longest delay since it was last taken.
+    delay: Duration,
+    /// The shortest round trip, and by how many seconds the generator's clock was ahead in it.
+    clock: Option<(Duration, f64)>,
+}
+
+impl Link {
+    /// Also returns the task that serves the connection.
+    pub fn start(
+        name: String,
+        address: IpAddr,
+        (receiver, sender): (Receiver, Sender),
+    ) -> (Arc<Link>, AbortOnDropHandle<()>) {
+        let link = Arc::new(Link { name, address, sender, state: Mutex::default() });
+        let served = link.clone();
+        let task = runtime::spawn(async move {
+            tokio::join!(served.receive(receiver), served.ping());
+        });
+        (link, AbortOnDropHandle::new(task))
+    }
+
+    /// Sends an order at once. Its answer never comes if the generator is lost.
+    pub fn ask(&self, order: impl FnOnce(u64) -> Order) -> oneshot::Receiver<Answer> {
+        let ((sender, answer), mut state) = (oneshot::channel(), self.state.lock());
+        if state.loss.is_none() {
+            state.next_id += 1;
+            let id = state.next_id;
+            state.waiting.insert(id, sender);
+            drop(state);
+            self.sender.send(&order(id));
+        }
+        answer
+    }
+
+    async fn receive(&self, mut receiver: Receiver) {
+        let cause = loop {
+            match receiver.next::<(u64, Answer)>().await {
+                Ok((id, answer)) => {
+                    drop(self.state.lock().waiting.remove(&id).map(|to| to.send(answer)))
+                }
+                Err(cause) => break cause,
+            }
+        };
+        let mut state = self.state.lock();
+        state.loss = Some(GeneratorError::Lost { name: self.name.clone(), cause: cause.into() });
+        state.waiting.clear();
+    }
+
+    async fn ping(&self) {
+        loop {
+            let (started_at, own_time) = (Instant::now(), SystemTime::now());
+            self.state.lock().pinged_at = Some(started_at);
+            let Ok(Answer::Pong(time, delay)) = self.ask(|id| Order::Ping { id }).await else {
+                return;
+            };
+            let round_trip = started_at.elapsed();
+            let offset = time.duration_since(own_time + round_trip / 2);
+            let offset = offset.map_or_else(
+                |behind| -behind.duration().as_secs_f64(),
+                |ahead| ahead.as_secs_f64(),
+            );
+            {
+                let mut state = self.state.lock();
+                (state.pinged_at, state.delay) = (None, state.delay.max(round_trip + delay));
+                state.clock = state
+                    .clock
+                    .filter(|(best, _)| *best < round_trip)
+                    .or(Some((round_trip, offset)));
+            }
+            sleep(PING_PAUSE).await;
+        }
+    }
+
+    pub fn loss(&self) -> Option<GeneratorError> {
+        self.state.lock().loss.clone()
+    }
+
+    /// Notes the time that a call spent on its way.
+    pub fn add_delay(&self, delay: Duration) {
+        let mut state = self.state.lock();
+        state.delay = state.delay.max(delay);
+    }
+
+    /// The longest delay since the last call. `None`: the generator is lost.
+    pub fn take_delay(&self) -> Option<Duration> {
+        let mut state = self.state.lock();
+        let silence = state.pinged_at.map(|at| at.elapsed()).unwrap_or_default();
+        state.loss.is_none().then(|| std::mem::take(&mut state.delay).max(silence))
+    }
+
+    /// By how many seconds the generator's clock is ahead, and the largest error of that.
+    pub fn clock_offset(&self) -> Option<(f64, Duration)> {
+        self.state.lock().clock.map(|(round_trip, offset)| (offset, round_trip / 2))
+    }
+}
