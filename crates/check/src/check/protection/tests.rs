@@ -131,6 +131,14 @@ fn losses() -> Vec<(Code, Finding)> {
 }
 
 #[test]
+fn write_during_the_injection_of_a_disaster_is_no_loss_of_an_earlier_fault() {
+    let mut run = set(&[("kill", 20.5), ("disaster", 70.0)], |e| !(61..=70).contains(&e));
+    run.record.faults[0] = kill(0, at(20.5), at(90.0));
+    let finding = LOSS.check(&run);
+    assert_eq!((finding.code, finding.figures["data_loss_ms"].round()), (Code::Ok, 9e3));
+}
+
+#[test]
 fn data_from_after_the_backups_gives_no_pass() {
     let destroyed = |keeps| Observation::Destroyed {
         fault: 0,

@@ -157,9 +157,14 @@ fn causes<'a>(
 ) -> Option<[Injected<'a>; 2]> {
     let last = last_before(faults, missed_at)?;
     // A write that exists during one fault, and is gone after a disaster, is a loss of that disaster.
+    // Nodes still answer between the start of an injection and its effect.
     let has_disaster =
-        faults.iter().any(|f| f.is_disaster() && (seen_at..=missed_at).contains(&f.from));
-    let is_active = |f: &Injected| if has_disaster { f.from >= seen_at } else { f.to >= seen_at };
+        faults.iter().any(|f| f.is_disaster() && f.from <= missed_at && f.to >= seen_at);
+    let effective =
+        |f: &Injected| f.span.injected.as_ref().map_or(f.from, |change| change.effective);
+    let is_active = |f: &Injected| {
+        seen_at <= if has_disaster && !f.is_disaster() { effective(f) } else { f.to }
+    };
     let is_cause = |f: &&Injected| !f.is_copy() && f.from <= missed_at && is_active(f);
     Some([faults.iter().find(is_cause).copied().unwrap_or(last), last])
 }
