@@ -6,10 +6,10 @@ use firedrill_testkit::eventually;
 use firedrill_testkit::lab::{cluster, ensure, items, text_at};
 
 #[test]
-fn generators_are_spread_feel_partitions_and_are_removed() {
+fn generators_are_spread_feel_faults_and_are_removed() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
-    members.scenario("  - {at: 2s, for: 4s, inject: {partition: {isolate: all, clients: true}}}\n");
+    members.scenario("  - {at: 2s, for: 4s, inject: {reject: {nodes: all}}}\n");
     members.grant_permissions();
     let mut drill = members.home.start_command(
         members.as_admin("run s.yaml --in-cluster --generators 3 --spread-zones -v"),

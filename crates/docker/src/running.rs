@@ -46,7 +46,8 @@ pub(super) struct RunningTarget {
     pub(super) ports: BTreeMap<NodeId, Ports>,
     pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
-    pub(super) additions: crate::scaling::Additions,
+    /// The added containers that have accepted a connection, each with its PID.
+    pub(super) accepting: parking_lot::Mutex<std::collections::BTreeSet<(String, i64)>>,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
     /// Whether all agents have started. If not, the engine may still be creating some.

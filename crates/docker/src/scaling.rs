@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::discover::{self, ContainerState, DiscoveredNode, Zones};
@@ -52,13 +51,6 @@ impl Scaling {
             workload: (group, port),
         })
     }
-}
-
-/// What is known about the containers that are not nodes.
-#[derive(Debug, Default)]
-pub(super) struct Additions {
-    /// The processes that have accepted a connection, by container and PID.
-    accepting: Mutex<BTreeSet<(String, i64)>>,
 }
 
 /// A running container.
@@ -151,7 +143,7 @@ impl RunningTarget {
     /// Whether the ready port of an added container has accepted a connection from the agent of a node.
     async fn accepts(&self, like: &Member, state: &ContainerState) -> bool {
         let process = (state.container.clone(), state.pid);
-        let is_known = self.additions.accepting.lock().contains(&process);
+        let is_known = self.accepting.lock().contains(&process);
         let Some(port) = like.ready_port(&self.context).filter(|_| !is_known) else { return true };
         let agents = self.members.values().filter(|member| member.service == like.service);
         let agent = agents
@@ -159,7 +151,7 @@ impl RunningTarget {
             .next();
         let Some(agent) = agent else { return false };
         let is_open = matches!(accepted(&agent, state, port).await, PortState::Open(_));
-        self.additions.accepting.lock().extend(is_open.then_some(process));
+        self.accepting.lock().extend(is_open.then_some(process));
         is_open
     }
 

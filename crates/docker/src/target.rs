@@ -94,7 +94,7 @@ impl Docker {
             ports,
             addresses,
             bypasses,
-            additions: Default::default(),
+            accepting: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,

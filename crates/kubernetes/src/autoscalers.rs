@@ -7,11 +7,9 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, is_forbidden};
 use super::controller::Kind;
+use super::objects::Workload;
 use super::permissions::Permission;
 use firedrill_check::history::scaling::Obstacle;
-
-/// The kind and name of a pod's controller.
-pub(super) type Workload = (String, String);
 
 fn plural((kind, _): &Workload) -> Option<&'static str> {
     match kind.as_str() {

@@ -1,87 +1,17 @@
 //! Counts the pods of groups, and tells a pod that was scaled away from one that died.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use tokio_util::sync::CancellationToken;
-
-use super::autoscalers::{self, Autoscalers, Workload};
+use super::autoscalers::{self, Autoscalers};
 use super::error::ApiError;
-use super::objects::Pod;
-use super::pod::{PodState, has_ended, pending_reason};
+use super::objects::Workload;
+use super::pod_counts::CountedPod;
 use super::running_target::RunningTarget;
-use super::selection::{PodSelection, workload};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::history::scaling::{ALL_NODES, GroupSize, Obstacle};
 use firedrill_core::runtime;
 use firedrill_target::{Notice, TargetError};
-
-/// The selected pods, by uid, as the watch reports them.
-#[derive(Debug, Default)]
-pub(super) struct PodCounts {
-    pods: Mutex<BTreeMap<String, CountedPod>>,
-    /// Cancelled when the watch has listed all pods.
-    pub is_listed: CancellationToken,
-}
-
-#[derive(Debug, Clone)]
-struct CountedPod {
-    groups: BTreeSet<String>,
-    workload: Option<Workload>,
-    /// The name of its ReplicaSet or StatefulSet.
-    owner: Option<String>,
-    is_scheduled: bool,
-    is_ready: bool,
-    /// How many pods its owner had left when it began to end. `None`: it does not end.
-    remaining: Option<usize>,
-    pending_reason: Option<String>,
-}
-
-impl PodCounts {
-    /// Records the state of a pod. Returns its controller and how many pods it has left, if the pod is ending.
-    pub fn update(
-        &self,
-        pods: &PodSelection,
-        pod: &Pod,
-        state: &PodState,
-    ) -> Option<(Workload, usize)> {
-        let (groups, mut all) = (pods.groups_of(pod), self.pods.lock());
-        let before = all.remove(&state.uid);
-        let mut owners = pod.metadata.owner_references.iter().flatten();
-        let owner =
-            owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.name.clone());
-        let siblings = || {
-            all.values().filter(|other| other.owner == owner && other.remaining.is_none()).count()
-        };
-        let remaining =
-            before.and_then(|before| before.remaining).or_else(|| state.terminating.then(siblings));
-        if (!has_ended(pod) || pod.metadata.deletion_timestamp.is_some())
-            && (pods.is_member(pod) || !groups.is_empty())
-        {
-            let (is_scheduled, is_ready) = (!state.machine.is_empty(), state.ready);
-            let (workload, pending_reason) = (workload(pod), pending_reason(pod));
-            all.insert(
-                state.uid.clone(),
-                CountedPod {
-                    groups,
-                    workload,
-                    owner,
-                    is_scheduled,
-                    is_ready,
-                    remaining,
-                    pending_reason,
-                },
-            );
-        }
-        workload(pod).zip(remaining).filter(|_| pod.metadata.deletion_timestamp.is_some())
-    }
-
-    /// Forgets the pods with these uids.
-    pub fn remove(&self, is_gone: impl Fn(&str) -> bool) {
-        self.pods.lock().retain(|uid, _| !is_gone(uid));
-    }
-}
 
 impl RunningTarget {
     /// Sends the notices of a node. Its death is no death if its pod was deleted, and the controller wants no more pods

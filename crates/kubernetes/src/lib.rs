@@ -22,7 +22,7 @@
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
 //! | changes that others share | `shared_change`, `setting`, `ownership` |
 //! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `service_backends`, `forward` |
-//! | the sizes of groups | `group_sizes`, `autoscalers` |
+//! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
 //! | commands in pods | `execute` |
 //! | evidence | `prove`, `detection_times`, `logs`, `events`, `event_objects` |
 //! | cleanup after a killed drill | `restore`, `sweep`, `running_drills` |
@@ -70,6 +70,7 @@ mod ownership;
 mod permissions;
 mod pod;
 mod pod_agents;
+mod pod_counts;
 mod pod_identity;
 mod pod_resources;
 mod pod_watch;

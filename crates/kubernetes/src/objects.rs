@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 /// The annotation that records the changes.
 pub(crate) const MARK_ANNOTATION: &str = "firedrill.held";
 
+/// The kind and name of a pod's controller.
+pub(super) type Workload = (String, String);
+
 /// Implements the trait that kube needs to request an object.
 macro_rules! resource {
     ($object:ident, $group:literal, $plural:literal, $scope:ty) => {
@@ -97,6 +100,13 @@ objects! {
         share_process_namespace: Option<bool>,
         termination_grace_period_seconds: Option<u64>,
         tolerations: Option<Vec<Toleration>>,
+        #[serde(skip_serializing)]
+        volumes: Vec<Volume>,
+    }
+    Volume {
+        name: String,
+        empty_dir: Option<serde_json::Value>,
+        ephemeral: Option<serde_json::Value>,
     }
     Toleration {
         key: String,

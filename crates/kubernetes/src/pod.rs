@@ -25,7 +25,7 @@ pub(super) struct PodState {
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
     pub terminating: bool,
     /// The controller of a pod that is being deleted, and how many pods it had left then. Only the watch knows this.
-    pub removal: Option<(super::autoscalers::Workload, usize)>,
+    pub removal: Option<(super::objects::Workload, usize)>,
     /// The pod's termination grace period.
     pub grace: Duration,
     /// The Kubernetes node that the pod runs on. Empty until the pod is scheduled.
@@ -37,6 +37,8 @@ pub(super) struct PodState {
     pub host_network: bool,
     /// The pod's containers see each other's processes.
     pub shares_processes: bool,
+    /// The name of a volume that is deleted with the pod.
+    pub ephemeral_volume: Option<String>,
     /// Whether a controller replaces the pod.
     pub controlled: bool,
     /// The cluster reports the pod as ready.
@@ -251,6 +253,11 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         addresses: ips.filter_map(|ip| ip.parse().ok()).collect(),
         host_network: spec.host_network.unwrap_or_default(),
         shares_processes: spec.share_process_namespace.unwrap_or_default(),
+        ephemeral_volume: spec
+            .volumes
+            .iter()
+            .find(|volume| volume.empty_dir.is_some() || volume.ephemeral.is_some())
+            .map(|volume| volume.name.clone()),
         controlled: owners.into_iter().any(|owner| owner.controller == Some(true)),
         ready: conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True"),
         container: Container {

@@ -53,7 +53,7 @@ pub(super) struct RunningTarget {
     /// The nodes that clients use.
     pub routing: Routing,
     /// All selected pods, including those that are not nodes.
-    pub pod_counts: super::group_sizes::PodCounts,
+    pub pod_counts: super::pod_counts::PodCounts,
     /// The addresses that clients use.
     pub book: AddressBook,
     /// The cluster, and the settings with which another process finds the same one.

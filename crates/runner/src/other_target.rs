@@ -78,6 +78,7 @@ impl OtherTarget {
         })?;
         let (file, source, set) = (self.file.display().to_string(), String::new(), vec![]);
         Ok(Prepared {
+            generators: vec![],
             file,
             source,
             set,

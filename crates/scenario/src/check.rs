@@ -157,11 +157,11 @@ pub(super) const NAMES: &[&str] = &[
     "delivery",
     "reconnect",
     "regression",
+    "scaling",
     "data-loss",
     "erasure",
     "revocation",
     "no-plaintext",
-    "scaling",
 ];
 
 /// Reads the name of a check, and then passes the check to the enum that has this name.

@@ -66,15 +66,22 @@ impl ClaimReader {
         let job = serde_json::from_value(manifest(&name, claim));
         let job = job.map_err(|e| JobStartError::Manifest(ManifestError::Json(e)))?;
         let created = cluster.jobs().create(&PostParams::default(), &job).await;
-        created.map_err(|e| not_created("job", &name, e))?;
+        let created = created.map_err(|e| not_created("job", &name, e))?;
         let deadline = Instant::now() + super::POD_START_TIMEOUT;
-        Ok(ClaimReader(Job { cluster, name, pod: String::new(), deadline, has_secret: false }))
+        Ok(ClaimReader(Job {
+            cluster,
+            name,
+            pod: String::new(),
+            deadline,
+            has_secret: false,
+            created,
+        }))
     }
 
     /// Waits until its pod runs.
     pub async fn wait_until_started(&mut self) -> Result<(), Refused> {
-        self.0.pod = self.0.wait_for_pod().await?;
-        Ok(self.0.wait_until_started().await?)
+        self.0.pod = self.0.wait_for_pods(&self.0.name, 1).await?.swap_remove(0);
+        Ok(self.0.wait_until_started(&self.0.pod).await?)
     }
 
     /// Runs a command in the pod, and returns its standard output.

@@ -6,7 +6,7 @@
 mod demand;
 mod removals;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod text;
 
 use std::cmp::Ordering;
@@ -102,7 +102,7 @@ impl ScalingCheck {
         let mut finding = course.judge_growth();
         if let Some(limit) = self.back_within.filter(|_| course.grown().is_some()) {
             let back = course.judge_return(limit);
-            finding.summary += &format!("; {}", back.summary);
+            finding.summary += &text::addition(&back.summary);
             finding.figures.extend(back.figures);
             if back.verdict > finding.verdict {
                 (finding.verdict, finding.code) = (back.verdict, back.code);

@@ -46,7 +46,7 @@ pub(super) fn add(finding: Finding, record: &Record, samples: &[&SizeSample]) ->
     let sentence = text::removals(failed.len(), during.count());
     match failed.is_empty() {
         true => finding.evidence.push(sentence),
-        false => finding.summary += &format!("; {sentence}"),
+        false => finding.summary += &text::addition(&sentence),
     }
     finding.with_operations(record, operations.take(SHOWN))
 }

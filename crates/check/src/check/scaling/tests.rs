@@ -76,7 +76,11 @@ fn growth_is_split_into_its_steps() {
     let figures = ["decided", "scheduled", "ready", "back", "resolution"]
         .map(|name| finding.figures[&format!("scaling_{name}_ms")]);
     assert_eq!((finding.code, figures), (Code::Ok, [30e3, 35e3, 50e3, 30e3, 1e3]));
-    insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @"");
+    insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @r"
+    web had 4 ready nodes 50.000 s after the rate rose, allowed 1m 30s; back at 2 nodes 30.000 s after the rate returned, allowed 1m
+    after the rate rose at 30.000 s: 30.000 s until the autoscaler asked for 4 nodes, then 5.000 s until they were scheduled, then 15.000 s until they were ready
+    ready nodes: 2 before, at most 4; 0 reversals
+    ");
 }
 
 #[test]
@@ -116,7 +120,13 @@ fn failure_names_the_obstacle_at_its_limit() {
         .iter_mut()
         .for_each(|s| s.size.obstacles.push((Obstacle::MaxReplicas, "maxReplicas is 3".into())));
     let finding = check().check(&limited);
-    insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @"");
+    insta::assert_snapshot!([vec![finding.summary], finding.evidence].concat().join("\n"), @r"
+    web had at most 3 ready nodes in the 100.000 s after the rate rose, required 4 within 1m 30s: the autoscaler is at its maximum (maxReplicas is 3)
+    after the rate rose at 30.000 s: the drill ended before the autoscaler asked for 4 nodes
+    ready nodes: 2 before, at most 3; 0 reversals
+    first seen at 61.000 s: the autoscaler is at its maximum (maxReplicas is 3)
+    first seen at 36.000 s: the autoscaler has no metrics (no pod is ready)
+    ");
 }
 
 #[test]
@@ -134,4 +144,19 @@ fn load_continues_until_the_check_can_decide() {
     let demand = Demand::find(curve(&PEAK).as_ref(), [].iter()).unwrap();
     let until = |end| check().needs_load_until(&run(&IN_TIME, end).sizes, demand);
     assert_eq!([70, 200, 225].map(until), [122, 252, 222].map(|second| Some(at(second))));
+}
+
+/// One failure of each kind.
+pub(in crate::check) fn all() -> [Finding; 3] {
+    [run(&[], 130), run(&[(60, [4; 3])], 260), run(&[(125, [4; 3]), (200, [2; 3])], 230)]
+        .map(|run| check().check(&run))
+}
+
+#[test]
+fn failures_are_described() {
+    insta::assert_snapshot!(all().map(|finding| finding.summary).join("\n"), @r"
+    web had at most 2 ready nodes in the 100.000 s after the rate rose, required 4 within 1m 30s
+    web had 4 ready nodes 30.000 s after the rate rose, allowed 1m 30s; not back at 2 nodes in the 70.000 s after the rate returned, allowed 1m
+    web had 4 ready nodes 95.000 s after the rate rose, allowed 1m 30s; back at 2 nodes 10.000 s after the rate returned, allowed 1m
+    ");
 }

@@ -101,7 +101,7 @@ pub fn steps(course: &Course, times: [Option<Time>; 3]) -> String {
         [decision.as_str(), "they were scheduled", "they were ready"].into_iter().zip(times)
     {
         let Some(at) = at else {
-            parts.push(format!("it never happened that {step}"));
+            parts.push(format!("the drill ended before {step}"));
             break;
         };
         parts.push(format!("{} until {step}", length(at.since(before))));
@@ -123,7 +123,7 @@ pub fn shrinking(
     found: Option<&(Obstacle, String)>,
 ) -> String {
     let end = if course.demand.is_of_rate { "the rate returned" } else { "the last heal" };
-    let (before, reason) = (course.before.decided(), reason(code, found));
+    let (before, reason) = (count(course.before.decided() as usize, "node"), reason(code, found));
     match course.shrunk() {
         Some(shrunk) if shrunk.at < until => {
             format!("back at {before} already {} before {end}", length(until.since(shrunk.at)))
@@ -149,4 +149,8 @@ pub fn course(course: &Course) -> String {
 
 pub fn removals(failed: usize, all: usize) -> String {
     format!("{failed} of {all} operations failed while nodes were removed")
+}
+
+pub fn addition(sentence: &str) -> String {
+    format!("; {sentence}")
 }

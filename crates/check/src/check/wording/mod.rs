@@ -75,6 +75,7 @@ fn every_code_has_a_snapshot() {
     all.extend(super::actions::tests::all());
     all.extend(super::protection::tests::all());
     all.extend(super::regression::tests::all());
+    all.extend(super::scaling::tests::all());
     let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // These are not codes of checks.
     let others = [Code::NoRecord, Code::Skipped, Code::Other];
