@@ -46,6 +46,8 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         #[cfg(feature = "kubernetes")]
         Command::Run(args) if args.in_cluster => run::in_cluster::run(&args, cli.verbosity),
         Command::Run(args) if !args.in_cluster => run::run(args, cli.verbosity, logs),
+        Command::Explore(args) => commands::explore::explore(&args, cli.verbosity),
+        Command::Trial(args) => commands::explore::child::run(&args, logs),
         Command::Inject(args) => commands::unplanned::inject::inject(args, cli.verbosity, logs),
         Command::Nodes(args) => commands::unplanned::nodes::nodes(&args),
         Command::Serve(args) => commands::unplanned::serve::serve(args, cli.verbosity, logs),

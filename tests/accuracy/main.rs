@@ -10,6 +10,7 @@
 mod attribution;
 mod bugs;
 mod delivery;
+mod explore;
 mod figures;
 mod matrix;
 mod witnesses;

@@ -225,6 +225,13 @@ fn pages_work_in_a_browser() {
         pages.push(home.path(&format!("reports/released-{name}/report.html")));
     }
     home.run("history --html history.html").expect(0, &[]);
+    let search = "explore s.yaml --trials 1 --out searches --set explore.for=1s --set recover=2s";
+    home.run(&format!("{search} --set target.local.bugs=[stale-reads]"));
+    pages.extend(
+        fs::read_dir(home.path("searches"))
+            .unwrap()
+            .map(|entry| entry.unwrap().path().join("report.html")),
+    );
     let mut browser = Command::new("node");
     browser.arg(repository().join("tests/fixtures/browser.cjs")).args(pages);
     browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));

@@ -11,6 +11,7 @@ mod compose;
 mod consent;
 mod engine;
 mod exec_clients;
+mod explore;
 mod faults;
 mod groups;
 mod host_unchanged;

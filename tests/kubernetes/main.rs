@@ -5,6 +5,7 @@ mod chat_api;
 mod clients;
 mod events;
 mod exclusive;
+mod explore;
 mod faults;
 mod generators;
 mod groups;

@@ -22,7 +22,8 @@ use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
 use firedrill_target::provider::{
-    Inspection, Platform, Prepared, Provider, Request, RunPaths, display_path, undefined_port,
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, display_path, locate,
+    undefined_port,
 };
 use firedrill_target::state_store::{Scope, StateStore};
 use firedrill_target::{PlatformChange, Refused, Target, TargetError, api};
@@ -190,7 +191,7 @@ fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Erro
 /// The paths of the Compose files of the scenario in `file`.
 fn compose_files(spec: &scenario::Docker, file: &Path) -> Option<Vec<PathBuf>> {
     let folder = file.parent().unwrap_or(Path::new(""));
-    Some(spec.compose.as_ref()?.0.iter().map(|name| folder.join(name)).collect())
+    Some(spec.compose.as_ref()?.0.iter().map(|name| locate(folder, name)).collect())
 }
 
 /// Which containers are nodes. `compose`: the project to create for this run.
@@ -293,6 +294,10 @@ impl Platform for DockerPlatform {
 
     fn scope(&self) -> Option<Scope> {
         Some(Scope::Engine(self.spec.engine.clone()))
+    }
+
+    fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        self.survey()?.discarded_storage(node, condition)
     }
 
     fn lock_name(&self, node: &NodeId) -> Option<String> {

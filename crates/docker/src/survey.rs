@@ -40,6 +40,7 @@ struct Container {
 #[derive(Debug, Default)]
 struct Storage {
     destination: PathBuf,
+    is_tmpfs: bool,
     /// Why it must not be filled, if the engine's answers show a reason.
     why_shared: Option<String>,
     /// A description of the storage, and the other containers that write to it.
@@ -66,6 +67,18 @@ pub async fn survey(
 }
 
 impl Survey {
+    /// Names a tmpfs that the condition would empty, other than the usual folders of temporary files.
+    pub fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let is_temporary = |mount: &Storage| {
+            ["/tmp", "/run", "/var/run", "/var/tmp"]
+                .map(Path::new)
+                .contains(&mount.destination.as_path())
+        };
+        let mount = self.nodes.get(node)?.mounts.iter().find(|m| m.is_tmpfs && !is_temporary(m))?;
+        let ends = !matches!(condition.life, Life::Running | Life::Paused);
+        ends.then(|| format!("the tmpfs {}", mount.destination.display()))
+    }
+
     /// Returns why a condition must not be applied to a node, with a remedy.
     pub fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
         let container = self.nodes.get(node)?;
@@ -128,7 +141,11 @@ impl Container {
         let is_limited = settings.storage_opt.is_some_and(|options| options.contains_key("size"));
         let tmpfs = settings.tmpfs.unwrap_or_default().into_keys();
         let mut mounts: Vec<Storage> = tmpfs
-            .map(|destination| Storage { destination: destination.into(), ..Storage::default() })
+            .map(|destination| Storage {
+                destination: destination.into(),
+                is_tmpfs: true,
+                ..Storage::default()
+            })
             .collect();
         let running = other_containers(api, id, false).await?;
         for mount in inspected.mounts.unwrap_or_default() {
@@ -145,6 +162,7 @@ impl Container {
             let destination = mount.destination.unwrap_or_default().into();
             mounts.push(Storage {
                 destination,
+                is_tmpfs: mount.typ.is_some_and(|kind| kind.to_string() == "tmpfs"),
                 why_shared,
                 shared: volume.map(|volume| (volume, names)),
             });

@@ -328,6 +328,10 @@ impl Platform for KubernetesPlatform {
         BTreeSet::from_iter(notes.cloned()).into_iter().collect()
     }
 
+    fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        self.survey.discarded_storage(node, condition)
+    }
+
     fn lock_name(&self, node: &NodeId) -> Option<String> {
         self.survey.lock_name(node)
     }

@@ -130,6 +130,13 @@ impl Survey {
         self.found.iter().find(|found| found.node == *node)?.origin.controller.as_ref()
     }
 
+    /// Names a volume that the condition would delete with the node's pod.
+    pub(super) fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let found = self.found.iter().find(|found| found.node == *node)?;
+        let name = found.state.ephemeral_volume.as_ref().filter(|_| terminates_pod(condition))?;
+        Some(format!("the ephemeral volume {name}"))
+    }
+
     /// The name of the node's pod, or that of its controller if a replacement would get another name.
     pub(super) fn lock_name(&self, node: &NodeId) -> Option<String> {
         let found = self.found.iter().find(|found| found.node == *node)?;

@@ -33,9 +33,9 @@ impl Colour {
     }
 }
 
-/// Wraps `text` after the prefix `first` to [`COLUMNS`], with further lines indented by the width of `first`. A word
+/// Wraps `text` after the prefix `first` to 80 columns, with further lines indented by the width of `first`. A word
 /// that exceeds the line is not split, so that a path can still be copied.
-pub(super) fn wrap(first: &str, text: &str) -> Vec<String> {
+pub fn wrap(first: &str, text: &str) -> Vec<String> {
     let indent = first.chars().count();
     let text_width = COLUMNS.saturating_sub(indent).max(20);
     let mut lines: Vec<String> = vec![];

@@ -47,7 +47,7 @@ mod fixtures;
 pub use commands::{COMMAND_LINE, shell_quote};
 pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;
-pub use layout::{plural, table};
+pub use layout::{plural, table, wrap};
 pub use plain::plain;
 pub use run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, Operations, RunReport,

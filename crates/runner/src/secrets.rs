@@ -70,7 +70,7 @@ fn read(reference: &Reference, folder: &Path) -> Result<String, SecretError> {
             std::env::VarError::NotUnicode(_) => SecretError::NotUnicode(name.to_string()),
         }),
         Reference::File(path) => {
-            let path = folder.join(path);
+            let path = firedrill_target::provider::locate(folder, path);
             let text = fs::read_to_string(&path)
                 .map_err(|source| SecretError::Unreadable { path, source })?;
             let line = text.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));

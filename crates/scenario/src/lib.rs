@@ -9,10 +9,11 @@
 //! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
 //! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
 //! | `target`, `group`, `workload`, `rate`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
-//! | `initialize`, `protection`, `probes`, `notify`, `limits` | the other sections |
+//! | `initialize`, `protection`, `probes`, `notify`, `limits`, `explore` | the other sections |
 //! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
 //! | `redact`, `secrets` | find secrets in the text and in the fields |
 //! | `schema`, `starter`, [`draft`] | the JSON Schema, and the scenarios of `firedrill new` |
+//! | `rewrite` | writes a scenario with its overrides as one file |
 //! | [`fault`] | the catalogue of faults: turns a fault into conditions of nodes |
 //! | [`plan`] | random choices, schedule and blast radius |
 //!
@@ -28,6 +29,7 @@ mod decode;
 mod diagnostic;
 pub mod draft;
 mod error;
+mod explore;
 pub mod fault;
 mod group;
 mod http;
@@ -50,6 +52,7 @@ mod rate;
 mod recover;
 mod redact;
 mod request;
+mod rewrite;
 mod schema;
 mod secrets;
 mod starter;
@@ -74,6 +77,7 @@ pub use check::CheckSpec;
 pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
+pub use explore::Explore;
 pub use group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
 pub use http::{
     Condition as FrameCondition, Frames, JsonPath, Receive, Reply as FrameReply, WebsocketClient,
@@ -93,6 +97,7 @@ pub use probes::{
 pub use protection::{Backup, placeholders_in, replace_placeholders};
 pub use rate::{RateFile, RatePlan, Retries};
 pub use redact::ClearTextSecret;
+pub use rewrite::{Rewrite, flow_yaml};
 pub use schema::{config_schema, schema};
 pub use secrets::SecretField;
 pub use starter::{Starter, System, starter, template};
@@ -166,6 +171,9 @@ pub struct Scenario {
     /// The faults to inject.
     #[serde(default)]
     pub faults: Vec<At<Step>>,
+    /// Limits for the faults that `firedrill explore` chooses. Other commands ignore them.
+    #[serde(default)]
+    pub explore: Explore,
     /// Your own command that makes backups while the clients write.
     pub backup: Option<At<Backup>>,
     /// Faults that are injected only if a person or a program asks for them.

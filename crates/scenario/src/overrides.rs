@@ -96,6 +96,12 @@ fn replace(
             if let Some(entry) = entries.iter_mut().find(|entry| entry.key == *key) {
                 return replace(&mut entry.value, rest, new, next_id);
             }
+            // The name of a check or a fault is the only key of its mapping, in any letter case.
+            if let ([entry], [_, ..]) = (&mut entries[..], rest)
+                && entry.key.eq_ignore_ascii_case(key)
+            {
+                return replace(&mut entry.value, rest, new, next_id);
+            }
             // Add missing names without validation: decoding reports unknown ones, with a suggestion.
             let value = match rest {
                 [] => new,

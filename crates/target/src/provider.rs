@@ -97,6 +97,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn lock_name(&self, _node: &NodeId) -> Option<String> {
         None
     }
+    /// Names the storage of a running node that this condition would empty, if there is any.
+    fn discarded_storage(&self, _node: &NodeId, _condition: &Condition) -> Option<String> {
+        None
+    }
     /// Further remarks about the plan, for the user.
     fn notes(&self, _plan: &Plan) -> Vec<String> {
         vec![]
@@ -208,4 +212,10 @@ pub fn undefined_port<'a>(
             known.join(", ")
         ),
     })
+}
+
+/// Finds a file that a scenario names: in the scenario's folder, or else in the current one.
+pub fn locate(folder: &Path, path: impl AsRef<Path>) -> PathBuf {
+    let (next_to, here) = (folder.join(&path), path.as_ref());
+    if !next_to.exists() && here.exists() { here.into() } else { next_to }
 }

@@ -1,6 +1,7 @@
 //! Defines the command line for clap. The subcommands are implemented elsewhere.
 
 pub mod check;
+pub mod explore;
 pub mod generators;
 pub mod internal;
 pub mod runs;
@@ -49,6 +50,8 @@ pub enum Command {
     Run(RunArgs),
     /// Show which faults a drill would inject, where and when, without running it
     Plan(PlanArgs),
+    /// Search for faults that the system does not survive, and shrink each to a small drill
+    Explore(explore::ExploreArgs),
     /// Inject one fault into running containers or pods, prove it, and heal it
     Inject(steering::InjectArgs),
     /// List the nodes, zones and groups that a fault can select
@@ -98,6 +101,9 @@ pub enum Command {
     /// Run a node of the embedded store
     #[command(hide = true)]
     Store(Passed),
+    /// Run one trial of `explore`
+    #[command(hide = true)]
+    Trial(RunArgs),
     /// Run a process, and kill it when the runner dies
     #[command(hide = true)]
     Guard(Passed),
@@ -435,65 +441,4 @@ fn assignment(text: &str) -> Result<(String, String), String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::ffi::OsString;
-
-    use super::*;
-    use clap::CommandFactory;
-
-    fn parse(line: &str) -> Result<Cli, clap::Error> {
-        Cli::try_parse_from(line.split_whitespace())
-    }
-
-    #[test]
-    fn clap_definition_is_valid() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn run_accepts_all_documented_options() {
-        let line = "firedrill run a.yaml scenarios --target docker --seed 7 --repeat 3 \
-                    --set workload.rate=200/s --set a.b=c=d --out o --junit j.xml --json j.json \
-                    --yes -v";
-        let cli = parse(line).unwrap();
-        assert_eq!(cli.verbosity.verbose, 1);
-        let Command::Run(run) = cli.command else { panic!("not run") };
-        assert_eq!(run.scenarios.len(), 2);
-        assert_eq!(run.variation.target.map(TargetKind::name), Some("docker"));
-        assert_eq!((run.variation.seed, run.repeat, run.yes), (Some(7), 3, true));
-        let set = |path: &str, value: &str| (path.to_string(), value.to_string());
-        assert_eq!(run.variation.set, [set("workload.rate", "200/s"), set("a.b", "c=d")]);
-    }
-
-    #[test]
-    fn invalid_arguments_are_rejected() {
-        for line in [
-            "firedrill run",
-            "firedrill run a --seed -1",
-            "firedrill run a --repeat 0",
-            "firedrill run a --set rate",
-            "firedrill run a --target moon",
-            "firedrill run a -q -v",
-            "firedrill list cats",
-            "firedrill manifests",
-            "firedrill manifests cronjob s.yaml --schedule daily",
-            "firedrill frobnicate",
-        ] {
-            assert!(parse(line).is_err(), "{line}");
-        }
-    }
-
-    #[test]
-    fn internal_arguments_are_passed_unparsed() {
-        let cli = parse("firedrill store --id n1 -- -x").unwrap();
-        let Command::Store(passed) = cli.command else { panic!("not store") };
-        assert_eq!(passed.args, ["--id", "n1", "--", "-x"].map(OsString::from));
-    }
-
-    #[test]
-    fn help_fits_eighty_columns_and_hides_internal_commands() {
-        let help = Cli::command().term_width(80).render_long_help().to_string();
-        assert!(help.lines().all(|l| l.chars().count() <= 80), "{help}");
-        assert!(!help.contains("watchdog") && help.contains("Exit codes"), "{help}");
-    }
-}
+mod tests;

@@ -51,11 +51,12 @@ const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
 /// Longer texts are cut, in bytes.
 const TEXT_MAX: usize = 4_000;
 
-const TEMPLATES: [(&str, &str); 11] = [
+const TEMPLATES: [(&str, &str); 12] = [
     ("base.html", include_str!("templates/base.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
     ("history.html", include_str!("templates/history.html")),
+    ("exploration.html", include_str!("templates/exploration.html")),
     ("live.html", include_str!("templates/live.html")),
     ("live_state.html", include_str!("templates/live_state.html")),
     ("live.css", include_str!("templates/live.css")),
@@ -100,6 +101,11 @@ pub fn page(page: Page) -> Result<String, ReportError> {
         }
     }
     Ok(text)
+}
+
+/// Renders the page of a search. `exploration.html` describes the context.
+pub fn exploration(context: &serde_json::Value) -> Result<String, ReportError> {
+    render("exploration.html", context)
 }
 
 /// Renders the frame of the live page, which has no data.

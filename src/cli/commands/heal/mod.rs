@@ -112,7 +112,7 @@ fn folder_of(run: &Path, out: &Path) -> Result<PathBuf, CliError> {
     found.ok_or_else(|| UsageError::NoRun { run: run.into(), out: out.into() }.into())
 }
 
-/// The folders of the runs in `out`. `None` if `out` does not exist.
+/// The folders of the runs in `out`, and of the trials of its searches. `None` if `out` does not exist.
 pub fn runs(out: &Path) -> Result<Option<Vec<PathBuf>>, CliError> {
     let entries = match fs::read_dir(out) {
         Ok(entries) => entries,
@@ -120,6 +120,8 @@ pub fn runs(out: &Path) -> Result<Option<Vec<PathBuf>>, CliError> {
         Err(e) => return Err(CliError::invalid(CliError::of(out.display(), e))),
     };
     let mut found: Vec<PathBuf> = entries.filter_map(|e| Some(e.ok()?.path())).collect();
+    let trials = found.iter().flat_map(|search| fs::read_dir(search.join(super::explore::TRIALS)));
+    found.extend(Vec::from_iter(trials.flatten().flatten().map(|entry| entry.path())));
     found.retain(|folder| folder.join(journal::FILE).is_file());
     found.sort();
     Ok(Some(found))

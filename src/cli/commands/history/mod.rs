@@ -71,7 +71,7 @@ pub fn of_scenario(
 }
 
 /// The path of an existing file as seen from the file `from`, whose folder may not exist yet.
-fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
+pub fn relative(file: &Path, from: &Path) -> Option<PathBuf> {
     let from = std::path::absolute(from).ok()?;
     let folder = from.parent()?;
     let (file, folder) =

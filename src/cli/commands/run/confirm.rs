@@ -128,7 +128,8 @@ pub fn on_demand(scenario: &Scenario) -> impl Iterator<Item = String> {
     })
 }
 
-fn describe_guard(GuardSpec { abort_when: guard, .. }: &GuardSpec) -> String {
+/// Describes the condition of a guard.
+pub fn describe_guard(GuardSpec { abort_when: guard, .. }: &GuardSpec) -> String {
     let subject = guard
         .probe
         .as_ref()

@@ -1,0 +1,44 @@
+//! What a scenario's checks of service expect during a fault.
+
+use std::time::Duration;
+
+use firedrill_check::check::Spec;
+use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::spec::{Since, When};
+use firedrill_scenario::{CheckSpec, Scenario};
+
+/// The time that a check allows for a recovery, and from when it counts.
+pub(crate) fn limit(check: &CheckSpec) -> Option<(Duration, Since)> {
+    match check {
+        CheckSpec::Record(Spec::Recovery(check), _) => Some((check.within.0, check.from)),
+        CheckSpec::Messages(MessageCheck::Reconnect(check)) => Some((check.within.0, check.from)),
+        CheckSpec::Record(Spec::Probe(check), _) => {
+            Some((check.within?.0, check.from.unwrap_or(Since::Injection)))
+        }
+        _ => None,
+    }
+}
+
+/// The longest time that a check allows for a recovery during a fault.
+pub(crate) fn failover_limit(scenario: &Scenario) -> Duration {
+    let limits = scenario.checks.iter().filter_map(|check| limit(check));
+    limits
+        .filter(|(_, from)| *from == Since::Injection)
+        .map(|(limit, _)| limit)
+        .max()
+        .unwrap_or_default()
+}
+
+/// The field and the value with which a check of service ignores the time until the heal.
+pub(crate) fn after_outage(check: &CheckSpec) -> Option<(&'static str, &'static str)> {
+    if let Some((_, from)) = limit(check) {
+        return (from == Since::Injection).then_some(("from", "heal"));
+    }
+    let phase = match check.as_record()? {
+        Spec::Availability(check) => check.when,
+        Spec::Latency(check) => check.when,
+        Spec::Probe(check) => check.when.unwrap_or(When::All),
+        _ => return None,
+    };
+    matches!(phase, When::All | When::Faulted).then_some(("when", "recovered"))
+}

@@ -1,0 +1,166 @@
+//! The kinds of faults that a search tries: the rows of its matrix.
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::error::SettingError;
+use crate::topology::{Role, Subject};
+use firedrill_scenario::fault::{self, At, Spec};
+use firedrill_scenario::{Diagnostic, Scenario, TargetKind, flow_yaml, name_hint};
+
+/// Faults that destroy data, or have no selection of nodes.
+const NOT_EXPLORABLE: [&str; 6] =
+    ["disaster", "restore-copy", "scale", "rollout-restart", "rolling-restart", "surge"];
+/// Faults that may leave wrong data behind, or take the memory of a whole machine.
+const RISKY: [&str; 3] = ["corrupt", "clock-skew", "memory-stress"];
+/// The fields that select nodes.
+const SELECTORS: [&str; 8] =
+    ["nodes", "isolate", "halves", "majorities-ring", "zone", "zones", "between", "bridge"];
+
+/// A fault without its nodes.
+#[derive(Debug, Clone)]
+pub(crate) struct Kind {
+    pub label: String,
+    /// Kinds of a lower rank come first.
+    pub rank: u8,
+    pub name: String,
+    parameters: Value,
+    /// The field that gets the nodes.
+    selector: &'static str,
+}
+
+impl Kind {
+    fn new(rank: u8, name: &str, parameters: Value) -> Kind {
+        let selector = match name {
+            "partition" => "isolate",
+            "datacenter-loss" | "datacenter-partition" => "zone",
+            _ => "nodes",
+        };
+        let mut label = name.to_string();
+        label.extend(parameters.get(name).map(|value| format!(" {}", flow_yaml(value))));
+        let others =
+            parameters.as_object().into_iter().flatten().filter(|(field, _)| *field != name);
+        label.extend(others.map(|(field, value)| format!(", {field} {}", flow_yaml(value))));
+        Kind { label, rank, name: name.into(), parameters, selector }
+    }
+
+    /// Whether a running system gets it only on request.
+    pub fn is_risky(&self) -> bool {
+        RISKY.contains(&self.name.as_str())
+    }
+
+    /// The fault as a scenario has it. `None`: this kind does not apply to such nodes.
+    pub fn on(&self, subject: &Subject) -> Option<Value> {
+        let Subject { selection, role, .. } = subject;
+        let suits_groups =
+            ["kill", "crash", "stop", "restart", "partition"].contains(&self.label.as_str());
+        Some(self.with(match (self.selector, role) {
+            ("halves", Role::Leader { follower }) => json!([selection, follower.as_ref()?]),
+            ("majorities-ring", Role::Group) => selection.clone(),
+            ("zone", Role::Zone) => selection["zone"].clone(),
+            ("nodes" | "isolate", _) if *role != Role::Group || suits_groups => selection.clone(),
+            _ => return None,
+        }))
+    }
+
+    fn with(&self, selection: Value) -> Value {
+        let mut parameters = self.parameters.clone();
+        parameters[self.selector] = selection;
+        json!({ &self.name: parameters })
+    }
+}
+
+/// Isolated and killed nodes come first, because most known failures need no more than that (Alquraan and others, OSDI
+/// 2018). Faults after which a sender cannot know the outcome follow, and then those that only slow a node down.
+fn defaults() -> Vec<Kind> {
+    let plain = |rank, name| Kind::new(rank, name, json!({}));
+    let partition = |rank, label: &str, selector, parameters| Kind {
+        label: format!("partition, {label}"),
+        selector,
+        ..Kind::new(rank, "partition", parameters)
+    };
+    vec![
+        plain(0, "kill"),
+        plain(0, "partition"),
+        plain(1, "pause"),
+        plain(1, "reset"),
+        plain(1, "crash"),
+        partition(1, "outgoing", "isolate", json!({"direction": "to", "clients": true})),
+        partition(2, "incoming", "isolate", json!({"direction": "from"})),
+        partition(2, "one link", "halves", json!({})),
+        partition(2, "ring", "majorities-ring", json!({})),
+        plain(2, "stop"),
+        plain(2, "evict"),
+        Kind::new(2, "latency", json!({"latency": "100ms"})),
+        Kind::new(2, "loss", json!({"loss": "5%"})),
+        Kind::new(2, "clock-skew", json!({"offset": "-10m"})),
+        plain(3, "reject"),
+        Kind::new(3, "bandwidth", json!({"rate": "2mbit"})),
+        Kind::new(3, "duplicate", json!({"duplicate": "10%"})),
+        Kind::new(3, "corrupt", json!({"corrupt": "5%"})),
+        Kind::new(3, "reorder", json!({"reorder": "20%", "latency": "50ms"})),
+        Kind::new(3, "dns", json!({"answer": "error"})),
+        Kind::new(3, "cpu-stress", json!({"workers": 1})),
+        Kind::new(3, "cpu-limit", json!({"cpus": 0.2})),
+        Kind::new(3, "memory-stress", json!({"size": "64MiB"})),
+        Kind::new(3, "io-throttle", json!({"write": "1MiB/s"})),
+    ]
+}
+
+/// The kinds that a scenario allows.
+pub(crate) fn of(scenario: &Scenario) -> Result<Vec<Kind>, Box<Diagnostic>> {
+    let Some(listed) = &scenario.explore.faults else {
+        // Nothing restarts a local process, so `crash` is the same as `kill`.
+        let is_local = scenario.target.kind() == TargetKind::Local;
+        return Ok(defaults()
+            .into_iter()
+            .filter(|kind| !(is_local && kind.name == "crash"))
+            .collect());
+    };
+    let names: Vec<String> = fault::catalogue().into_iter().map(|entry| entry.name).collect();
+    let mut kinds: Vec<Kind> = vec![];
+    for At { value, place } in &listed.value {
+        let mut new = parse(value, &names).map_err(|error| {
+            let help = match &error {
+                SettingError::UnknownFault(name) => name_hint(name, &names),
+                _ => None,
+            };
+            scenario.sources.diagnose(*place, error.to_string(), help)
+        })?;
+        new.retain(|kind| kinds.iter().all(|other| other.label != kind.label));
+        kinds.append(&mut new);
+    }
+    Ok(kinds)
+}
+
+fn parse(entry: &Value, names: &[String]) -> Result<Vec<Kind>, SettingError> {
+    let only_field = entry
+        .as_object()
+        .filter(|fields| fields.len() == 1)
+        .and_then(|fields| fields.iter().next());
+    let (name, parameters) = match (entry, only_field) {
+        (Value::String(name), _) | (_, Some((name, Value::Null))) => (name, None),
+        (_, Some((name, parameters @ Value::Object(_)))) => (name, Some(parameters)),
+        _ => return Err(SettingError::NotAFault),
+    };
+    let name = name.to_lowercase();
+    if !names.contains(&name) {
+        return Err(SettingError::UnknownFault(name));
+    } else if NOT_EXPLORABLE.contains(&name.as_str()) {
+        return Err(SettingError::NotExplorable(name));
+    }
+    let known: Vec<Kind> = defaults().into_iter().filter(|kind| kind.name == name).collect();
+    if parameters.is_none() && !known.is_empty() {
+        return Ok(known);
+    }
+    let kind = Kind::new(
+        known.first().map_or(1, |kind| kind.rank),
+        &name,
+        parameters.cloned().unwrap_or(json!({})),
+    );
+    if let Some(field) = SELECTORS.iter().find(|field| kind.parameters.get(field).is_some()) {
+        return Err(SettingError::SelectsNodes(field.to_string()));
+    }
+    Spec::deserialize(kind.with("one".into())).map_err(|e| SettingError::Parameters(name, e))?;
+    Ok(vec![kind])
+}

@@ -1,0 +1,132 @@
+//! The order of a search: single faults, pairs, and then random mixes without end. Only the seed decides it, so shards
+//! agree on it without talking to each other.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::schedule::{Schedule, Step};
+use crate::{Proposal, Space, Stage};
+use firedrill_check::quantity::Span;
+use firedrill_scenario::fault::SeededRng;
+
+/// How many pairs are tried for each single fault. All pairs would leave no time for mixes.
+const PAIRS_PER_FAULT: usize = 2;
+/// Pairs consist of this many faults of the lowest ranks.
+const PAIRED_MAX: usize = 100;
+/// The fewest and the most faults of a mix.
+const MIX_SIZES: (u64, u64) = (3, 6);
+const SHARDS_MAX: u32 = 1000;
+
+/// Every `count`th trial of the order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// From 1 to `count`.
+    pub index: u32,
+    /// The number of shards.
+    pub count: u32,
+}
+
+impl Default for Shard {
+    fn default() -> Shard {
+        Shard { index: 1, count: 1 }
+    }
+}
+
+impl FromStr for Shard {
+    type Err = &'static str;
+
+    /// `0/N` is the same as `N/N`, so that shards can be counted from 0 or from 1.
+    fn from_str(text: &str) -> Result<Shard, &'static str> {
+        match text
+            .split_once('/')
+            .map(|(index, count)| (index.trim().parse(), count.trim().parse()))
+        {
+            Some((Ok(index), Ok(count @ 1..=SHARDS_MAX))) if index <= count => {
+                Ok(Shard { index: if index == 0 { count } else { index }, count })
+            }
+            _ => Err("expected I/N, such as 2/4, with N from 1 to 1000, and I at most N"),
+        }
+    }
+}
+
+pub(crate) struct Order<'a> {
+    space: &'a Space<'a>,
+    seed: u64,
+    /// The single faults and the pairs.
+    listed: Vec<Schedule>,
+}
+
+impl<'a> Order<'a> {
+    pub fn new(space: &'a Space<'a>, seed: u64) -> Order<'a> {
+        let (cells, mut draw) = (&space.matrix.cells, SeededRng::new(seed, "explore/order"));
+        let step =
+            |cell: &usize, overlaps| Step { cell: *cell, length: space.lengths.high, overlaps };
+        let mut singles: Vec<usize> = (0..cells.len()).collect();
+        draw.shuffle(&mut singles);
+        singles.sort_by_key(|cell| cells[*cell].rank);
+        let (paired, mut pairs) = (&singles[..singles.len().min(PAIRED_MAX)], vec![]);
+        for (a, b) in paired.iter().flat_map(|a| paired.iter().map(move |b| (a, b))) {
+            pairs.extend([false, true].map(|overlaps| vec![step(a, false), step(b, overlaps)]));
+        }
+        draw.shuffle(&mut pairs);
+        pairs.sort_by_key(|pair| pair.iter().map(|step| cells[step.cell].rank).sum::<u8>());
+        let mut schedule = |steps| Schedule { steps, seed: draw.below(1 << 32) };
+        let mut listed: Vec<_> =
+            singles.iter().map(|cell| schedule(vec![step(cell, false)])).collect();
+        let pairs = pairs.into_iter().map(schedule).filter(|pair| is_worthwhile(space, pair));
+        listed.extend(pairs.take(PAIRS_PER_FAULT * cells.len()));
+        Order { space, seed, listed }
+    }
+
+    pub fn get(&self, position: usize) -> Proposal {
+        let (stage, schedule) = match self.listed.get(position) {
+            Some(single) if single.steps.len() == 1 => (Stage::Single, single.clone()),
+            Some(pair) => (Stage::Pair, pair.clone()),
+            None => (Stage::Mix, self.mix(position)),
+        };
+        Proposal { stage, position: Some(position), schedule }
+    }
+
+    /// Each mix has only some kinds of faults, so that one kind can recur often, and none always hides another.
+    fn mix(&self, position: usize) -> Schedule {
+        let Space { matrix, lengths, .. } = self.space;
+        let mut draw = SeededRng::new(self.seed, &format!("explore/mix/{position}"));
+        let mut rows: Vec<usize> = matrix.cells.iter().map(|cell| cell.row).collect();
+        rows.dedup();
+        draw.shuffle(&mut rows);
+        rows.truncate(1 + draw.below(rows.len().min(4) as u64) as usize);
+        let cells: Vec<usize> = (0..matrix.cells.len())
+            .filter(|cell| rows.contains(&matrix.cells[*cell].row))
+            .collect();
+        let mut mix = Schedule { steps: vec![], seed: draw.below(1 << 32) };
+        for _ in 0..MIX_SIZES.0 + draw.below(MIX_SIZES.1 - MIX_SIZES.0 + 1) {
+            let Some(&cell) = draw.one_of(&cells) else { break };
+            let length = rounded(draw.span(*lengths)).max(lengths.low);
+            let may_overlap =
+                draw.below(2) == 0 && mix.steps.last().is_some_and(|last| !last.overlaps);
+            for overlaps in [may_overlap, false] {
+                mix.steps.push(Step { cell, length, overlaps });
+                if is_worthwhile(self.space, &mix) {
+                    break;
+                }
+                mix.steps.pop();
+            }
+        }
+        mix
+    }
+}
+
+/// Rounds down to tenths of a second.
+pub(crate) fn rounded(length: Span) -> Span {
+    Span::millis(length.0.as_millis() as u64 / 100 * 100)
+}
+
+/// Whether a schedule is allowed, and no fault starts on nodes that certainly have another one, which could hide it.
+fn is_worthwhile(space: &Space, schedule: &Schedule) -> bool {
+    let is_covered = |two: &[Step]| {
+        let [a, b] = [0, 1].map(|index| space.subject(two[index].cell));
+        two[1].overlaps && a.alternatives.len() == 1 && b.candidates().is_subset(&a.candidates())
+    };
+    !schedule.steps.windows(2).any(is_covered) && space.plan(schedule).is_ok()
+}

@@ -1,0 +1,42 @@
+//! The context of the page of a search.
+
+use serde_json::json;
+
+use super::sentences::{self, Entry};
+use crate::Exploration;
+use firedrill_report::{ReportError, html};
+
+/// Renders the page, whose links start in the folder of the search.
+pub fn page(search: &Exploration) -> Result<String, ReportError> {
+    let findings = search.findings.iter().enumerate().map(|(index, finding)| {
+        json!({
+            "faults": search.matrix.describe(&finding.schedule),
+            "failures": finding.failures,
+            "recurrence": sentences::recurrence(finding),
+            "url": sentences::url(&finding.folder),
+            "file": sentences::drill_file(search, index),
+            "lines": Vec::from_iter(finding.drill.lines()),
+        })
+    });
+    let rows = sentences::matrix(search).into_iter();
+    let rows = rows.map(|(name, entries)| json!({"name": name, "entries": entries}));
+    let trials = search.trials.iter().map(|trial| {
+        let faults = search.matrix.describe(&trial.proposal.schedule);
+        json!({"stage": trial.proposal.stage, "faults": faults, "entry": Entry::of(trial)})
+    });
+    html::exploration(&json!({
+        "scenario": search.scenario,
+        "target": search.target,
+        "seed": search.seed,
+        "verdict": search.verdict(),
+        "sentence": sentences::verdict(search),
+        "coverage": sentences::coverage(search),
+        "problems": sentences::problems(search),
+        "notes": search.notes,
+        "findings": Vec::from_iter(findings),
+        "columns": search.matrix.columns,
+        "rows": Vec::from_iter(rows),
+        "exclusions": sentences::exclusions(search),
+        "trials": Vec::from_iter(trials),
+    }))
+}

@@ -1,0 +1,200 @@
+//! The wording that all formats share.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::{Exploration, Finding, Outcome, Stage, Trial};
+use firedrill_check::check::key_figures::Metric;
+use firedrill_check::quantity::Span;
+use firedrill_report::{Status, plural};
+
+/// How many inconclusive trials the summary names.
+const PROBLEMS_MAX: usize = 5;
+
+/// The outcome of a trial, or the lack of one.
+#[derive(Serialize)]
+pub(super) struct Entry {
+    status: Status,
+    pub word: &'static str,
+    pub detail: String,
+    url: Option<String>,
+}
+
+impl Entry {
+    pub fn of(trial: &Trial) -> Entry {
+        let (status, word, detail) = match &trial.outcome {
+            Outcome::Survived { recovery, after_outage } => {
+                let time = recovery.map(|time| match time.at_least {
+                    true => "service not back".into(),
+                    false => Metric::Recovery.format(time.value),
+                });
+                let parts = time.into_iter().chain(after_outage.then(|| "(outage allowed)".into()));
+                (Status::Pass, "survived", Vec::from_iter(parts).join(" "))
+            }
+            Outcome::Failed(failures) => (
+                Status::Fail,
+                "failed",
+                Vec::from_iter(failures.iter().map(|f| f.check.as_str())).join(", "),
+            ),
+            Outcome::Inconclusive(_, reason) => {
+                (Status::Inconclusive, "inconclusive", reason.clone())
+            }
+        };
+        Entry { status, word, detail, url: Some(url(&trial.folder)) }
+    }
+}
+
+/// The page of a run. The prefix keeps a folder's name from being read as a scheme.
+pub(super) fn url(folder: &str) -> String {
+    format!("./{}/report.html", folder.replace('%', "%25").replace('#', "%23").replace('?', "%3F"))
+}
+
+/// The rows that have a fault to try. A fault has failed if it ever did on its own, with any duration.
+pub(super) fn matrix(search: &Exploration) -> Vec<(&String, Vec<Entry>)> {
+    let (matrix, searched) = (&search.matrix, search.searched());
+    let entry = |row, column| {
+        let without =
+            |word| Entry { status: Status::Skipped, word, detail: String::new(), url: None };
+        let Some(cell) =
+            matrix.cells.iter().position(|cell| (cell.row, cell.column) == (row, column))
+        else {
+            return without("-");
+        };
+        let is_own =
+            |trial: &&Trial| trial.proposal.schedule.steps.iter().map(|step| step.cell).eq([cell]);
+        let failed = search.trials.iter().filter(is_own).find(|trial| !trial.failures().is_empty());
+        match failed.or_else(|| searched.iter().copied().find(is_own)) {
+            Some(trial) if trial.doubt().is_some() => {
+                Entry { detail: String::new(), ..Entry::of(trial) }
+            }
+            Some(trial) => Entry::of(trial),
+            None => without("not tried"),
+        }
+    };
+    let rows = matrix
+        .rows
+        .iter()
+        .enumerate()
+        .filter(|(row, _)| matrix.cells.iter().any(|cell| cell.row == *row));
+    rows.map(|(row, name)| {
+        (name, (0..matrix.columns.len()).map(|column| entry(row, column)).collect())
+    })
+    .collect()
+}
+
+/// One line for each reason why faults are left out.
+pub(super) fn exclusions(Exploration { matrix, .. }: &Exploration) -> Vec<String> {
+    let mut by_reason: BTreeMap<&String, [Vec<&str>; 2]> = BTreeMap::new();
+    for (row, column, reason) in &matrix.exclusions {
+        for (names, name) in by_reason
+            .entry(reason)
+            .or_default()
+            .iter_mut()
+            .zip([&matrix.rows[*row], &matrix.columns[*column]])
+        {
+            names.extend(Some(name.as_str()).filter(|name| !names.contains(name)));
+        }
+    }
+    let line = |(reason, [rows, columns]): (&String, [Vec<&str>; 2])| {
+        let rows = if rows.len() > 6 { plural(rows.len(), "fault") } else { rows.join("; ") };
+        format!("{rows} on {}: {reason}", columns.join(", "))
+    };
+    by_reason.into_iter().map(line).collect()
+}
+
+pub(super) fn verdict(search: &Exploration) -> String {
+    let effort =
+        format!("{} ({})", plural(search.trials.len(), "trial"), Span::secs(search.seconds as u64));
+    match search.verdict() {
+        Status::Fail => format!("{} in {effort}.", plural(search.findings.len(), "finding")),
+        Status::Pass => format!("Nothing found in {effort}."),
+        _ => format!("No verdict after {effort}."),
+    }
+}
+
+/// How much was tried.
+pub(super) fn coverage(search: &Exploration) -> String {
+    let searched = search.searched();
+    let count = |is_counted: &dyn Fn(&Trial) -> bool| {
+        searched.iter().filter(|trial| is_counted(trial)).count()
+    };
+    let [singles, pairs, mixes] = [Stage::Single, Stage::Pair, Stage::Mix]
+        .map(|stage| count(&|trial| trial.proposal.stage == stage));
+    let (failed, open) =
+        (count(&|trial| !trial.failures().is_empty()), count(&|trial| trial.doubt().is_some()));
+    let subject = match search.shards[..] {
+        [shard] if shard.count > 1 => format!("Shard {}/{} tried", shard.index, shard.count),
+        _ => "Tried".into(),
+    };
+    let (cells, survived) =
+        (plural(search.matrix.cells.len(), "single fault"), searched.len() - failed - open);
+    let (pairs, ending) = (plural(pairs, "pair"), if mixes == 1 { "" } else { "es" });
+    let columns = search.matrix.columns.iter().enumerate();
+    let spared =
+        columns.filter(|(column, _)| search.matrix.cells.iter().all(|cell| cell.column != *column));
+    let spared = spared.map(|(_, name)| name.clone()).reduce(|a, b| format!("{a}, {b}"));
+    let spared = spared.map(|names| format!(" Left out: {names}.")).unwrap_or_default();
+    format!(
+        "{subject} {singles} of {cells}, {pairs} and {mixes} mix{ending}: {survived} survived, \
+         {failed} failed, {open} inconclusive.{spared}"
+    )
+}
+
+/// What keeps the search from being complete.
+pub(super) fn problems(search: &Exploration) -> Vec<String> {
+    let mut all =
+        Vec::from_iter(search.left_behind.iter().map(|left| format!("NOT RESTORED: {left}")));
+    all.extend(search.stopped.iter().map(|reason| format!("Stopped: {reason}")));
+    let missing =
+        search.missing_shards().iter().map(u32::to_string).reduce(|a, b| format!("{a}, {b}"));
+    all.extend(missing.map(|shards| format!("Missing shards: {shards}")));
+    let unresolved = search.unresolved();
+    for trial in unresolved.iter().take(PROBLEMS_MAX) {
+        let faults = search.matrix.describe(&trial.proposal.schedule);
+        all.push(format!("Inconclusive: {faults}: {}", Entry::of(trial).detail));
+    }
+    if let more @ 1.. = unresolved.len().saturating_sub(PROBLEMS_MAX) {
+        all.push(format!("Inconclusive: {more} more, see the list of trials"));
+    }
+    all
+}
+
+pub(super) fn recurrence(Finding { reproduced, runs, is_minimal, .. }: &Finding) -> String {
+    match (runs, is_minimal) {
+        (1, _) => "seen once, and not repeated".into(),
+        (_, true) => format!("reproduced {reproduced} of {runs} times"),
+        (_, false) => {
+            format!("reproduced {reproduced} of {runs} times; smaller faults may be enough")
+        }
+    }
+}
+
+/// The name of the regression drill of a finding.
+pub fn drill_name(scenario: &str, finding: &Finding) -> String {
+    format!("{scenario:.68}-{}", finding.failures[0].code)
+}
+
+/// The file of the regression drill of the finding with this index, in the folder of the search.
+pub fn drill_file(search: &Exploration, index: usize) -> String {
+    let names = Vec::from_iter(search.findings.iter().map(|f| drill_name(&search.scenario, f)));
+    match names[..index].iter().filter(|name| **name == names[index]).count() {
+        0 => format!("findings/{}.yaml", names[index]),
+        earlier => format!("findings/{}-{}.yaml", names[index], earlier + 1),
+    }
+}
+
+/// The comment at the top of a regression drill.
+pub fn drill_header(finding: &Finding) -> String {
+    let failures = finding
+        .failures
+        .iter()
+        .map(|f| format!("{}: {}", f.check, firedrill_report::plain(&f.summary)));
+    let lines = [format!("Found by `firedrill explore`; {}.", recurrence(finding))]
+        .into_iter()
+        .chain(failures);
+    lines
+        .flat_map(|line| firedrill_report::wrap("", &line))
+        .map(|line| format!("# {line}\n"))
+        .collect()
+}

@@ -1,0 +1,171 @@
+//! Tells findings apart, and chooses the next trial.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::order::Order;
+use crate::shrink::{Progress, shrink};
+use crate::trial::Failure;
+use crate::{Doubt, Proposal, Schedule, Shard, Space, Stage, Trial};
+
+/// After this many trials for findings, the search gets one, so that a system with many failures is still covered.
+const SHRINKS_IN_A_ROW: usize = 3;
+/// How often a trial runs if firedrill's own trouble spoils it.
+const ATTEMPTS: usize = 2;
+
+/// A kind of failure, with the smallest faults that are known to cause it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Finding {
+    /// The checks that fail. The numbers of runs refer to the first one.
+    pub failures: Vec<Failure>,
+    /// The faults.
+    pub schedule: Schedule,
+    /// The groups that they affect.
+    pub groups: BTreeSet<String>,
+    /// In how many runs of these faults it occurred.
+    pub reproduced: usize,
+    /// The number of those runs.
+    pub runs: usize,
+    /// Whether all smaller schedules were rejected.
+    pub is_minimal: bool,
+    /// The folder of a run that shows it.
+    pub folder: String,
+    /// When it first occurred, in seconds of the search.
+    pub found_s: f64,
+    /// The text of its regression drill, which the caller adds.
+    pub drill: String,
+}
+
+impl Finding {
+    /// Whether it accounts for a failure after faults in these groups.
+    pub(crate) fn explains(&self, failure: &Failure, groups: &BTreeSet<String>) -> bool {
+        self.groups.is_subset(groups) && self.failures.iter().any(|own| own.is_like(failure))
+    }
+
+    /// Joins the findings that have the same faults, and drops those that a smaller one explains.
+    pub(crate) fn distinct(mut all: Vec<Finding>) -> Vec<Finding> {
+        all.sort_by_key(|f| {
+            (f.reproduced < 2, f.schedule.steps.len(), f.groups.len(), !f.is_minimal)
+        });
+        let mut distinct: Vec<Finding> = vec![];
+        for mut new in all {
+            new.failures
+                .retain(|failure| !distinct.iter().any(|old| old.explains(failure, &new.groups)));
+            match distinct.iter_mut().find(|old| old.schedule == new.schedule) {
+                Some(old) => old.failures.append(&mut new.failures),
+                None => distinct.extend((!new.failures.is_empty()).then_some(new)),
+            }
+        }
+        distinct.sort_by(|a, b| a.found_s.total_cmp(&b.found_s));
+        distinct
+    }
+}
+
+/// One shard of a search.
+pub struct Search<'a> {
+    space: &'a Space<'a>,
+    order: Order<'a>,
+    shard: Shard,
+    /// Whether only shrinking continues after the first failure.
+    pub stops_at_failure: bool,
+}
+
+impl<'a> Search<'a> {
+    /// Draws the order of the trials.
+    pub fn new(space: &'a Space<'a>, seed: u64, shard: Shard) -> Search<'a> {
+        Search { space, order: Order::new(space, seed), shard, stops_at_failure: false }
+    }
+
+    /// The distinct findings, in the order of their discovery.
+    pub fn findings(&self, trials: &[Trial]) -> Vec<Finding> {
+        Finding::distinct(self.shrink_all(trials).into_iter().map(|(finding, _)| finding).collect())
+    }
+
+    /// The trial to start next to the running ones. `None`: there is none, unless one of these changes that.
+    pub fn next(&self, trials: &[Trial], running: &[Proposal]) -> Option<Proposal> {
+        let mut all = self.shrink_all(trials);
+        let may_search = all.is_empty() || !self.stops_at_failure;
+        // A running system must not fail again. Shrinking comes before the last count of the recurrence.
+        all.retain(|_| self.space.support.is_fresh);
+        all.sort_by_key(|(finding, _)| finding.is_minimal);
+        let is_needed = |(next, runs): &(Proposal, usize)| {
+            running.iter().filter(|other| other.schedule == next.schedule).count() < *runs
+        };
+        let for_finding = all.into_iter().filter_map(|(_, progress)| progress.next).find(is_needed);
+        let latest = trials.iter().map(|trial| &trial.proposal).chain(running).rev();
+        let is_due =
+            latest.take_while(|proposal| proposal.position.is_none()).count() >= SHRINKS_IN_A_ROW;
+        match for_finding {
+            Some((next, _)) if !(is_due && may_search) => Some(next),
+            _ => self.next_in_order(trials, running).filter(|_| may_search),
+        }
+    }
+
+    fn next_in_order(&self, trials: &[Trial], running: &[Proposal]) -> Option<Proposal> {
+        let is_spoiled = |trial: &Trial| match trial.doubt() {
+            Some(Doubt::Unmeasured) => trial.proposal.stage == Stage::Single,
+            doubt => matches!(doubt, Some(Doubt::Busy | Doubt::NotStarted)),
+        };
+        let is_open = |position: &usize| {
+            let attempts = trials.iter().filter(|trial| trial.proposal.position == Some(*position));
+            attempts.clone().all(is_spoiled)
+                && attempts.count() < ATTEMPTS
+                && running.iter().all(|other| other.position != Some(*position))
+        };
+        // A pair would only show the failure of its part again. Mixes may show another, but not on running systems.
+        let failed = trials.iter().filter(|trial| {
+            trial.proposal.stage == Stage::Single
+                && (!trial.failures().is_empty() || trial.doubt() == Some(Doubt::Suspect))
+        });
+        let failed: BTreeSet<usize> =
+            failed.map(|trial| trial.proposal.schedule.steps[0].cell).collect();
+        let is_new = |next: &Proposal| {
+            next.stage == Stage::Mix && self.space.support.is_fresh
+                || next.schedule.steps.iter().all(|step| !failed.contains(&step.cell))
+        };
+        let positions = (self.shard.index as usize - 1..).step_by(self.shard.count as usize);
+        // The limit ends the search if all remaining mixes have a failed part.
+        let open = positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200);
+        open.map(|position| self.order.get(position)).find(is_new)
+    }
+
+    /// Shrinks each failure that no earlier one explains. A failure that did not recur explains only its own faults.
+    fn shrink_all(&self, trials: &[Trial]) -> Vec<(Finding, Progress)> {
+        let mut all: Vec<(Finding, Progress)> = vec![];
+        for (first, failure) in trials
+            .iter()
+            .flat_map(|trial| trial.failures().iter().map(move |failure| (trial, failure)))
+        {
+            let Proposal { schedule, position, .. } = &first.proposal;
+            let is_known = |(known, progress): &(Finding, Progress)| match position {
+                None => known.failures[0].is_like(failure),
+                Some(_) => {
+                    known.explains(failure, &first.groups)
+                        && (known.reproduced > 1 || progress.next.is_some())
+                }
+            };
+            if all.iter().any(is_known) {
+                continue;
+            }
+            let progress = shrink(self.space, trials, schedule, failure);
+            let runs = trials.iter().filter(|trial| trial.proposal.schedule == progress.schedule);
+            let failed =
+                runs.clone().filter_map(|trial| Some((trial, trial.failure_like(failure)?)));
+            let (example, failure) = failed.clone().next().unwrap_or((first, failure));
+            let finding = Finding {
+                failures: vec![failure.clone()],
+                schedule: progress.schedule.clone(),
+                groups: example.groups.clone(),
+                reproduced: failed.count(),
+                runs: runs.count(),
+                is_minimal: progress.is_minimal,
+                folder: example.folder.clone(),
+                found_s: first.ended_s,
+                drill: String::new(),
+            };
+            all.push((finding, progress));
+        }
+        all
+    }
+}

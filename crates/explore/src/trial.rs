@@ -1,0 +1,210 @@
+//! A trial, and what its report means for the search.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Schedule, Space};
+use firedrill_check::check::key_figures::{Figure, Metric};
+use firedrill_check::check::{CaseKind, Code};
+use firedrill_report::{CaseReport, RunReport, Status};
+
+/// Codes of checks that do not apply to a trial's faults.
+const NOT_APPLICABLE: [Code; 3] = [Code::NoFault, Code::NotInterrupted, Code::BaselineUnusable];
+/// Codes of measurements that the timing of the faults can spoil.
+const IMPRECISE: [Code; 3] = [Code::TooShort, Code::TooUncertain, Code::FaultsOverlap];
+
+/// Why a trial runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Stage {
+    /// It tries one fault.
+    Single,
+    /// It tries two.
+    Pair,
+    /// It tries several of random kinds and durations.
+    Mix,
+    /// It repeats a failure.
+    Repeat,
+    /// It tries a smaller form of a failure.
+    Shrink,
+}
+
+/// A trial to run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposal {
+    /// Why it runs.
+    pub stage: Stage,
+    /// Its place in the order of the search. `None`: it belongs to a finding.
+    pub position: Option<usize>,
+    /// Its faults.
+    pub schedule: Schedule,
+}
+
+/// A trial that has run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Trial {
+    /// What it tried.
+    pub proposal: Proposal,
+    /// Its result.
+    pub outcome: Outcome,
+    /// The groups whose nodes its faults affected.
+    pub groups: BTreeSet<String>,
+    /// The folder of its run, relative to that of the search.
+    pub folder: String,
+    /// When it ended, in seconds of the search.
+    pub ended_s: f64,
+}
+
+/// The result of a trial.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// All faults were proven, and all checks that apply have passed.
+    Survived {
+        /// The longest recovery time, in milliseconds.
+        recovery: Option<Figure>,
+        /// Whether the service was judged only after the heal.
+        after_outage: bool,
+    },
+    /// These checks failed.
+    Failed(Vec<Failure>),
+    /// There is no verdict, for this reason.
+    Inconclusive(Doubt, String),
+}
+
+/// Why a trial has no verdict, from the least to the most serious.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Doubt {
+    /// An injection was not proven, or a figure is too coarse.
+    Unmeasured,
+    /// The runner's machine was too busy.
+    Busy,
+    /// It ended before its first fault.
+    NotStarted,
+    /// The system may be the cause: a node died or did not return, a guard tripped, or data could not be read.
+    Suspect,
+}
+
+/// A failed check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    pub check: String,
+    pub code: Code,
+    pub summary: String,
+    pub line: Option<u32>,
+}
+
+impl Failure {
+    /// Whether both are the same kind of failure. One defect shows as any of several codes, by chance.
+    pub(crate) fn is_like(&self, other: &Failure) -> bool {
+        let family = |code| match code {
+            _ if ["linearizable", "list-append", "sessions"].contains(&self.check.as_str()) => {
+                Code::Other
+            }
+            Code::RecoveryTooSlow => Code::NotRecovered,
+            Code::ReconnectTooSlow => Code::NotReconnected,
+            Code::RedundancyTooSlow => Code::MemberNotRestored,
+            Code::AlertTooSlow => Code::AlertMissing,
+            Code::MissedMessage => Code::LostMessage,
+            Code::VanishedWrite => Code::LostWrite,
+            code => code,
+        };
+        self.check == other.check && family(self.code) == family(other.code)
+    }
+}
+
+impl Trial {
+    /// Reads the report of a trial's run.
+    pub fn new(
+        space: &Space,
+        proposal: Proposal,
+        report: &RunReport,
+        folder: String,
+        ended_s: f64,
+    ) -> Trial {
+        let victims: BTreeSet<&str> =
+            report.faults.iter().flat_map(|fault| &fault.nodes).map(String::as_str).collect();
+        let groups = space
+            .topology
+            .groups
+            .iter()
+            .filter(|(_, nodes)| nodes.iter().any(|node| victims.contains(node.as_str())));
+        let groups = groups.map(|(name, _)| name.clone()).collect();
+        let outcome = Outcome::of(report, space.expects_outage(&proposal.schedule));
+        Trial { proposal, outcome, groups, folder, ended_s }
+    }
+
+    /// Its failure of the same kind as `other`, if it has one.
+    pub(crate) fn failure_like(&self, other: &Failure) -> Option<&Failure> {
+        self.failures().iter().find(|failure| failure.is_like(other))
+    }
+
+    /// Its failed checks.
+    pub fn failures(&self) -> &[Failure] {
+        if let Outcome::Failed(failures) = &self.outcome { failures } else { &[] }
+    }
+
+    /// Why it has no verdict, if it has none.
+    pub fn doubt(&self) -> Option<Doubt> {
+        if let Outcome::Inconclusive(doubt, _) = self.outcome { Some(doubt) } else { None }
+    }
+}
+
+impl Outcome {
+    pub(crate) fn of(report: &RunReport, after_outage: bool) -> Outcome {
+        let with_status = |status| report.cases.iter().filter(move |case| case.status == status);
+        let failure = |case: &CaseReport| Failure {
+            check: case.name.clone(),
+            code: case.code,
+            summary: case.summary.clone(),
+            line: case.line,
+        };
+        if report.verdict == Status::Fail {
+            return Outcome::Failed(with_status(Status::Fail).map(failure).collect());
+        }
+        let is_checked = with_status(Status::Pass)
+            .any(|case| case.kind == CaseKind::Check && case.code != Code::NotApplicable);
+        let has_started = report.faults.iter().any(|fault| fault.injected.is_some());
+        let is_unproven = with_status(Status::Inconclusive)
+            .any(|case| case.kind == CaseKind::Injection && case.code != Code::FaultNotInjected);
+        let doubt = |case: &CaseReport| match case.code {
+            Code::RunnerBusy => Doubt::Busy,
+            _ if !has_started && report.aborted.is_some() || report.run.is_none() => {
+                Doubt::NotStarted
+            }
+            Code::NodeDied | Code::Aborted | Code::NotRestored | Code::NoEnd | Code::NoRecord => {
+                Doubt::Suspect
+            }
+            _ if !has_started || case.kind == CaseKind::Injection => Doubt::Unmeasured,
+            Code::FaultNotInjected => Doubt::Unmeasured,
+            Code::FaultNotProven | Code::FaultNotMeasured
+                if is_unproven && case.kind == CaseKind::Check =>
+            {
+                Doubt::Unmeasured
+            }
+            code if IMPRECISE.contains(&code) || NOT_APPLICABLE.contains(&code) => {
+                Doubt::Unmeasured
+            }
+            _ => Doubt::Suspect,
+        };
+        let open = with_status(Status::Inconclusive)
+            .filter(|case| !(is_checked && NOT_APPLICABLE.contains(&case.code)));
+        let open = open
+            .filter(|case| case.code != Code::SteadyStateNotMeasured || report.aborted.is_none());
+        match open.rev().max_by_key(|case| doubt(case)) {
+            Some(case) => {
+                Outcome::Inconclusive(doubt(case), format!("{}: {}", case.name, case.summary))
+            }
+            None if !is_checked => {
+                Outcome::Inconclusive(Doubt::Unmeasured, "no check applies".into())
+            }
+            None => {
+                let recovery =
+                    report.key_figures.as_ref().and_then(|figures| figures.get(Metric::Recovery));
+                Outcome::Survived { recovery, after_outage }
+            }
+        }
+    }
+}

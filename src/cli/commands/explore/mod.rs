@@ -1,0 +1,202 @@
+//! `firedrill explore`: prepares a search, asks the user, and reports. `firedrill-explore` chooses the trials.
+
+mod capacity;
+pub mod child;
+mod error;
+mod folder;
+mod merge;
+mod regression_drill;
+mod trials;
+
+use std::path::Path;
+
+use self::error::ExploreError;
+use self::folder::Folder;
+pub use self::folder::TRIALS;
+use self::trials::Trials;
+use super::run::{confirm, signals};
+use crate::cli::args::Verbosity;
+use crate::cli::args::explore::ExploreArgs;
+use crate::cli::display::output::{self, Outputs};
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, UsageError, terminal};
+use firedrill_check::inventory::NodeId;
+use firedrill_check::quantity::Span;
+use firedrill_core::condition::Condition;
+use firedrill_core::runtime::Runtime;
+use firedrill_explore::{Exclusion, Exploration, Search, Space, Support, report};
+use firedrill_report::{RunReport, plain, wrap};
+use firedrill_runner::{InvalidScenario, Overrides, Prepared, missing_program, notify};
+use firedrill_scenario::TargetKind;
+use firedrill_scenario::plan::Plan;
+
+/// Runs, resumes or merges a search. If it does not start, the report files say why.
+pub fn explore(args: &ExploreArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
+    let outputs = Outputs::new(args.junit.clone(), args.json.clone());
+    let file = args.scenario.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
+    let not_run =
+        |reason: &str, exit| outputs.write(&[RunReport::aborted("explore", &file, reason)], exit);
+    not_run("the search did not start", Exit::Inconclusive).map_err(CliError::invalid)?;
+    let result = match args.scenario.as_ref().map(|file| prepare(args, file)) {
+        None => {
+            merge::merge(args).and_then(|(folder, merged)| print_result(&merged, &folder)).map(Some)
+        }
+        Some(Ok(base)) => search(args, &base, &outputs, verbosity),
+        Some(Err(invalid)) => {
+            output::print_errors(&invalid);
+            return not_run(&invalid.to_string(), Exit::Invalid).map(|()| Exit::Invalid);
+        }
+    };
+    let Some(report) =
+        result.inspect_err(|error| drop(not_run(&error.to_string(), error.exit())))?
+    else {
+        return Ok(if args.dry_run { Exit::Pass } else { Exit::Invalid });
+    };
+    let reports = [report];
+    outputs.write(&reports, Exit::of(&reports))?;
+    output::summary(&reports, verbosity)?;
+    Ok(Exit::of(&reports))
+}
+
+/// The user's overrides, and those that remove the scenario's faults.
+fn base_overrides(args: &ExploreArgs) -> Overrides {
+    let mut overrides = args.variation.overrides();
+    overrides.set.extend(firedrill_explore::without_faults());
+    overrides
+}
+
+fn prepare(args: &ExploreArgs, file: &Path) -> Result<Prepared, InvalidScenario> {
+    let base =
+        crate::cli::runner().prepare(file, &base_overrides(args), &confirm::programs(args.yes))?;
+    base.platform
+        .check_reachable(&base)
+        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    Ok(base)
+}
+
+/// `None`: nothing was injected, because of `--dry-run` or the user's answer.
+fn search(
+    args: &ExploreArgs,
+    base: &Prepared,
+    outputs: &Outputs,
+    verbosity: Verbosity,
+) -> Result<Option<RunReport>, CliError> {
+    let cannot = |node: &NodeId, condition: &Condition| base.platform.cannot(node, condition);
+    let support =
+        Support { is_fresh: !base.keeps_data, cannot: &cannot, accept: &|plan| accept(base, plan) };
+    let space =
+        &Space::new(&base.scenario, &base.plan.inventory, support).map_err(UsageError::Scenario)?;
+    let (shard, seed) =
+        (args.shard.unwrap_or_default(), args.variation.seed.or(base.scenario.seed));
+    let mut state =
+        Exploration::new(space, seed.or(args.shard.map(|_| 0)).unwrap_or(base.plan.seed), shard);
+    let mut folder = None;
+    if args.resume {
+        let (found, saved) = Folder::latest(&args.out, &state.scenario, shard, seed)?;
+        state.seed = saved.seed;
+        state
+            .matches(&saved)
+            .map_err(|error| ExploreError::NotResumable(found.path.clone(), error))?;
+        (folder, state) = (Some(found), saved);
+    } else if args.dry_run {
+        terminal::data(&(report::preview(space, &state, true) + "\n"))?;
+        return Ok(None);
+    }
+    let mut search = Search::new(space, state.seed, shard);
+    search.stops_at_failure = args.fail_fast;
+    let first = search.next(&state.trials, &[]).and_then(|first| space.plan(&first.schedule).ok());
+    check_options(args, base, first.map(|plan| Span(plan.load)).unwrap_or_default())?;
+    missing_program(base).map_or(Ok(()), |missing| Err(CliError::failed(missing)))?;
+    if !ask(args, base, &report::preview(space, &state, base.keeps_data), verbosity)? {
+        terminal::say("nothing was changed");
+        return Ok(None);
+    }
+    let folder = folder.map_or_else(|| Folder::create(&args.out, &state.scenario), Ok)?;
+    let (runtime, (controller, commands)) = (Runtime::multi_thread()?, firedrill_runner::channel());
+    runtime.block_on(async { signals::forward_to(controller.clone(), false) })?;
+    let mut trials = Trials {
+        args,
+        base,
+        space,
+        search,
+        state,
+        folder,
+        outputs,
+        show: terminal::show(verbosity),
+    };
+    let saved = trials.run(&runtime, &controller, &commands);
+    let report = print_result(&trials.state, &trials.folder)?;
+    saved?;
+    let mut named = base.clone();
+    named.scenario.name.clone_from(&report.scenario);
+    let report = runtime.block_on(notify::not_run(&named, report, &commands));
+    report
+        .undelivered
+        .iter()
+        .for_each(|why| terminal::say(&plain(&format!("not notified: {why}"))));
+    Ok(Some(report))
+}
+
+/// Fails if the platform forbids a fault, or if it would destroy data and the scenario does not list it.
+fn accept(base: &Prepared, plan: &Plan) -> Result<(), Exclusion> {
+    let conditions = plan.upcoming();
+    let discarded = conditions
+        .iter()
+        .find_map(|(node, condition)| base.platform.discarded_storage(node, condition));
+    match discarded.filter(|_| base.scenario.explore.faults.is_none()) {
+        Some(storage) => Err(Exclusion::DiscardsData(storage)),
+        None => base
+            .platform
+            .accept_unplanned(base, &conditions)
+            .map_err(|refused| Exclusion::Unsupported(refused.why)),
+    }
+}
+
+/// `load`: the duration of the first trial's load.
+fn check_options(args: &ExploreArgs, base: &Prepared, load: Span) -> Result<(), ExploreError> {
+    let has_hooks = !base.scenario.setup.is_empty() || !base.scenario.teardown.is_empty();
+    match args.jobs > 1 {
+        true if base.keeps_data => Err(ExploreError::SharedSystem),
+        true if has_hooks => Err(ExploreError::SharedSetup),
+        _ if load >= args.budget => Err(ExploreError::BudgetTooShort(load)),
+        _ => Ok(()),
+    }
+}
+
+/// Shows what the search will do. No file lists its faults, so a running system always needs the user's consent.
+fn ask(
+    args: &ExploreArgs,
+    base: &Prepared,
+    preview: &str,
+    verbosity: Verbosity,
+) -> Result<bool, ExploreError> {
+    let asks =
+        base.scenario.target.kind() != TargetKind::Local && !args.yes && terminal::is_attended();
+    let guards =
+        base.scenario.guards.iter().map(confirm::describe_guard).reduce(|a, b| format!("{a}; {b}"));
+    let system = if base.keeps_data {
+        "the running system, until its first failure"
+    } else {
+        "a new system for each trial"
+    };
+    let mut lines = wrap("  target  ", &format!("{}: {system}", base.platform.describe()));
+    lines.extend(wrap("  budget  ", &args.budget.to_string()));
+    lines.extend(wrap(
+        "  guards  ",
+        &guards.map_or("none".into(), |all| format!("abort when {all}")),
+    ));
+    lines.extend(base.notes.iter().flat_map(|note| wrap("  note    ", note)));
+    if asks || !verbosity.quiet {
+        terminal::say(&format!("{preview}\n{}", plain(&lines.join("\n"))));
+    }
+    match asks {
+        false if base.keeps_data && !args.yes => Err(ExploreError::NotConfirmed),
+        _ => Ok(!asks || terminal::confirm("Start this search?")),
+    }
+}
+
+fn print_result(search: &Exploration, folder: &Folder) -> Result<RunReport, CliError> {
+    let folder = folder.path.display().to_string();
+    terminal::data(&report::result(search, &folder))?;
+    Ok(report::cases(search, &folder))
+}

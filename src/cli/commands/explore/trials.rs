@@ -1,0 +1,202 @@
+//! Runs the trials of a search within its budget, and saves the result after each.
+
+use std::path::Path;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::capacity::Capacity;
+use super::child::{self, Answer};
+use super::error::Stop;
+use super::folder::{Folder, TRIALS};
+use super::regression_drill;
+use crate::cli::CliError;
+use crate::cli::args::explore::ExploreArgs;
+use crate::cli::display::output::Outputs;
+use crate::cli::exit::Exit;
+use crate::cli::terminal::{self, Show};
+use firedrill_check::quantity::Span;
+use firedrill_core::runtime::Runtime;
+use firedrill_explore::{Doubt, Exploration, Proposal, Search, Space, Topology, Trial, report};
+use firedrill_report::plural;
+use firedrill_runner::consent::Programs;
+use firedrill_runner::{Commands, Controller, Prepared, read_scenario};
+
+const TICK: Duration = Duration::from_secs(1);
+/// After this many trials without a fault, the scenario or the system must be repaired first.
+const FALSE_STARTS_MAX: usize = 3;
+
+/// A search in progress.
+pub struct Trials<'a> {
+    pub args: &'a ExploreArgs,
+    /// The scenario without faults.
+    pub base: &'a Prepared,
+    pub space: &'a Space<'a>,
+    pub search: Search<'a>,
+    pub state: Exploration,
+    pub folder: Folder,
+    pub outputs: &'a Outputs,
+    pub show: Show,
+}
+
+impl Trials<'_> {
+    /// Returns when the budget is used, or something has stopped the search, and all trials have ended.
+    pub fn run(
+        &mut self,
+        runtime: &Runtime,
+        controller: &Controller,
+        commands: &Commands,
+    ) -> Result<(), CliError> {
+        let (started_at, budget, bar) = (Instant::now(), self.args.budget.0, self.progress_bar());
+        let (earlier_seconds, earlier_trials) = (self.state.seconds, self.state.trials.len());
+        let (mut children, mut running) = (FuturesUnordered::new(), Vec::<Proposal>::new());
+        let (mut jobs, mut remaining) =
+            (self.args.jobs as usize, self.args.trials.unwrap_or(u32::MAX));
+        // Systems start one at a time, so that each sees which ports the others have.
+        let (mut capacity, starting) = (Capacity::default(), Rc::new(()));
+        // The shortest time that a trial took in addition to its load.
+        let (mut stop, mut overhead) = (None, None::<Duration>);
+        (self.state.stopped, self.state.left_behind) = (Some(Stop::Unfinished.to_string()), vec![]);
+        self.save()?;
+        loop {
+            stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted));
+            let has_room =
+                capacity.has_room() && Rc::strong_count(&starting) == 1 && running.len() < jobs;
+            if stop.is_none()
+                && remaining > 0
+                && (has_room || running.is_empty())
+                && let Some(next) = self.search.next(&self.state.trials, &running)
+            {
+                let load = self.space.plan(&next.schedule).map_or(Duration::ZERO, |plan| plan.load);
+                if started_at.elapsed() + load + overhead.unwrap_or_default() <= budget
+                    && self.confirm_unchanged(&next).map_err(|reason| stop = Some(reason)).is_ok()
+                {
+                    let (set, out) =
+                        (self.space.overrides(&next.schedule), self.folder.path.join(TRIALS));
+                    let command = child::command(self.args, &set, next.schedule.seed, &out);
+                    let (answer, planned_end) = (
+                        child::supervise(command, commands, starting.clone()),
+                        Instant::now() + load,
+                    );
+                    running.push(next.clone());
+                    children.push(async move { (next, answer.await, planned_end.elapsed()) });
+                    remaining -= 1;
+                }
+            }
+            self.show_progress(&bar, started_at.elapsed(), running.len());
+            let Ok(ended) =
+                runtime.block_on(async { tokio::time::timeout(TICK, children.next()).await })
+            else {
+                continue;
+            };
+            let Some((proposal, answer, extra)) = ended else { break };
+            let others = running.len() - 1;
+            running.iter().position(|other| *other == proposal).map(|index| running.remove(index));
+            overhead = Some(overhead.map_or(extra, |shortest| shortest.min(extra)));
+            self.state.seconds = earlier_seconds + started_at.elapsed().as_secs_f64();
+            let recorded = answer.and_then(|answer| self.record(proposal, answer, &bar));
+            if matches!(recorded, Ok(Some(Doubt::Busy | Doubt::NotStarted))) {
+                jobs = jobs.min(others).max(1);
+            }
+            stop = stop.or(controller.is_stopped().then_some(Stop::Interrupted)).or(recorded.err());
+            stop = stop.or_else(|| self.reason_to_stop(&self.state.trials[earlier_trials..]));
+            stop = stop.or(self.save().err().map(|error| Stop::Refused(error.to_string())));
+        }
+        bar.finish_and_clear();
+        self.state.stopped = stop.map(|reason| reason.to_string());
+        self.save()
+    }
+
+    /// Fails if the scenario's file, or the nodes of a running system, no longer allow a trial.
+    fn confirm_unchanged(&self, next: &Proposal) -> Result<(), Stop> {
+        let (file, overrides) = (Path::new(&self.base.file), super::base_overrides(self.args));
+        let refused =
+            |invalid: firedrill_runner::InvalidScenario| Stop::Refused(invalid.to_string());
+        let scenario =
+            read_scenario(file, overrides.config.as_deref(), &overrides.set).map_err(refused)?;
+        if Exploration::digest(&scenario) != self.state.digest {
+            return Err(Stop::FileChanged);
+        } else if !self.base.keeps_data {
+            return Ok(());
+        }
+        let now = crate::cli::runner()
+            .plan(file, &overrides, &Programs::allowed(true))
+            .map_err(refused)?;
+        let topology = Topology::new(&now.scenario, &now.plan.inventory, false)
+            .map_err(|error| Stop::Refused(error.message))?;
+        self.space.spares(&next.schedule, &topology).map_err(Stop::NodesChanged)
+    }
+
+    /// Adds a trial, and returns its doubt. One that was refused or stopped does not count, so `--resume` runs it.
+    fn record(
+        &mut self,
+        proposal: Proposal,
+        Answer { report, is_stopped }: Answer,
+        bar: &ProgressBar,
+    ) -> Result<Option<Doubt>, Stop> {
+        self.state.left_behind.extend(report.left_behind.iter().cloned());
+        let Some(run) = report.run.as_ref().filter(|_| !is_stopped) else {
+            let reason =
+                report.aborted.clone().or_else(|| Some(report.deciding_case()?.summary.clone()));
+            return Err(reason.map_or(Stop::Interrupted, Stop::Refused));
+        };
+        let trial = Trial::new(
+            self.space,
+            proposal,
+            &report,
+            format!("{TRIALS}/{run}"),
+            self.state.seconds,
+        );
+        if self.show != Show::Nothing {
+            bar.suspend(|| terminal::say(&report::trial_line(&self.state, &trial)));
+        }
+        let doubt = trial.doubt();
+        self.state.trials.push(trial);
+        Ok(doubt)
+    }
+
+    /// `trials`: those since the start of this process.
+    fn reason_to_stop(&self, trials: &[Trial]) -> Option<Stop> {
+        let false_starts =
+            trials.iter().rev().take_while(|trial| trial.doubt() == Some(Doubt::NotStarted));
+        match (trials.last()?, self.base.keeps_data) {
+            _ if !self.state.left_behind.is_empty() => Some(Stop::NotRestored),
+            (last, true) if !last.failures().is_empty() => Some(Stop::Failed),
+            // A busy runner turns a failure into an inconclusive trial.
+            (last, true) if last.doubt() > Some(Doubt::Unmeasured) => Some(Stop::Unhealthy),
+            _ => (false_starts.count() >= FALSE_STARTS_MAX)
+                .then_some(Stop::NeverStarts(FALSE_STARTS_MAX)),
+        }
+    }
+
+    fn save(&mut self) -> Result<(), CliError> {
+        self.state.findings = self.search.findings(&self.state.trials);
+        for finding in &mut self.state.findings {
+            finding.drill = regression_drill::text(self.base, self.space, finding);
+        }
+        self.folder.save(&self.state)?;
+        let reports = [report::cases(&self.state, &self.folder.path.display().to_string())];
+        self.outputs.write(&reports, Exit::of(&reports))
+    }
+
+    fn progress_bar(&self) -> ProgressBar {
+        match (self.show, ProgressStyle::with_template("[{bar:24}] {wide_msg}")) {
+            (Show::Live, Ok(style)) => ProgressBar::new(self.args.budget.0.as_secs())
+                .with_style(style.progress_chars("=> ")),
+            _ => ProgressBar::hidden(),
+        }
+    }
+
+    fn show_progress(&self, bar: &ProgressBar, elapsed: Duration, running: usize) {
+        let left = Span::secs(self.args.budget.0.saturating_sub(elapsed).as_secs());
+        let (trials, findings) = (
+            plural(self.state.trials.len(), "trial"),
+            plural(self.state.findings.len(), "finding"),
+        );
+        bar.set_position(elapsed.as_secs());
+        bar.set_message(format!("{trials}, {running} running, {findings}, {left} left"));
+    }
+}

@@ -1,0 +1,27 @@
+//! `firedrill explore` on running containers.
+
+use firedrill_testkit::containers::{Nodes, engine};
+
+#[test]
+fn running_system_needs_consent_and_fails_only_once() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    nodes.scenario("  []\n");
+    let before = ["n1", "n2", "n3"].map(|node| nodes.snapshot(node));
+    let search =
+        "explore s.yaml --set explore.faults=[partition] --set explore.for=4s --set recover=3s";
+    let preview = nodes.home.run(search).expect(2, &["leader, follower", "add --yes"]);
+    assert!(!preview.err.contains("all nodes") && nodes.home.runs().is_empty());
+    nodes.home.run(&format!("{search} --yes --jobs 2")).expect(2, &["a new system for each trial"]);
+    let mut command = nodes.home.command(&format!("{search} --yes"));
+    command.arg("--set=checks=[{availability: {at_least: 100%}}]");
+    nodes
+        .home
+        .start_command(command)
+        .end()
+        .expect(1, &["isolate the leader", "not repeated", "1 finding in 1 trial"]);
+    nodes.assert_no_run_containers();
+    assert_eq!(["n1", "n2", "n3"].map(|node| nodes.snapshot(node)), before);
+}
