@@ -1,6 +1,6 @@
 //! `firedrill explore` on running containers.
 
-use firedrill_testkit::containers::{Nodes, engine};
+use firedrill_testkit::containers::{Nodes, docker, engine};
 
 #[test]
 fn running_system_needs_consent_and_fails_only_once() {
@@ -24,4 +24,19 @@ fn running_system_needs_consent_and_fails_only_once() {
         .expect(1, &["isolate the leader", "not repeated", "1 finding in 1 trial"]);
     nodes.assert_no_run_containers();
     assert_eq!(["n1", "n2", "n3"].map(|node| nodes.snapshot(node)), before);
+}
+
+#[test]
+fn no_fault_joins_a_member_that_hangs() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    nodes.scenario("  []\n");
+    docker(&format!("kill --signal STOP {}", nodes.container("n3")));
+    let search = "explore s.yaml --yes --set explore.faults=[kill] --set steady_state.wait=10s";
+    nodes
+        .home
+        .run(search)
+        .expect(3, &["member n3 is absent", "may not be healthy", "after 1 trial"]);
 }

@@ -16,7 +16,9 @@ fn added_containers_count_and_serve_and_removed_ones_are_no_deaths() {
             format!("container-number={number}"),
         ];
         let labels = labels.map(|label| format!("--label com.docker.compose.{label}")).join(" ");
-        let server = format!("--entrypoint /bin/busybox {IMAGE} httpd -f -vv -p 8080 -h /bin");
+        let server = format!(
+            "--volume /bin/busybox:/bin/busybox:ro --entrypoint /bin/busybox {IMAGE} httpd -f -vv -p 8080 -h /bin"
+        );
         docker(&format!(
             "run --detach --name {project}-web-{number} --network {} {labels} {server}",
             nodes.network()
@@ -26,8 +28,9 @@ fn added_containers_count_and_serve_and_removed_ones_are_no_deaths() {
     nodes.home.write("s.yaml", &format!(
         "name: scaled
 target: {{docker: {{project: {project}, services: [web], ports: {{client: 8080}}}}}}
-workload: {{client: {{http: {{path: /busybox, method: HEAD}}}}, model: requests, rate: 10/s, timeout: 2s}}
+workload: {{client: {{http: {{requests: [{{head: /busybox}}]}}}}, model: requests, rate: 10/s, timeout: 2s}}
 faults: [{{at: 2s, for: 4s, inject: {{surge: {{factor: 3}}}}}}]
+steady_state: {{window: 1s, success: 50%, rate: 30%}}
 recover: 2s
 checks: [{{scaling: {{group: web, at_least: 2, within: 2m, back_within: 2m}}}}]
 "

@@ -56,17 +56,13 @@ fn any_autoscaler_is_judged_and_scaling_down_is_no_death() {
     members.kubectl("scale deployment web --replicas=4");
     drill.wait_for("web: 4 of 4 nodes ready").wait_for("fault 1: healed");
     members.kubectl("scale deployment web --replicas=3");
-    drill.end().expect(
-        0,
-        &[
-            "web had 4 ready nodes",
-            "until the autoscaler asked for 4 nodes",
-            "scaled down",
-            "while nodes were removed",
-        ],
-    );
+    drill.end().expect(0, &["web had 4 ready nodes", "scaled down"]);
     let page = std::fs::read_to_string(members.home.run_folder().join("report.html")).unwrap();
-    assert!(page.contains("Nodes of web"));
+    for text in
+        ["Nodes of web", "until the autoscaler asked for 4 nodes", "while nodes were removed"]
+    {
+        assert!(page.contains(text), "{text}");
+    }
 }
 
 #[test]

@@ -62,12 +62,12 @@ fn stopped_search_is_no_pass_and_leaves_nothing() {
         let home = home("{faults: [pause], for: 5m}");
         let mut search = home.start("explore s.yaml --junit junit.xml");
         eventually("a node is paused", || {
-            let status = home.run("status").out;
+            let status = home.run("status --machine").out;
             status.contains("pause n").then_some(()).ok_or(status)
         });
         match signal {
             Some(signal) => _ = search.signal(signal),
-            None => _ = home.run("halt --reason incident").expect(0, &[]),
+            None => _ = home.run("halt --machine --reason incident").expect(0, &[]),
         }
         let output = search.end();
         if signal != Some(Signal::KILL) {
@@ -90,4 +90,17 @@ fn blackout_and_a_system_that_never_starts_end_the_search() {
         .expect(3, &["3 trials in a row"]);
     home.write("firedrill.yaml", "blackouts: [{from: 2020-01-01, to: 2999-01-01, reason: freeze}]");
     home.run("explore s.yaml").expect(3, &["freeze", "after 0 trials"]);
+}
+
+#[test]
+fn unrestored_trial_blocks_the_search_until_it_is_healed() {
+    let home = home("{for: 1s}\nteardown: [{run: [test, -e, repaired]}]");
+    home.run("explore s.yaml").expect(4, &["NOT RESTORED"]);
+    home.run("explore s.yaml --resume").expect(2, &["first run `firedrill heal"]);
+    home.write("repaired", "");
+    eventually("the trial is healed", || {
+        let output = home.run("heal");
+        (output.code == Some(0)).then_some(()).ok_or(output.err)
+    });
+    home.run("explore s.yaml --resume --budget 1s").expect(2, &["raise --budget"]);
 }

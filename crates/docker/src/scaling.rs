@@ -82,10 +82,14 @@ impl RunningTarget {
         let is_present =
             |member: &Member| found.iter().any(|found| found.state.container == member.container());
         let has_lost_nodes = !self.members.values().all(is_present);
+        // An added container that has crashed still exists: it was not scaled away.
+        let was_ready = |state: &ContainerState| {
+            self.accepting.lock().iter().any(|(container, _)| *container == state.container)
+        };
         let mut all = vec![];
-        for DiscoveredNode { state, .. } in
-            found.into_iter().filter(|found| found.state.running || found.state.restarting)
-        {
+        for DiscoveredNode { state, .. } in found.into_iter().filter(|found| {
+            found.state.running || found.state.restarting || was_ready(&found.state)
+        }) {
             all.extend(self.classify(scaling, state).await);
         }
         if has_lost_nodes || all.iter().any(|one| !one.is_node) || self.book.backends().is_some() {

@@ -42,3 +42,14 @@ pub(crate) fn after_outage(check: &CheckSpec) -> Option<(&'static str, &'static 
     };
     matches!(phase, When::All | When::Faulted).then_some(("when", "recovered"))
 }
+
+/// The part of a check that no trial can judge, because it needs the scenario's own faults.
+pub(crate) fn own_faults(check: &CheckSpec) -> Option<&'static str> {
+    match check {
+        CheckSpec::Regression(_) => Some("it"),
+        CheckSpec::Record(Spec::Recovery(check), _) => {
+            check.fault.as_ref()?.to_string().parse::<u64>().is_ok().then_some("`fault`")
+        }
+        _ => None,
+    }
+}

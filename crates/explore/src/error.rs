@@ -15,12 +15,19 @@ pub(crate) enum SettingError {
     Parameters(String, serde_json::Error),
     #[error("unknown group, node, zone or role `{0}`")]
     UnknownNodes(String),
+    #[error(
+        "nothing can find `{0}`; give its group a `client` or a `leader`, and write GROUP/leader \
+         or GROUP/follower"
+    )]
+    UnknownRole(String),
     #[error("expected at least one entry; for the default, remove the field")]
     EmptyList,
     #[error("expected durations from 100ms to 1h")]
     Length,
     #[error("`explore` needs `checks`, which say what counts as a failure")]
     NoChecks,
+    #[error("this check refers to the scenario's own faults, which `explore` replaces; remove {0}")]
+    CheckOfOwnFaults(&'static str),
     #[error("with `keep: true`, each trial would leave its containers behind; remove it")]
     KeepsProject,
     #[error("`explore` has no fault to try: {0}")]
@@ -32,8 +39,8 @@ pub(crate) enum SettingError {
 #[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum Exclusion {
     #[error(
-        "{0} has only one or two nodes of a running system; to include it, name it in \
-         `explore.nodes`"
+        "{0} has only one or two nodes that run; if none is missing, and it may lose one, name it \
+         in `explore.nodes`"
     )]
     SmallGroup(String),
     #[error("it would not spare a majority of {0}")]
@@ -42,6 +49,8 @@ pub enum Exclusion {
     Risky,
     #[error("it would empty {0}; if that holds no data, name the fault in `explore.faults`")]
     DiscardsData(String),
+    #[error("its outage is expected, and would trip the guard of the availability")]
+    TripsGuard,
     #[error("{0} no longer exists")]
     Gone(String),
     #[error("{0}")]

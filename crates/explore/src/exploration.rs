@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::error::MergeError;
 use crate::schedule::Matrix;
-use crate::{Doubt, Finding, Shard, Space, Stage, Trial, checks};
+use crate::{Doubt, Finding, Outcome, Shard, Space, Stage, Trial, checks};
 use firedrill_check::quantity::Span;
 use firedrill_report::Status;
 use firedrill_scenario::Scenario;
@@ -49,8 +50,8 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// A search without trials.
-    pub fn new(space: &Space, seed: u64, shard: Shard) -> Exploration {
+    /// A search without trials. `set`: the user's overrides.
+    pub fn new(space: &Space, seed: u64, shard: Shard, set: &[(String, String)]) -> Exploration {
         let (scenario, longest) = (space.scenario, space.lengths.high);
         let limit = Span(checks::failover_limit(scenario));
         let note = format!(
@@ -62,7 +63,7 @@ impl Exploration {
             scenario: scenario.name.clone(),
             file: scenario.sources.file().into(),
             target: scenario.target.kind().to_string(),
-            digest: Exploration::digest(scenario),
+            digest: Exploration::digest(scenario, set),
             seed,
             shards: vec![shard],
             is_merged: false,
@@ -100,10 +101,12 @@ impl Exploration {
         is_valid.then_some(read)
     }
 
-    /// A hash of a scenario's text and overrides, without their secrets.
-    pub fn digest(Scenario { sources, .. }: &Scenario) -> String {
-        let text = serde_json::json!([sources.text(), sources.overrides()]).to_string();
-        Sha256::digest(text).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    /// A hash of a scenario's text and overrides. `set`: the overrides with their secrets, which decide only two bytes,
+    /// so that the hash does not give a password away.
+    pub fn digest(Scenario { sources, .. }: &Scenario, set: &[(String, String)]) -> String {
+        let texts = [json!([sources.text(), sources.overrides()]), json!(set)];
+        let [public, secret] = texts.map(|text| Sha256::digest(text.to_string()));
+        public[..8].iter().chain(&secret[..2]).map(|byte| format!("{byte:02x}")).collect()
     }
 
     /// Fails unless both have the same order of trials.
@@ -167,10 +170,21 @@ impl Exploration {
         self.searched().into_iter().filter(matters).collect()
     }
 
+    /// The checks that applied to none of the trials, if none has failed.
+    pub(crate) fn unused_checks(&self) -> BTreeSet<&String> {
+        let ignored = self.trials.iter().filter_map(|trial| match &trial.outcome {
+            Outcome::Survived { ignored, .. } => Some(BTreeSet::from_iter(ignored)),
+            Outcome::Failed(_) => Some(BTreeSet::new()),
+            Outcome::Inconclusive(..) => None,
+        });
+        ignored.reduce(|a, b| &a & &b).unwrap_or_default()
+    }
+
     /// Whether it ran to its end, and has a verdict on each trial that needs one.
     pub(crate) fn is_conclusive(&self) -> bool {
         self.stopped.is_none()
             && self.missing_shards().is_empty()
+            && self.unused_checks().is_empty()
             && self.unresolved().is_empty()
             && self.trials.iter().any(|trial| trial.doubt().is_none())
     }

@@ -61,6 +61,15 @@ impl Space<'_> {
                 Some((format!("checks.{index}.{}.{field}", check.name()), value.into()))
             }));
         }
+        // Otherwise one hanging member and one fault would take the majority.
+        if !self.support.is_fresh && steady_state.members.is_none() {
+            set.push(("steady_state.members".into(), "true".into()));
+        }
+        // An average over a short trial can hide an outage that never ends.
+        let has = |name| self.scenario.has_check(name);
+        if (has("availability") || has("latency")) && !has("recovery") {
+            set.push(("checks.+".into(), "{recovery: {within: 1m, from: heal}}".into()));
+        }
         set
     }
 }

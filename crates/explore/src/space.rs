@@ -107,6 +107,12 @@ impl<'a> Space<'a> {
     /// Plans a trial as its run will. Fails if it exceeds the blast radius, or a rule for running systems.
     pub fn plan(&self, schedule: &Schedule) -> Result<Plan, Exclusion> {
         self.spares(schedule, &self.topology)?;
+        let mut guards = self.scenario.guards.iter().map(|guard| &guard.abort_when);
+        if guards.any(|guard| guard.availability.is_some() && guard.length <= self.lengths.high)
+            && self.expects_outage(schedule)
+        {
+            return Err(Exclusion::TripsGuard);
+        }
         let faults = Vec::deserialize(self.faults(schedule))
             .map_err(|e| Exclusion::Unsupported(e.to_string()))?;
         let scenario = Scenario { faults, ..self.scenario.clone() };
@@ -170,6 +176,10 @@ fn validate(
         Err((range.place, SettingError::Length))
     } else if matches!(&target.value, Target::Docker(docker) if docker.keep) {
         Err((target.place, SettingError::KeepsProject))
+    } else if let Some((place, part)) =
+        checks.iter().find_map(|c| Some((c.place, checks::own_faults(c)?)))
+    {
+        Err((place, SettingError::CheckOfOwnFaults(part)))
     } else if checks.is_empty() {
         Err((Place::default(), SettingError::NoChecks))
     } else {

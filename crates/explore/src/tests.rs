@@ -24,7 +24,8 @@ target: {docker: {project: shop, ports: {client: 80}}}
 workload: {client: http, model: requests, rate: 10/s}
 checks: [{recovery: {within: 30s}}]
 ";
-const SURVIVED: Outcome = Outcome::Survived { recovery: None, after_outage: false };
+const SURVIVED: Outcome =
+    Outcome::Survived { recovery: None, after_outage: false, ignored: vec![] };
 
 fn shop(names: &str) -> Inventory {
     let node = |name: &str| Node {
@@ -68,7 +69,8 @@ fn explore(
     mut system: impl FnMut(&Schedule) -> Outcome,
 ) -> Exploration {
     let shard = shard.parse().unwrap();
-    let (search, mut all) = (Search::new(space, seed, shard), Exploration::new(space, seed, shard));
+    let (search, mut all) =
+        (Search::new(space, seed, shard), Exploration::new(space, seed, shard, &[]));
     while let Some(proposal) = search.next(&all.trials, &[]).filter(|_| all.trials.len() < count) {
         let (outcome, ended_s) = (system(&proposal.schedule), all.trials.len() as f64);
         all.trials.push(Trial {
@@ -375,4 +377,55 @@ fn invalid_limits_are_refused_with_their_place() {
         let error = try_space(&format!("{SHOP}explore: {limits}")).err().unwrap();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn allowed_outage_must_end() {
+    let text = STORE.replace(" {Recovery: {within: 5s}},", "");
+    let space = space(&text);
+    let cell =
+        space.matrix.cells.iter().position(|cell| cell.description == "kill all nodes").unwrap();
+    let schedule =
+        Schedule { steps: vec![Step { cell, length: Span::secs(1), overlaps: false }], seed: 0 };
+    assert!(
+        Scenario::parse("s.yaml", &text, &space.overrides(&schedule))
+            .unwrap()
+            .has_check("recovery")
+    );
+}
+
+#[test]
+fn check_that_never_applies_prevents_a_pass() {
+    let system = |_: &Schedule| Outcome::Survived {
+        recovery: None,
+        after_outage: false,
+        ignored: vec!["reconnect".into()],
+    };
+    assert_eq!(explore(space(STORE), 1, "1/1", 3, system).verdict(), Status::Inconclusive);
+    assert!(
+        try_space(&SHOP.replace("30s", "30s, fault: 2")).err().unwrap().contains("remove `fault`")
+    );
+}
+
+#[test]
+fn overrides_that_count_as_secrets_distinguish_searches() {
+    let digest = |value: &str| {
+        Exploration::digest(
+            space(STORE).scenario,
+            &[("target.local.env.MODE".into(), value.into())],
+        )
+    };
+    assert_ne!(digest("safe"), digest("fast"));
+}
+
+#[test]
+fn service_that_is_down_at_the_end_has_not_survived() {
+    let passed = CaseReport { kind: CaseKind::Check, ..CaseReport::new("set", Status::Pass, "") };
+    let mut report = RunReport { cases: vec![passed], ..RunReport::aborted("s", "s", "") };
+    assert_eq!(Outcome::of(&report, false), SURVIVED);
+    report.recoveries = serde_json::from_str(
+        r#"[{"fault": 1, "since": "heal", "from_s": 9, "ms": {"value": 1, "at_least": true}}]"#,
+    )
+    .unwrap();
+    assert!(matches!(Outcome::of(&report, false), Outcome::Inconclusive(Doubt::Suspect, _)));
 }

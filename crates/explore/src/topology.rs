@@ -122,7 +122,10 @@ impl Topology {
                     .chain(groups.keys().map(String::as_str))
                     .chain(inventory.ids().map(NodeId::as_str));
                 let known = Vec::from_iter(known.chain(inventory.zones()).collect::<BTreeSet<_>>());
-                let message = SettingError::UnknownNodes(entry.value.clone()).to_string();
+                let is_role = matches!(name.rsplit('/').next(), Some("leader" | "follower"));
+                let error =
+                    if is_role { SettingError::UnknownRole } else { SettingError::UnknownNodes };
+                let message = error(entry.value.clone()).to_string();
                 return Err(scenario
                     .sources
                     .diagnose(entry.place, message, name_hint(name, &known))

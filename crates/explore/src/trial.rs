@@ -10,7 +10,7 @@ use firedrill_check::check::{CaseKind, Code};
 use firedrill_report::{CaseReport, RunReport, Status};
 
 /// Codes of checks that do not apply to a trial's faults.
-const NOT_APPLICABLE: [Code; 3] = [Code::NoFault, Code::NotInterrupted, Code::BaselineUnusable];
+const NOT_APPLICABLE: [Code; 2] = [Code::NoFault, Code::NotInterrupted];
 /// Codes of measurements that the timing of the faults can spoil.
 const IMPRECISE: [Code; 3] = [Code::TooShort, Code::TooUncertain, Code::FaultsOverlap];
 
@@ -66,6 +66,8 @@ pub enum Outcome {
         recovery: Option<Figure>,
         /// Whether the service was judged only after the heal.
         after_outage: bool,
+        /// The checks that do not apply to its faults.
+        ignored: Vec<String>,
     },
     /// These checks failed.
     Failed(Vec<Failure>),
@@ -193,7 +195,23 @@ impl Outcome {
             .filter(|case| !(is_checked && NOT_APPLICABLE.contains(&case.code)));
         let open = open
             .filter(|case| case.code != Code::SteadyStateNotMeasured || report.aborted.is_none());
-        match open.rev().max_by_key(|case| doubt(case)) {
+        let worst = open.rev().max_by_key(|case| doubt(case));
+        let last = report.recoveries.iter().max_by(|a, b| a.from_s.total_cmp(&b.from_s));
+        match worst {
+            _ if last.is_some_and(|time| time.figure.at_least)
+                && worst.map(doubt) <= Some(Doubt::Unmeasured) =>
+            {
+                let reason = "the service was not back at the end; add the check `recovery`, or \
+                              raise `recover`";
+                Outcome::Inconclusive(Doubt::Suspect, reason.into())
+            }
+            Some(case) if doubt(case) == Doubt::NotStarted => Outcome::Inconclusive(
+                Doubt::NotStarted,
+                report.aborted.as_ref().unwrap_or(&case.summary).clone(),
+            ),
+            Some(case) if case.kind == CaseKind::Drill => {
+                Outcome::Inconclusive(doubt(case), case.summary.clone())
+            }
             Some(case) => {
                 Outcome::Inconclusive(doubt(case), format!("{}: {}", case.name, case.summary))
             }
@@ -203,7 +221,9 @@ impl Outcome {
             None => {
                 let recovery =
                     report.key_figures.as_ref().and_then(|figures| figures.get(Metric::Recovery));
-                Outcome::Survived { recovery, after_outage }
+                let ignored =
+                    with_status(Status::Inconclusive).map(|case| case.name.clone()).collect();
+                Outcome::Survived { recovery, after_outage, ignored }
             }
         }
     }

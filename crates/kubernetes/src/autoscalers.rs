@@ -65,8 +65,10 @@ pub(super) async fn creation_failure(
     let message = latest
         .and_then(|event| event.message)
         .map(|all| all.rsplit("is forbidden: ").next().unwrap_or_default().to_string());
+    let is_in_pod = std::env::var_os("KUBERNETES_SERVICE_HOST").is_some();
+    let quota = if is_in_pod { Obstacle::SharedQuota } else { Obstacle::Quota };
     Ok(message.map(|message| {
-        (if message.contains("quota") { Obstacle::Quota } else { Obstacle::NotStarting }, message)
+        (if message.contains("quota") { quota } else { Obstacle::NotStarting }, message)
     }))
 }
 

@@ -346,13 +346,14 @@ fn rules<'a>(permissions: impl Iterator<Item = &'a Permission>) -> String {
     for permission in permissions {
         let is_same_rule = |rule: &&mut Vec<&Permission>| {
             rule.first().is_some_and(|first| {
-                (first.group, first.resource_path(), &first.names, first.optional)
-                    == (
-                        permission.group,
-                        permission.resource_path(),
-                        &permission.names,
-                        permission.optional,
-                    )
+                first.advised == permission.advised
+                    && (first.group, first.resource_path(), &first.names, first.optional)
+                        == (
+                            permission.group,
+                            permission.resource_path(),
+                            &permission.names,
+                            permission.optional,
+                        )
             })
         };
         match grouped.iter_mut().find(is_same_rule) {

@@ -180,6 +180,11 @@ pub(crate) enum Abort {
         seconds(*waited)
     )]
     WaitedTooLong { id: u32, waited: Duration, objection: String },
+    #[error(
+        "the steady state did not hold in time for fault {0} to meet its planned rate; if the \
+         system need not carry that rate, lower `steady_state`"
+    )]
+    MissedStage(u32),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.
     #[error("{0}")]
     Requested(String),

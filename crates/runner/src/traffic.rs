@@ -3,6 +3,7 @@
 
 use std::num::NonZeroU64;
 
+use firedrill_check::quantity::Span;
 use firedrill_core::model::Model;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 use firedrill_target::provider::Prepared;
@@ -81,6 +82,17 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len())
             > 1;
     let workload = prepared.scenario.workload.as_ref();
+    if let Some(rate) = workload.map(|workload| &workload.rate) {
+        let (length, peak) = (Span::millis(rate.length().as_millis() as u64), rate.peak());
+        let described = format!("the rates last {length}, and reach {peak:.1}/s");
+        match prepared.scenario.duration.filter(|duration| duration.value < length) {
+            Some(duration) => notes.push(format!(
+                "{described}, but `duration` ends the load after {}",
+                duration.value
+            )),
+            None => notes.extend(rate.file.is_some().then_some(described)),
+        }
+    }
     let http = workload.and_then(|workload| workload.http());
     let has_frames = http.and_then(|http| http.publish.as_ref()).is_some_and(|p| p.frame.is_some());
     if workload.is_some_and(|workload| workload.model == Model::Messages)

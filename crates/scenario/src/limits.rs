@@ -117,6 +117,9 @@ pub struct SteadyState {
     pub wait: Span,
     /// Probes that must meet their limits as well.
     pub probes: Vec<SteadyProbe>,
+    /// Whether all members of the databases must be caught up as well. Default: only if `firedrill explore` searches a
+    /// running system.
+    pub members: Option<bool>,
     /// Which faults wait for these conditions. Default: first.
     pub before: Before,
 }
@@ -132,6 +135,7 @@ impl Default for SteadyState {
             rate,
             wait: Span::secs(30),
             probes: vec![],
+            members: None,
             before: Before::First,
         }
     }

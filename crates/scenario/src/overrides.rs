@@ -11,7 +11,7 @@ use firedrill_core::secret::is_secret;
 /// The file name of overrides in error messages.
 const NAME: &str = "--set";
 
-/// Replaces or adds the value at `path`: keys and list indices (from 0), separated by dots.
+/// Replaces or adds the value at `path`: keys and list indices (from 0), separated by dots. `+` appends to a list.
 pub fn apply(
     root: &mut Node,
     path: &str,
@@ -113,6 +113,10 @@ fn replace(
                 }
             };
             entries.push(Entry { key: key.to_string(), place: *place, value });
+            Ok(())
+        }
+        Value::List(items) if *key == "+" && rest.is_empty() => {
+            items.push(new);
             Ok(())
         }
         Value::List(items) => {

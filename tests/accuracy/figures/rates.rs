@@ -101,3 +101,50 @@ fn each_retry_is_an_operation_with_a_value_of_its_own() {
     );
     assert_eq!(std::collections::BTreeSet::from_iter(&written).len(), written.len());
 }
+
+#[test]
+fn peak_is_no_warm_up_and_no_fault_misses_it() {
+    let drill = |end_of_peak| {
+        let script = Script {
+            cold: Duration::from_secs(8),
+            ..Script::once(FailureMode::Silent, Duration::ZERO)
+        };
+        let corners = [(0, 10.0), (1, 10.0), (1, 100.0), (end_of_peak, 100.0), (end_of_peak, 10.0)];
+        let corners = corners.map(|(at, rate)| (Duration::from_secs(at), rate)).into();
+        let load = Load { seed: 1, rate: 100.0, timeout: Duration::from_millis(500) };
+        drill_with(&System::new(script, 0), load, |options| {
+            options.pace = Some(drill::pace::Options { corners, retries: Retries::default() });
+        })
+    };
+    assert!(drill(8).0.aborted.unwrap().contains("to meet its planned rate"));
+    let cases = judge(&drill(60).1, &[r#"{"availability": {"at_least": "90%"}}"#]);
+    assert_eq!(cases[0].finding.verdict, Verdict::Fail);
+}
+
+#[test]
+fn recovery_from_a_stage_is_no_pass() {
+    let record =
+        with_rates(&[(0, 10.0), (5, 50.0)], OUTAGE, Retries::default(), |plan| plan.faults.clear());
+    let checks =
+        [RECOVERY, r#"{"availability": {"at_least": "1%"}}"#].map(|check| (spec(check), None));
+    assert!(
+        check::judge(&record, &checks)
+            .cases
+            .iter()
+            .any(|case| case.finding.code == check::Code::NoFault)
+    );
+}
+
+#[test]
+fn fault_that_meets_no_operation_is_no_pass() {
+    let mut record =
+        with_rates(&[(0, 100.0), (3, 100.0), (3, 0.1)], OUTAGE, Retries::default(), |_| {});
+    let from = record.faults[0].injected.as_ref().unwrap().issued;
+    record.operations.retain(|operation| operation.invoked < from);
+    assert!(
+        check::judge(&record, &[])
+            .cases
+            .iter()
+            .any(|case| case.finding.code == check::Code::NotEnoughWork)
+    );
+}

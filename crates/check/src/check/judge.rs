@@ -11,6 +11,7 @@ use super::load::Load;
 use super::protection::restores;
 use super::run_check::RunCheck;
 use super::saturation::Saturation;
+use super::scaling::Demand;
 use super::scope::{Scope, ScopedCheck};
 use super::spec::Spec;
 use super::validity::overload;
@@ -18,8 +19,8 @@ use super::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Verdict, actions, guards, injection,
     validity,
 };
-use crate::history::Record;
 use crate::history::run::Run;
+use crate::history::{RateCurve, Record};
 
 /// Judges a record with these checks. Each comes with the line of the scenario that requests it. Case names depend
 /// only on the plan and the checks: a second `recovery` is named `recovery 2`.
@@ -93,6 +94,8 @@ fn judge_parts(
     let reduced = run.and_then(|run| restores::without_expected_losses(run, checks));
     // A drill without faults passes if its other checks do.
     let skips_fault_checks = record.faults.is_empty() && checks.iter().any(|c| !c.needs_fault());
+    let has_peak =
+        Demand::find(RateCurve::from_samples(&record.samples).as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
     for check in checks {
         let (name, line) = check.name_and_line();
@@ -101,6 +104,9 @@ fn judge_parts(
         let name = if *count > 1 { format!("{name} {count}") } else { name };
         let started_at = Instant::now();
         let finding = match check {
+            _ if skips_fault_checks && check.needs_fault() && has_peak => {
+                Finding::new(Code::NoFault, text::ONLY_STAGES)
+            }
             _ if skips_fault_checks && check.needs_fault() => {
                 Finding::new(Code::NotApplicable, text::NO_FAULT)
             }

@@ -10,7 +10,7 @@ use super::client_delay::ClientDelays;
 use super::load::{Load, Point, issued};
 use super::saturation::Saturation;
 use super::{Code, Finding, describe};
-use crate::history::{FaultSpan, NodeEvent, NodeEventKind, Record, Time};
+use crate::history::{FaultSpan, NodeEvent, NodeEventKind, RateCurve, Record, Time};
 
 /// The minimum number of operations in a phase, or half of those that the configured rate offers, if that is fewer.
 const MIN_OPERATIONS: usize = 10;
@@ -155,6 +155,8 @@ pub struct PhaseCounts<'a> {
     ok: usize,
     /// The number that the configured rate offers.
     offered: usize,
+    /// The number that it needs at any rate.
+    required: usize,
 }
 
 impl PhaseCounts<'_> {
@@ -164,7 +166,7 @@ impl PhaseCounts<'_> {
     }
 
     fn is_enough(&self) -> bool {
-        self.relevant_count() >= MIN_OPERATIONS.min(self.offered / 2)
+        self.relevant_count() >= MIN_OPERATIONS.min(self.offered / 2).max(self.required)
     }
 }
 
@@ -179,13 +181,16 @@ pub fn work(record: &Record) -> Finding {
         return Finding::new(Code::NoSuccess, text::no_success(load.points.len()));
     }
     let (mut phases, delays) = (vec![], ClientDelays::from_record(record));
+    let has_curve = record.samples.iter().any(|sample| sample.probe == RateCurve::CORNER);
     let mut count = |phase, from: Time, to: Time| {
         let points = load.between(from, to);
         let ok = points.iter().filter(|p| p.is_ok()).count();
         let offered = (to.since(from).as_secs_f64() * load.rate_between(from, to)) as usize;
         // The system may never have seen the operations that the client program lost.
         let invoked = points.iter().filter(|point| !delays.is_lost(**point)).count();
-        phases.push(PhaseCounts { phase, invoked, ok, offered });
+        // A fault in a trough may meet no operation at all.
+        let required = usize::from(has_curve && matches!(phase, Phase::During(_)));
+        phases.push(PhaseCounts { phase, invoked, ok, offered, required });
     };
     count(Phase::BeforeFaults, load.started_at, load.first_fault);
     for fault in &record.faults {

@@ -43,6 +43,8 @@ pub enum Obstacle {
     MaxReplicas,
     /// A quota forbids further nodes.
     Quota,
+    /// The same, while the drill runs in the cluster, so that its own pods may count towards the quota.
+    SharedQuota,
     /// No machine has room for a node.
     NoRoom,
     /// A node cannot be created or started.

@@ -24,10 +24,12 @@ pub(super) struct Entry {
 impl Entry {
     pub fn of(trial: &Trial) -> Entry {
         let (status, word, detail) = match &trial.outcome {
-            Outcome::Survived { recovery, after_outage } => {
+            Outcome::Survived { recovery, after_outage, .. } => {
                 let time = recovery.map(|time| match time.at_least {
-                    true => "service not back".into(),
-                    false => Metric::Recovery.format(time.value),
+                    true => format!("over {}", Metric::Recovery.format(time.value)),
+                    false => [time.value, time.resolution]
+                        .map(|ms| Metric::Recovery.format(ms))
+                        .join(" ± "),
                 });
                 let parts = time.into_iter().chain(after_outage.then(|| "(outage allowed)".into()));
                 (Status::Pass, "survived", Vec::from_iter(parts).join(" "))
@@ -149,6 +151,7 @@ pub(super) fn problems(search: &Exploration) -> Vec<String> {
     let missing =
         search.missing_shards().iter().map(u32::to_string).reduce(|a, b| format!("{a}, {b}"));
     all.extend(missing.map(|shards| format!("Missing shards: {shards}")));
+    all.extend(search.unused_checks().iter().map(|check| format!("`{check}` applied to no trial")));
     let unresolved = search.unresolved();
     for trial in unresolved.iter().take(PROBLEMS_MAX) {
         let faults = search.matrix.describe(&trial.proposal.schedule);

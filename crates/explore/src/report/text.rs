@@ -1,7 +1,7 @@
 //! What the terminal shows before, during and after a search.
 
 use super::sentences::{self, Entry};
-use crate::{Exploration, Space, Trial};
+use crate::{Exploration, Outcome, Space, Trial};
 use firedrill_report::{plain, plural, shell_quote, table, wrap};
 
 /// What a search will try. `in_full`: with each single fault, and the reasons for leaving out others.
@@ -41,6 +41,11 @@ pub fn preview(space: &Space, search: &Exploration, in_full: bool) -> String {
 /// The line for a trial that follows those of the search.
 pub fn trial_line(search: &Exploration, trial: &Trial) -> String {
     let (Entry { word, detail, .. }, number) = (Entry::of(trial), search.trials.len() + 1);
+    let detail = if matches!(trial.outcome, Outcome::Survived { recovery: Some(_), .. }) {
+        format!("recovery {detail}")
+    } else {
+        detail
+    };
     let stage = format!("{:?}", trial.proposal.stage).to_lowercase();
     let faults = search.matrix.describe(&trial.proposal.schedule);
     plain(
@@ -63,6 +68,9 @@ pub fn result(search: &Exploration, folder: &str) -> String {
                 .iter()
                 .flat_map(|f| wrap("  FAIL  ", &format!("{}: {}", f.check, f.summary))),
         );
+        if finding.drill.contains("<redacted>") {
+            lines.push("  before you run its drill, replace each <redacted> in it".into());
+        }
         let file = shell_quote(&format!("{folder}/{}", sentences::drill_file(search, index)));
         lines.push(format!("  {}\n  firedrill run {file}\n", sentences::recurrence(finding)));
     }

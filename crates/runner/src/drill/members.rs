@@ -39,6 +39,22 @@ struct PollSummary {
     full_since: Option<Time>,
     /// The client does not support this query, so polling is pointless.
     is_unsupported: bool,
+    /// The first member that is not caught up, with its state.
+    degraded: Option<String>,
+}
+
+/// The latest poll of a [`Watch`].
+pub(super) struct LatestPoll(watch::Receiver<PollSummary>);
+
+impl LatestPoll {
+    /// Why the members are not known to be caught up since the last change. `None` also if the client cannot ask them.
+    pub(super) fn objection(&self, changed: Option<Time>) -> Option<String> {
+        let summary = self.0.borrow();
+        let is_full = summary.full_since.is_some() && Some(summary.polled_at) >= changed;
+        let reason =
+            || summary.degraded.clone().unwrap_or("the members have not answered yet".into());
+        (!is_full && !summary.is_unsupported).then(reason)
+    }
 }
 
 /// Polls until [`Watch::end`]. Dropping it stops polling without recording anything.
@@ -81,6 +97,10 @@ impl Watch {
             poller.record_last_states()
         });
         Watch { stop, summary, task }
+    }
+
+    pub(super) fn latest(&self) -> LatestPoll {
+        LatestPoll(self.summary.clone())
     }
 
     /// Returns when all members have recovered after `healed`, when `limit` has passed, or when the client does not
@@ -151,19 +171,21 @@ impl Poller {
         };
         let mut states: BTreeMap<NodeId, MemberStatus> =
             answer.ok().flatten().into_iter().flatten().collect();
-        let mut full = true;
+        let mut degraded = None;
         for node in self.nodes.clone() {
             if self.roster.of(&node) == Some(Membership::Outsider) {
                 self.known.remove(&node);
                 continue;
             }
             let state = states.remove(&node).unwrap_or_else(|| MemberStatus::Unknown(why.into()));
-            full &= state == MemberStatus::Full;
+            if state != MemberStatus::Full {
+                degraded.get_or_insert_with(|| format!("member {node} is {}", state.describe()));
+            }
             self.record_change(node, state, poll);
         }
         self.last = Some(poll);
-        let full_since = full.then(|| full_before.unwrap_or(started_at));
-        PollSummary { polled_at: started_at, full_since, is_unsupported }
+        let full_since = degraded.is_none().then(|| full_before.unwrap_or(started_at));
+        PollSummary { polled_at: started_at, full_since, is_unsupported, degraded }
     }
 
     /// Records the state of a node if it changed.

@@ -232,6 +232,7 @@ pub async fn run(
         protection: Default::default(),
         pace: Default::default(),
         scaling: Default::default(),
+        steady_members: Mutex::default(),
     };
     let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
     left_behind.extend(close(drill.safety, &drill.stop.hard));
@@ -285,6 +286,8 @@ struct Drill {
     protection: protection::State,
     pace: pace::State,
     scaling: scaling::State,
+    /// The polls that are part of the steady state.
+    steady_members: Mutex<Vec<members::LatestPoll>>,
 }
 
 impl Drill {

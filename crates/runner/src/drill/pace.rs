@@ -7,9 +7,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::Drill;
+use crate::error::Abort;
+use firedrill_check::check::scaling::Demand;
 use firedrill_check::history::{Change, Evidence, RateCurve, Sample, SampleValue, Time};
 use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
+use firedrill_scenario::plan::PlannedFault;
 use firedrill_workload::engine::{Pace, Retries};
 
 /// How long the operations are counted to prove a change, at least.
@@ -60,6 +63,23 @@ impl Drill {
     pub(super) fn planned_rate(&self, now: Time, window: Duration) -> f64 {
         let constant = self.options.header.workload.rate.per_second();
         self.pace.pace.get().map_or(constant, |pace| pace.mean(now - window, now))
+    }
+
+    /// Whether the stages have raised the rate by now. The time before is then no warm-up.
+    pub(super) fn has_rate_risen(&self, now: Time) -> bool {
+        Demand::find(self.rate_curve().as_ref(), [].iter()).is_some_and(|demand| demand.from < now)
+    }
+
+    /// Fails if a fault meets a lower rate than planned, because the plan's time now starts at `origin`.
+    pub(super) fn check_delay(&self, origin: Time) -> Result<(), Abort> {
+        let Some(curve) = self.rate_curve() else { return Ok(()) };
+        let start = curve.corners().next().map_or(origin, |(at, _)| at);
+        let rate =
+            |fault: &PlannedFault, from: Time| curve.mean(from + fault.at, from + fault.end());
+        let mut faults = self.options.plan.faults.iter();
+        let easier =
+            faults.find(|fault| rate(fault, origin) < (1.0 - TOLERANCE) * rate(fault, start));
+        easier.map_or(Ok(()), |fault| Err(Abort::MissedStage(fault.id + 1)))
     }
 
     pub(super) async fn begin_surge(&self, id: u32, factor: f64, change: Change) -> Change {

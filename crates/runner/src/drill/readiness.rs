@@ -39,10 +39,12 @@ impl Drill {
         )
     }
 
-    /// Returns why a probe of the steady state does not meet its limits. `changed`: the last injection or heal, which
+    /// Returns why a probe or a member does not meet the steady state. `changed`: the last injection or heal, which
     /// the probe has to show already.
     pub(super) fn unsteady_probe(&self, changed: Option<Time>, now: Time) -> Option<String> {
-        self.options.steady_probes.iter().find_map(|limits| self.missed_since(limits, changed, now))
+        let member = self.steady_members.lock().iter().find_map(|poll| poll.objection(changed));
+        let mut probes = self.options.steady_probes.iter();
+        member.or_else(|| probes.find_map(|limits| self.missed_since(limits, changed, now)))
     }
 
     /// Returns why a probe does not meet these limits, or does not yet show the time after `changed`.

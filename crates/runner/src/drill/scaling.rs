@@ -16,7 +16,7 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// How long a count may take.
 const COUNT_LIMIT: Duration = Duration::from_secs(5);
 /// After this time, the record repeats an unchanged size. So it also shows each longer time without a count.
-const REPETITION: Duration = Duration::from_secs(5);
+const REPETITION: Duration = Duration::from_secs(1);
 
 /// What to observe.
 #[derive(Debug, Clone, Default)]

@@ -228,6 +228,11 @@ impl Drill {
             }
             let first = !timeline.has_injected;
             if first && !self.check_steady_state(timeline, id)? {
+                self.check_delay(timeline.origin)?;
+                if self.has_rate_risen(now) {
+                    timeline.unsteady = false;
+                    break;
+                }
                 timeline.counts_from = timeline.origin;
                 self.emit(EventKind::LoadMoved(LoadSpan { began: timeline.origin, ended: None }));
                 break;

@@ -125,9 +125,12 @@ impl Drill {
         self.unless_stopped(self.search_storage()).await
     }
 
-    /// Polls the members of a system if a check needs it. Also returns how long they may take to recover.
+    /// Polls the members of a system for a check or the steady state. Also returns how long they may take to recover.
     fn watch_members(&self, system: &System) -> Option<(Watch, Duration)> {
-        let within = system.group.as_ref().map_or(self.options.redundancy, |g| g.redundancy)?;
+        let within = system.group.as_ref().map_or(self.options.redundancy, |g| g.redundancy);
+        let steady = self.options.admission.as_ref().map(|drill| &drill.scenario.steady_state);
+        let wait = steady.filter(|steady| steady.members == Some(true)).map(|steady| steady.wait.0);
+        let within = within.or(wait)?;
         // If some nodes have ports, the ones without are not members.
         let (_, mut nodes) = system.book.read();
         if nodes.values().any(|endpoints| !endpoints.is_empty()) {
@@ -135,7 +138,9 @@ impl Drill {
         }
         let (roster, driver) = (system.roster.clone(), system.driver.clone());
         let (nodes, group) = (nodes.into_keys().collect(), system.name().map(String::from));
-        Some((Watch::start(nodes, roster, driver, self.bus.clone(), group), within))
+        let watch = Watch::start(nodes, roster, driver, self.bus.clone(), group);
+        self.steady_members.lock().extend(wait.map(|_| watch.latest()));
+        Some((watch, within))
     }
 
     /// Waits until all members have recovered after the last heal, at most as long as the checks permit. No

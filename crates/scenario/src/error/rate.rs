@@ -20,7 +20,10 @@ pub enum RateError {
     TooManyRows(usize),
     #[error("set `column` to the heading of the rates; the headings are: {}", .0.join(", "))]
     Column(Vec<String>),
-    #[error("line {line}: expected a time that is not before the one above, found `{text}`")]
+    #[error(
+        "line {line}: expected a time with all its digits that is not before the one above, found \
+         `{text}`; export dates with times, in UTC"
+    )]
     Time { line: u64, text: String },
     #[error("line {line}: expected a rate from 0 to 1000000 per second, found `{text}`")]
     Value { line: u64, text: String },

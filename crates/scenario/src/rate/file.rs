@@ -89,6 +89,10 @@ fn seconds(cells: &[&str], delimiter: u8) -> Result<Vec<f64>, usize> {
     let plain = |cell: &str| {
         let value = number(cell, has_comma)
             .filter(|_| cell.matches('.').count() < 2 && !cell.contains(':'))?;
+        // A spreadsheet has cut off the digits of a time such as 1.76726E+12.
+        if cell.split_once("E+").is_some_and(|(digits, _)| digits.len() < 10) {
+            return None;
+        }
         Some(if value > 1e11 { value / 1e3 } else { value })
     };
     let exact =
@@ -244,6 +248,7 @@ mod tests {
             ("t,a,b\n0,1,2\n", "`column`"),
             ("t,a\n60,1\n0,2\n", "line 3: expected a time"),
             ("t,a\n0,1\n60,5 ms\n", "line 3: expected a rate"),
+            ("t,a\n1.76726E+12,1\n1.76727E+12,2\n", "line 2: expected a time"),
             ("0,-1\n", "line 1: expected a rate"),
             ("t,a\n", "at least one"),
             ("0,1\n9000000,1\n", "24 h"),

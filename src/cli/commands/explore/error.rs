@@ -22,7 +22,7 @@ pub enum ExploreError {
     NotConfirmed,
     #[error("a trial takes at least {0}; raise --budget, or lower `explore.for` and `recover`")]
     BudgetTooShort(Span),
-    #[error("{} has no search of this scenario and shard; omit --resume", .0.display())]
+    #[error("{} has no search of this scenario, shard and seed; omit --resume", .0.display())]
     NothingToResume(PathBuf),
     #[error("cannot resume {}: {}; omit --resume to start again", .0.display(), .1)]
     NotResumable(PathBuf, MergeError),
@@ -32,6 +32,8 @@ pub enum ExploreError {
     NoSearch(PathBuf),
     #[error("{}: the file is missing, damaged or of a later version", .0.display())]
     Unreadable(PathBuf),
+    #[error("a trial is not restored yet; first run `firedrill heal {}`", .0.display())]
+    NotRestored(PathBuf),
     #[error("the search in {} is still running", .0.display())]
     StillRunning(PathBuf),
 }

@@ -8,6 +8,7 @@ use crate::cli::CliError;
 use firedrill_core::secret::files;
 use firedrill_explore::{Exploration, Shard, report};
 use firedrill_runner::folder::replace_file;
+use firedrill_runner::journal;
 
 /// The folder of the trials' runs.
 pub const TRIALS: &str = "trials";
@@ -55,7 +56,14 @@ impl Folder {
                 && seed.is_none_or(|seed| seed == search.seed)
             {
                 let drills = drills(&path, &search);
-                return Ok((Folder::lock(path, drills)?, search));
+                let folder = Folder::lock(path, drills)?;
+                let trials = fs::read_dir(folder.path.join(TRIALS)).into_iter().flatten().flatten();
+                let is_open =
+                    |run: &PathBuf| journal::find(run).is_ok_and(|found| !found.open.is_empty());
+                return match trials.map(|entry| entry.path()).find(is_open) {
+                    Some(run) => Err(ExploreError::NotRestored(run).into()),
+                    None => Ok((folder, search)),
+                };
             }
         }
         Err(ExploreError::NothingToResume(out.into()).into())

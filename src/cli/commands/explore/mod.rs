@@ -88,8 +88,12 @@ fn search(
         &Space::new(&base.scenario, &base.plan.inventory, support).map_err(UsageError::Scenario)?;
     let (shard, seed) =
         (args.shard.unwrap_or_default(), args.variation.seed.or(base.scenario.seed));
-    let mut state =
-        Exploration::new(space, seed.or(args.shard.map(|_| 0)).unwrap_or(base.plan.seed), shard);
+    let mut state = Exploration::new(
+        space,
+        seed.or(args.shard.map(|_| 0)).unwrap_or(base.plan.seed),
+        shard,
+        &args.variation.set,
+    );
     let mut folder = None;
     if args.resume {
         let (found, saved) = Folder::latest(&args.out, &state.scenario, shard, seed)?;

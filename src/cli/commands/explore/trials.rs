@@ -117,7 +117,7 @@ impl Trials<'_> {
             |invalid: firedrill_runner::InvalidScenario| Stop::Refused(invalid.to_string());
         let scenario =
             read_scenario(file, overrides.config.as_deref(), &overrides.set).map_err(refused)?;
-        if Exploration::digest(&scenario) != self.state.digest {
+        if Exploration::digest(&scenario, &self.args.variation.set) != self.state.digest {
             return Err(Stop::FileChanged);
         } else if !self.base.keeps_data {
             return Ok(());

@@ -22,3 +22,6 @@ pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be re
 pub fn unknown_group(name: &str) -> String {
     format!("the run has no group `{name}`")
 }
+
+pub const ONLY_STAGES: &str = "this check judges faults, and a stage of the rate is none; \
+                               write the peak as the fault `surge`";

@@ -4,6 +4,8 @@ use crate::history::{FaultSpan, RateCurve, Time};
 
 /// A rate counts as raised above this multiple of its lowest earlier value, because replayed curves have noise.
 const RAISED: f64 = 1.1;
+/// It must also have covered this share of the way to the highest rate that follows.
+const SHARE_OF_PEAK: f64 = 0.1;
 
 /// From the first rise of the rate to its last return. If the rate does not rise, from the first injection to the last
 /// heal, because the remaining nodes take the load of lost ones.
@@ -45,9 +47,12 @@ impl Demand {
             lowest = lowest.min(*rate);
             *rate > lowest * RAISED
         })?;
+        let peak = corners[first..].iter().map(|(_, rate)| *rate).fold(0.0, f64::max);
+        let raised = (lowest * RAISED).max(lowest + SHARE_OF_PEAK * (peak - lowest));
+        let first = (first..corners.len()).find(|index| corners[*index].1 > raised)?;
         let start = (1..first).rev().find(|i| corners[i - 1].1 >= corners[*i].1).unwrap_or(0);
         let (from, base) = corners[start];
-        let last = corners.iter().rposition(|(_, rate)| *rate > lowest * RAISED)?;
+        let last = corners.iter().rposition(|(_, rate)| *rate > raised)?;
         let (high_at, high) = corners[last];
         let until = corners.get(last + 1).map(|(low_at, low)| {
             high_at + low_at.since(high_at).mul_f64(((high - base) / (high - low)).clamp(0.0, 1.0))

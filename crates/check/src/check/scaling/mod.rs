@@ -31,6 +31,9 @@ const MARGIN: Duration = Duration::from_secs(2);
 /// How long the drill waits for the last nodes to end, to see the requests that fail then.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(60);
 
+/// The share of the highest rate from which the load counts as at its peak.
+const PEAK_SHARE: f64 = 0.9;
+
 /// The parameters of `scaling`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -100,6 +103,12 @@ impl ScalingCheck {
             return Finding::new(Code::Undecided, text::was_large(&course));
         }
         let mut finding = course.judge_growth();
+        if let Some(relapse) =
+            course.relapse(curve.as_ref()).filter(|_| finding.verdict != Verdict::Fail)
+        {
+            (finding.verdict, finding.code) = (Verdict::Fail, Code::NotScaled);
+            finding.summary += &text::relapse(self, relapse);
+        }
         if let Some(limit) = self.back_within.filter(|_| course.grown().is_some()) {
             let back = course.judge_return(limit);
             finding.summary += &text::addition(&back.summary);
@@ -130,6 +139,34 @@ impl Course<'_> {
 
     fn grown(&self) -> Option<&SizeSample> {
         self.first(|size| size.ready)
+    }
+
+    /// When the grown group was too small again at the peak of the load: for longer than `within`, or because it shrank
+    /// for the rest of a peak.
+    fn relapse(&self, curve: Option<&RateCurve>) -> Option<(Time, Time)> {
+        let (grown_at, Demand { from, until, is_of_rate }) = (self.grown()?.at, self.demand);
+        let curve = curve.filter(|_| is_of_rate);
+        let corners = curve.into_iter().flat_map(RateCurve::corners).filter(|(at, _)| *at >= from);
+        let peak = corners.map(|(_, rate)| rate).fold(0.0, f64::max);
+        let is_peak = |at: Time| {
+            until.is_none_or(|until| at <= until)
+                && curve.is_none_or(|curve| curve.at(at) >= PEAK_SHARE * peak)
+        };
+        let is_short = |sample: &SizeSample| {
+            sample.at > grown_at && is_peak(sample.at) && sample.size.ready < self.check.at_least
+        };
+        let mut periods = self
+            .samples
+            .chunk_by(|a, b| is_short(a) && is_short(b) && b.at.since(b.previous_at) <= GAP_MAX);
+        periods.find_map(|period| {
+            let (first, last) = (period.first()?, period.last()?);
+            let next = self.samples.get(self.samples.partition_point(|s| s.at <= last.at));
+            let has_shrunk = is_peak(first.previous_at)
+                && last.size.decided() < self.check.at_least
+                && next.is_none_or(|next| !is_peak(next.at));
+            let limit = if has_shrunk { GAP_MAX } else { self.check.within.0 };
+            (last.at.since(first.at) > limit).then_some((first.at, last.at))
+        })
     }
 
     /// The sample since which the group has had at most its earlier size.
@@ -163,7 +200,14 @@ impl Course<'_> {
     fn judge_growth(&self) -> Finding {
         let (from, within) = (self.demand.from, self.check.within);
         let code = self.code(self.grown(), from, within, Code::NotScaled);
-        let obstacle = self.obstacle(from + within.0, |kind| kind != Obstacle::MinReplicas);
+        // Once the autoscaler has asked for enough nodes, only the platform can hold them back.
+        let decided = self.first(GroupSize::decided).filter(|sample| sample.at <= from + within.0);
+        let of_platform =
+            [Obstacle::Quota, Obstacle::SharedQuota, Obstacle::NoRoom, Obstacle::NotStarting];
+        let obstacle = self.obstacle(from + within.0, |kind| match decided {
+            Some(_) => of_platform.contains(&kind),
+            None => kind != Obstacle::MinReplicas,
+        });
         let mut finding = Finding::new(code, text::growth(self, code, obstacle));
         let steps = [
             ("decided", self.first(GroupSize::decided)),
@@ -222,6 +266,12 @@ impl Course<'_> {
         if scales.any(|fault| fault.injected.is_some()) {
             return Some((Code::Undecided, text::SCALED_BY_FAULT));
         }
+        let mut obstacles = self.samples.iter().flat_map(|sample| &sample.size.obstacles);
+        if verdict == Verdict::Fail && obstacles.any(|(kind, _)| *kind == Obstacle::SharedQuota) {
+            return Some((Code::Undecided, text::SHARED_QUOTA));
+        } else if verdict == Verdict::Pass && removals::ends_in_outage(record) {
+            return Some((Code::Undecided, text::ENDS_IN_OUTAGE));
+        }
         (verdict == Verdict::Fail && is_overloaded())
             .then_some((Code::RunnerBusy, text::OVERLOADED))
     }
@@ -240,7 +290,11 @@ impl Course<'_> {
     }
 
     fn peak(&self) -> u32 {
-        self.samples.iter().map(|sample| sample.size.ready).max().unwrap_or_default()
+        self.samples
+            .iter()
+            .map(|sample| sample.size.ready.min(sample.size.decided()))
+            .max()
+            .unwrap_or_default()
     }
 
     fn describe(&self, finding: Finding) -> Finding {

@@ -12,6 +12,8 @@ use crate::history::{Record, Time};
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// How many of the operations the evidence shows.
 const SHOWN: usize = 5;
+/// How many operations show the state of the service at the end.
+const LAST: usize = 10;
 
 /// The times from each decision to shrink until the last node has ended.
 fn intervals(samples: &[&SizeSample]) -> Vec<(Time, Time)> {
@@ -27,8 +29,22 @@ fn intervals(samples: &[&SizeSample]) -> Vec<(Time, Time)> {
     decisions.map(interval).collect()
 }
 
+/// Whether most of the last operations failed. `availability` does not judge the time in which the drill waits.
+pub(super) fn ends_in_outage(record: &Record) -> bool {
+    let failed = |load: Load| load.points.iter().rev().take(LAST).filter(|p| !p.is_ok()).count();
+    Load::until(record, None).map_or(0, failed) > LAST / 2
+}
+
 /// Adds the operations to a finding, if nodes were removed.
-pub(super) fn add(finding: Finding, record: &Record, samples: &[&SizeSample]) -> Finding {
+pub(super) fn add(mut finding: Finding, record: &Record, samples: &[&SizeSample]) -> Finding {
+    let failures = |load: Option<Load>| {
+        load.map_or(0, |load| load.points.iter().filter(|p| !p.is_ok()).count())
+    };
+    if let later @ 1.. =
+        failures(Load::until(record, None)).saturating_sub(failures(Load::from_record(record)))
+    {
+        finding.summary += &text::after_plan(later);
+    }
     let intervals = intervals(samples);
     let Some(load) = Load::until(record, None).filter(|_| !intervals.is_empty()) else {
         return finding;

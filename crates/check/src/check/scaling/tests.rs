@@ -1,7 +1,8 @@
 //! Judges scripted sizes of a group.
 
 use super::*;
-use crate::history::{Sample, SampleValue};
+use crate::check::fixtures::{put, unknown, whole};
+use crate::history::{Call, Sample, SampleValue, Stage};
 
 fn at(seconds: u64) -> Time {
     Time::after_start(Duration::from_secs(seconds))
@@ -64,7 +65,7 @@ fn demand_lasts_from_the_first_rise_to_the_last_return() {
         (25, 10.0),
     ];
     assert_eq!(demand(&surges), Some((at(5), Some(at(25)))));
-    let noise = [(0, 100.0), (10, 103.0), (20, 99.0), (30, 105.0), (40, 500.0), (50, 99.0)];
+    let noise = [(0, 100.0), (10, 115.0), (20, 99.0), (30, 105.0), (40, 500.0), (50, 99.0)];
     assert_eq!(demand(&noise), Some((at(20), Some(at(50)))));
     assert_eq!(demand(&[(0, 10.0), (10, 50.0)]), Some((at(0), None)));
     assert_eq!(demand(&[(0, 50.0), (10, 10.0)]), None);
@@ -96,6 +97,10 @@ fn each_course_has_its_code() {
     assert_eq!(code(&[(60, [4; 3]), (255, [2; 3])], 260), Code::ScalingTooSlow);
     assert_eq!(code(&[(60, [4; 3]), (200, [2; 3]), (240, [3; 3])], 260), Code::NotScaledBack);
     assert_eq!(code(&[(60, [4; 3])], 180), Code::TooShort);
+    // It shrinks during the peak: for good, and for a moment.
+    assert_eq!(code(&[(60, [4; 3]), (70, [2; 3])], 230), Code::NotScaled);
+    assert_eq!(code(&[(60, [4; 3]), (70, [2; 3]), (90, [4; 3]), (200, [2; 3])], 230), Code::Ok);
+    assert_eq!(code(&[(60, [4; 3]), (150, [2; 3])], 230), Code::NotScaled);
     // It was large before, the autoscaler had decided before, and a rollout adds pods for a moment.
     assert_eq!(code(&[(1, [4; 3])], 230), Code::Undecided);
     assert_eq!(code(&[(29, [4, 2, 2]), (35, [4; 3]), (200, [2; 3])], 230), Code::Undecided);
@@ -159,4 +164,32 @@ fn failures_are_described() {
     web had 4 ready nodes 30.000 s after the rate rose, allowed 1m 30s; not back at 2 nodes in the 70.000 s after the rate returned, allowed 1m
     web had 4 ready nodes 95.000 s after the rate rose, allowed 1m 30s; back at 2 nodes 10.000 s after the rate returned, allowed 1m
     ");
+}
+
+#[test]
+fn autoscaler_that_has_asked_for_enough_is_not_blamed() {
+    let mut full = run(&[(60, [4, 3, 3])], 130);
+    full.sizes[100].size.obstacles =
+        vec![(Obstacle::MaxReplicas, "4".into()), (Obstacle::NoRoom, "0/3".into())];
+    assert!(check().check(&full).summary.ends_with("no room for a pod (0/3)"));
+}
+
+#[test]
+fn own_pods_in_the_quota_or_a_final_outage_give_no_verdict() {
+    let mut limited = run(&[(60, [4, 3, 3])], 130);
+    limited.sizes[100].size.obstacles.push((Obstacle::SharedQuota, "pods=5".into()));
+    let mut down = run(&IN_TIME, 230);
+    whole(&mut down.record, 230e3);
+    for second in 220..229 {
+        put(
+            &mut down.record,
+            0,
+            Stage::Load,
+            Call::Elements { key: 0 },
+            at(second),
+            Some(at(second)),
+            unknown(),
+        );
+    }
+    assert_eq!([limited, down].map(|run| check().check(&run).code), [Code::Undecided; 2]);
 }

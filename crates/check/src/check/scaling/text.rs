@@ -11,6 +11,8 @@ use crate::quantity::Span;
 
 pub const NO_DEMAND: &str = "the rate did not rise, and no fault was injected";
 pub const SCALED_BY_FAULT: &str = "; but the fault `scale` also changed the number of nodes";
+pub const SHARED_QUOTA: &str = "; but the drill's own pods may have used up the quota";
+pub const ENDS_IN_OUTAGE: &str = "; but the service was failing when the load ended";
 pub const OVERLOADED: &str =
     "; but the runner was overloaded, so the system did not get the planned load";
 
@@ -42,7 +44,7 @@ pub fn was_large(course: &Course) -> String {
 fn obstacle((kind, message): &(Obstacle, String)) -> String {
     let cause = match kind {
         Obstacle::MaxReplicas => "the autoscaler is at its maximum",
-        Obstacle::Quota => "a quota forbids further pods",
+        Obstacle::Quota | Obstacle::SharedQuota => "a quota forbids further pods",
         Obstacle::NoRoom => "no room for a pod",
         Obstacle::NotStarting => "a pod cannot start",
         Obstacle::MissingMetrics => "the autoscaler has no metrics",
@@ -153,4 +155,12 @@ pub fn removals(failed: usize, all: usize) -> String {
 
 pub fn addition(sentence: &str) -> String {
     format!("; {sentence}")
+}
+
+pub fn relapse(check: &ScalingCheck, (from, to): (Time, Time)) -> String {
+    format!("; but fewer than {} from {from} to {to}, at the peak of the load", check.at_least)
+}
+
+pub fn after_plan(failed: usize) -> String {
+    format!("; {} failed after the planned load", count(failed, "operation"))
 }
