@@ -3,7 +3,7 @@
 use firedrill_testkit::containers::{IMAGE, Nodes, docker, engine};
 
 #[test]
-fn added_containers_count_and_serve_and_removed_ones_are_no_deaths() {
+fn added_containers_count_and_serve_and_only_crashed_ones_are_deaths() {
     if !engine() {
         return;
     }
@@ -47,4 +47,11 @@ checks: [{{scaling: {{group: web, at_least: 2, within: 2m, back_within: 2m}}}}]
         record.operations.last().unwrap().outcome.is_ok(),
         "only the added container was left to answer"
     );
+
+    let mut drill = nodes.home.start("run s.yaml --set recover=15s");
+    drill.wait_for("fault 1: injected");
+    add(3);
+    drill.wait_for("web: 2 of 2 nodes ready").wait_for("fault 1: healed");
+    docker(&format!("kill {project}-web-3"));
+    drill.end().expect(3, &["the added container ended"]);
 }

@@ -127,3 +127,24 @@ workload: {{client: {{exec: {{command: [sh, client]}}}}, model: register, worker
         assert!(text.contains(expected), "no `{expected}`: {text}");
     }
 }
+
+#[test]
+fn members_of_the_steady_state_must_be_back_at_the_end() {
+    let home = firedrill_testkit::Home::new();
+    home.write(
+        "s.yaml",
+        &firedrill_testkit::SHORT
+            .replace("nodes: one", "nodes: n1")
+            .replace("duration: 3s", "duration: 8s"),
+    );
+    let mut drill = home.start("run s.yaml --set steady_state.members=true --set steady_state.wait=15s --set workload.keys=1");
+    drill.wait_for("fault 1: healed");
+    for (pid, _) in home
+        .processes()
+        .into_iter()
+        .filter(|(_, line)| line.contains("--name n1") && !line.contains(" guard "))
+    {
+        rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+    }
+    drill.end().expect(3, &["after the last heal, member n1 is absent"]);
+}

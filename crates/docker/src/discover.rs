@@ -210,12 +210,12 @@ pub(super) async fn find(
     Ok(find_all(api, selector, zones).await?.0)
 }
 
-/// Like `find`, but also returns notes on the containers that are not nodes.
+/// Like `find`, but also returns notes on the containers that are not nodes, and the names of those that have exited.
 pub(super) async fn find_all(
     api: &Api,
     selector: &Selector,
     zones: &Zones,
-) -> Result<(Vec<DiscoveredNode>, Vec<String>), Error> {
+) -> Result<(Vec<DiscoveredNode>, Vec<String>, Vec<NodeId>), Error> {
     let labels = selector.labels();
     let filters = HashMap::from([("label", labels.iter().map(String::as_str).collect())]);
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
@@ -234,7 +234,7 @@ pub(super) async fn find_all(
     for row in &rows {
         *sizes.entry(row.labels.get(SERVICE).cloned().unwrap_or_default()).or_default() += 1;
     }
-    let (mut found, mut notes) = (vec![], vec![]);
+    let (mut found, mut notes, mut exited) = (vec![], vec![], vec![]);
     for ListedContainer { id, name: container_name, labels, .. } in rows {
         let node = match (selector, labels.get(SERVICE)) {
             (Selector::Project { .. }, Some(service)) => {
@@ -249,6 +249,7 @@ pub(super) async fn find_all(
                 "container {container_name} has exited with code 0, so it is not a node; to \
                  include it in the drill, start it"
             ));
+            exited.push(NodeId::new(node));
             continue;
         }
         let zone = zones.zone_of(&node, &labels)?;
@@ -261,7 +262,7 @@ pub(super) async fn find_all(
     {
         return Err(Error::UnknownContainer { name: missing.clone() });
     }
-    Ok((found, notes))
+    Ok((found, notes, exited))
 }
 
 /// Keeps one container of each network namespace, if possible its owner.

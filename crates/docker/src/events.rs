@@ -87,7 +87,12 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
                 Some(code) => (format!("exit code {code}"), Some(Exit::Code(code))),
                 None => ("unknown".to_string(), None),
             };
-            if !member.expects_exit.load(Ordering::Acquire) && target.is_scaled_down(member).await {
+            // From SIGILL to SIGFPE, and SIGSEGV. An autoscaler may remove such a container, too.
+            let is_crash = matches!(code, Some(132..=136 | 139));
+            if !is_crash
+                && !member.expects_exit.load(Ordering::Acquire)
+                && target.is_scaled_down(member).await
+            {
                 member.expects_exit.store(true, Ordering::Release);
                 return report_exit(target, member, "scaled down".into(), None);
             }

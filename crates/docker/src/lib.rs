@@ -15,7 +15,7 @@
 //! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
-//! | containers that are added and removed | `scaling` |
+//! | containers that are added and removed | `scaling`, `added` |
 //! | the nodes' data, for disasters | `storage` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
@@ -45,6 +45,7 @@ mod isolate;
 mod network_agent;
 mod supported_faults;
 
+mod added;
 mod address_changes;
 mod external_changes;
 mod leftover;
@@ -175,7 +176,7 @@ pub async fn nodes(
         return Ok((discover::planned(&all, services, zones)?, notes.collect()));
     }
     let api = engine::connect(engine).await?;
-    let (found, notes) = discover::find_all(&api, selector, zones).await?;
+    let (found, notes, _) = discover::find_all(&api, selector, zones).await?;
     let planned = |DiscoveredNode { node, zone, state }| PlannedNode {
         id: node,
         zone,

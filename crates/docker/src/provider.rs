@@ -296,6 +296,10 @@ impl Platform for DockerPlatform {
         Some(Scope::Engine(self.spec.engine.clone()))
     }
 
+    fn exited(&self) -> Vec<NodeId> {
+        self.survey().map(|survey| survey.exited.clone()).unwrap_or_default()
+    }
+
     fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
         self.survey()?.discarded_storage(node, condition)
     }

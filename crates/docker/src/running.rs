@@ -46,8 +46,7 @@ pub(super) struct RunningTarget {
     pub(super) ports: BTreeMap<NodeId, Ports>,
     pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
-    /// The added containers that have accepted a connection, each with its PID.
-    pub(super) accepting: parking_lot::Mutex<std::collections::BTreeSet<(String, i64)>>,
+    pub(super) added: parking_lot::Mutex<crate::added::Added>,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
     /// Whether all agents have started. If not, the engine may still be creating some.

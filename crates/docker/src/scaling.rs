@@ -4,21 +4,26 @@
 //! take turns among the ready containers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 
 use crate::discover::{self, ContainerState, DiscoveredNode, Zones};
 use crate::member::Member;
 use crate::ready::{PortState, accepted};
 use crate::running::RunningTarget;
+use firedrill_check::history::NodeEventKind;
 use firedrill_check::history::scaling::{ALL_NODES, GroupSize};
 use firedrill_check::inventory::{Backend, NodeId};
 use firedrill_scenario::{ContainerGroup, Docker, Scenario};
-use firedrill_target::TargetError;
+use firedrill_target::{Notice, TargetError};
 
 /// How often, and with which pause, a container that has ended is checked for its removal.
 const REMOVAL_CHECKS: (u32, Duration) = (20, Duration::from_millis(100));
+/// How long a closed port may take to refuse a connection.
+const REFUSAL_LIMIT: Duration = Duration::from_millis(100);
 
 /// What a drill needs in which containers may be added and removed.
 #[derive(Debug, Clone, Default)]
@@ -60,6 +65,8 @@ struct Counted<'a> {
     member: &'a Member,
     is_node: bool,
     groups: BTreeSet<&'a String>,
+    /// Whether clients use it. They have no health check, so they keep using one whose port has closed.
+    is_routed: bool,
     is_ready: bool,
 }
 
@@ -82,15 +89,16 @@ impl RunningTarget {
         let is_present =
             |member: &Member| found.iter().any(|found| found.state.container == member.container());
         let has_lost_nodes = !self.members.values().all(is_present);
-        // An added container that has crashed still exists: it was not scaled away.
-        let was_ready = |state: &ContainerState| {
-            self.accepting.lock().iter().any(|(container, _)| *container == state.container)
-        };
         let mut all = vec![];
-        for DiscoveredNode { state, .. } in found.into_iter().filter(|found| {
-            found.state.running || found.state.restarting || was_ready(&found.state)
-        }) {
-            all.extend(self.classify(scaling, state).await);
+        for DiscoveredNode { node, state, .. } in found {
+            if let Some(at) = self.added.lock().take_crash(&state) {
+                let kind =
+                    NodeEventKind::Died("the added container ended, and was not removed".into());
+                let _ = self.context.notices.send(Notice { at, node, kind, exit: None });
+            }
+            if state.running || state.restarting {
+                all.extend(self.classify(scaling, state).await);
+            }
         }
         if has_lost_nodes || all.iter().any(|one| !one.is_node) || self.book.backends().is_some() {
             self.route(scaling, &all);
@@ -139,24 +147,36 @@ impl RunningTarget {
             }
         };
         let groups = scaling.members.keys().filter(is_own).collect();
-        let is_up = state.running && !state.paused && state.healthy != Some(false);
-        let is_ready = is_up && (node.is_some() || self.accepts(member, &state).await);
-        Some(Counted { state, member, is_node: node.is_some(), groups, is_ready })
+        let is_up =
+            state.running && !state.restarting && !state.paused && state.healthy != Some(false);
+        let is_routed = is_up && (node.is_some() || self.accepts(member, &state).await);
+        if is_routed && node.is_none() {
+            self.added.lock().insert(&state);
+        }
+        let is_ready = is_routed && (node.is_some() || !self.refuses(member, &state).await);
+        Some(Counted { state, member, is_node: node.is_some(), groups, is_routed, is_ready })
+    }
+
+    /// Whether the ready port of an added container is closed now.
+    async fn refuses(&self, like: &Member, state: &ContainerState) -> bool {
+        let Some(address) = like.ready_port(&self.context).and_then(|port| state.endpoint(port))
+        else {
+            return false;
+        };
+        let connected = timeout(REFUSAL_LIMIT, TcpStream::connect(address)).await;
+        matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
     }
 
     /// Whether the ready port of an added container has accepted a connection from the agent of a node.
     async fn accepts(&self, like: &Member, state: &ContainerState) -> bool {
-        let process = (state.container.clone(), state.pid);
-        let is_known = self.accepting.lock().contains(&process);
+        let is_known = self.added.lock().contains(state);
         let Some(port) = like.ready_port(&self.context).filter(|_| !is_known) else { return true };
         let agents = self.members.values().filter(|member| member.service == like.service);
         let agent = agents
             .filter_map(|member| member.state.try_lock().ok()?.node_network.alive().cloned())
             .next();
         let Some(agent) = agent else { return false };
-        let is_open = matches!(accepted(&agent, state, port).await, PortState::Open(_));
-        self.accepting.lock().extend(is_open.then_some(process));
-        is_open
+        matches!(accepted(&agent, state, port).await, PortState::Open(_))
     }
 
     fn route(&self, Scaling { workload: (group, port), .. }: &Scaling, all: &[Counted]) {
@@ -178,7 +198,7 @@ impl RunningTarget {
             )
         };
         self.book
-            .route(all.iter().filter(|one| one.is_ready).filter(is_served).map(backend).collect());
+            .route(all.iter().filter(|one| one.is_routed).filter(is_served).map(backend).collect());
     }
 
     /// Whether a container that has just ended is being removed, as by `docker compose up --scale`.

@@ -25,6 +25,8 @@ const SYSTEM_FOLDERS: [&str; 3] = ["/dev", "/proc", "/sys"];
 #[derive(Debug)]
 pub struct Survey {
     nodes: BTreeMap<NodeId, Container>,
+    /// The selected containers that have exited with code 0, and so are not nodes.
+    pub exited: Vec<NodeId>,
 }
 
 #[derive(Debug)]
@@ -57,13 +59,14 @@ pub async fn survey(
 
     let host = Host::new(api.info().await?);
     let mut nodes = BTreeMap::new();
-    for found in discover::find(&api, selector, zones).await? {
+    let (all, _, exited) = discover::find_all(&api, selector, zones).await?;
+    for found in all {
         let id = &found.state.container;
         let inspected = api.inspect_container(id, None::<InspectContainerOptions>).await;
         let container = Container::new(&api, &host, id, inspected?).await;
         nodes.insert(found.node, container?);
     }
-    Ok(Survey { nodes })
+    Ok(Survey { nodes, exited })
 }
 
 impl Survey {
@@ -162,7 +165,7 @@ impl Container {
             let destination = mount.destination.unwrap_or_default().into();
             mounts.push(Storage {
                 destination,
-                is_tmpfs: mount.typ.is_some_and(|kind| kind.to_string() == "tmpfs"),
+                is_tmpfs: mount.typ.is_some_and(|kind| kind == "tmpfs"),
                 why_shared,
                 shared: volume.map(|volume| (volume, names)),
             });

@@ -94,7 +94,7 @@ impl Docker {
             ports,
             addresses,
             bypasses,
-            accepting: Default::default(),
+            added: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,

@@ -135,6 +135,11 @@ impl Topology {
         Ok(Topology { groups, subjects: unique(subjects), named })
     }
 
+    /// Whether a fault may affect a replica of this container, which is not a node itself.
+    pub fn affects_replica_of(&self, container: &NodeId) -> bool {
+        self.subjects.iter().flat_map(Subject::candidates).any(|node| stem(node) == stem(container))
+    }
+
     /// For each group: its name, its nodes, and the most of them that these selections affect at once. Nodes that are
     /// alone in their groups also count as one group, because they may be replicas of each other.
     fn affected(&self, subjects: &[&Subject]) -> Vec<(String, Vec<NodeId>, usize)> {
@@ -154,7 +159,7 @@ impl Topology {
         self.groups.clone().into_iter().chain([(name, single)]).map(count).collect()
     }
 
-    /// The group of which these selections may take several nodes, so that no majority is left.
+    /// The group that may lose several nodes to these selections, and its majority with them.
     pub(crate) fn lost_majority(&self, subjects: &[&Subject]) -> Option<String> {
         let mut groups = self.affected(subjects).into_iter();
         groups
@@ -184,6 +189,11 @@ impl Topology {
     }
 }
 
+/// The name without its number.
+fn stem(node: &NodeId) -> &str {
+    node.as_str().trim_end_matches(char::is_numeric).trim_end_matches(['-', '_'])
+}
+
 fn groups(scenario: &Scenario, inventory: &Inventory) -> Groups {
     let mut groups = scenario.members.clone();
     if let Target::Docker(docker) = &scenario.target.value {
@@ -204,7 +214,7 @@ fn groups(scenario: &Scenario, inventory: &Inventory) -> Groups {
     for node in inventory.ids().filter(|node| !groups.values().any(|nodes| nodes.contains(node))) {
         let stem = match scenario.target.value {
             Target::Local(_) => ALL,
-            _ => node.as_str().trim_end_matches(char::is_numeric).trim_end_matches(['-', '_']),
+            _ => stem(node),
         };
         others.entry(stem.into()).or_default().push(node.clone());
     }

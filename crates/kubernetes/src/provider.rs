@@ -104,7 +104,7 @@ fn check_plan(
     }
     survey.pending_pod(spec.ready.timeout.0).map_or(Ok(()), Err)?;
     if is_first {
-        prepared.notes = check_permissions(&prepared.scenario, spec, survey)?;
+        prepared.notes.extend(check_permissions(&prepared.scenario, spec, survey)?);
     }
     Ok(())
 }

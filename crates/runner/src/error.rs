@@ -185,6 +185,8 @@ pub(crate) enum Abort {
          system need not carry that rate, lower `steady_state`"
     )]
     MissedStage(u32),
+    #[error("after the last heal, {0}")]
+    StillDegraded(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.
     #[error("{0}")]
     Requested(String),

@@ -97,6 +97,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn lock_name(&self, _node: &NodeId) -> Option<String> {
         None
     }
+    /// The names of containers that would be nodes if they had not exited.
+    fn exited(&self) -> Vec<NodeId> {
+        vec![]
+    }
     /// Names the storage of a running node that this condition would empty, if there is any.
     fn discarded_storage(&self, _node: &NodeId, _condition: &Condition) -> Option<String> {
         None

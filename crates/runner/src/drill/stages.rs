@@ -113,7 +113,8 @@ impl Drill {
                 .await
                 .transpose()?;
             self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
-            self.check_health()
+            let degraded = self.steady_members.lock().iter().find_map(|poll| poll.objection(None));
+            degraded.map_or_else(|| self.check_health(), |why| Err(Abort::StillDegraded(why)))
         };
         let read = read.await;
         drop(leaders);

@@ -57,6 +57,10 @@ pub enum Stop {
     Failed,
     #[error("the running system may not be healthy; check it before you use --resume")]
     Unhealthy,
+    #[error("this machine was too busy to see whether the running system survived; lower `rate`")]
+    Busy,
+    #[error("{0} has exited, so its group is degraded already; start or remove that container")]
+    Degraded(String),
     #[error("{0} trials in a row ended before their first fault")]
     NeverStarts(usize),
     #[error("a trial was not restored; run `firedrill heal`")]

@@ -127,6 +127,11 @@ impl Trials<'_> {
             .map_err(refused)?;
         let topology = Topology::new(&now.scenario, &now.plan.inventory, false)
             .map_err(|error| Stop::Refused(error.message))?;
+        if let Some(name) =
+            now.platform.exited().iter().find(|name| topology.affects_replica_of(name))
+        {
+            return Err(Stop::Degraded(name.to_string()));
+        }
         self.space.spares(&next.schedule, &topology).map_err(Stop::NodesChanged)
     }
 
@@ -143,6 +148,8 @@ impl Trials<'_> {
                 report.aborted.clone().or_else(|| Some(report.deciding_case()?.summary.clone()));
             return Err(reason.map_or(Stop::Interrupted, Stop::Refused));
         };
+        let new = report.notes.iter().filter(|note| !self.state.notes.contains(note));
+        self.state.notes.extend(Vec::from_iter(new.cloned()));
         let trial = Trial::new(
             self.space,
             proposal,
@@ -166,6 +173,7 @@ impl Trials<'_> {
             _ if !self.state.left_behind.is_empty() => Some(Stop::NotRestored),
             (last, true) if !last.failures().is_empty() => Some(Stop::Failed),
             // A busy runner turns a failure into an inconclusive trial.
+            (last, true) if last.doubt() == Some(Doubt::Busy) => Some(Stop::Busy),
             (last, true) if last.doubt() > Some(Doubt::Unmeasured) => Some(Stop::Unhealthy),
             _ => (false_starts.count() >= FALSE_STARTS_MAX)
                 .then_some(Stop::NeverStarts(FALSE_STARTS_MAX)),
