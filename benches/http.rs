@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-const RATE: u32 = 3000;
 const SECONDS: u32 = 15;
 const ROUNDS: usize = 3;
 /// The unit of the times in `/proc`, in microseconds.
@@ -22,6 +21,11 @@ const TICK: f64 = 10_000.0;
 const TOKEN_VARIABLE: &str = "FIREDRILL_GENERATOR_TOKEN";
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+/// Requests per second. `FIREDRILL_BENCH_RATE` lowers it for a slow build or machine.
+fn rate() -> u32 {
+    std::env::var("FIREDRILL_BENCH_RATE").ok().and_then(|rate| rate.parse().ok()).unwrap_or(3000)
+}
 
 struct Nginx(Child);
 
@@ -77,7 +81,7 @@ fn measure(folder: &Path, program: &str, arguments: &str, pointer: &str) -> Resu
     fs::remove_file(folder.join("result.json"))?;
     let result: Value = serde_json::from_slice(&result)?;
     let requests = result.pointer(pointer).and_then(Value::as_f64).ok_or_else(failed)?;
-    Ok((requests >= 0.95 * f64::from(RATE * SECONDS)).then(|| time / requests))
+    Ok((requests >= 0.95 * f64::from(rate() * SECONDS)).then(|| time / requests))
 }
 
 /// The runner's time for a request. The generator's does not count, because it is reaped after the measurement.
@@ -105,6 +109,7 @@ fn main() -> Result<()> {
     }
     let firedrill = std::env::var("FIREDRILL_BENCH_BINARY");
     let firedrill = firedrill.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill"));
+    let rate = rate();
     let folder = tempfile::tempdir()?;
     let (folder, port) = (folder.path(), TcpListener::bind("127.0.0.1:0")?.local_addr()?.port());
     let _nginx = Nginx::start(folder, port)?;
@@ -114,14 +119,14 @@ fn main() -> Result<()> {
          target: {{local: {{nodes: {{idle: dc1}}, \
          command: [python3, -m, http.server, -b, '{{listen.client.host}}', \
          '{{listen.client.port}}']}}}}\n\
-         workload: {{model: requests, rate: {RATE}/s, \
+         workload: {{model: requests, rate: {rate}/s, \
          client: {{http: {{url: 'http://127.0.0.1:{port}/', connections: keep}}}}}}\n"
     );
     fs::write(folder.join("s.yaml"), scenario)?;
     let script = format!(
         "import http from 'k6/http';
          export const options = {{scenarios: {{load: {{executor: 'constant-arrival-rate',
-             rate: {RATE}, duration: '{SECONDS}s', preAllocatedVUs: 100}}}}}};
+             rate: {rate}, duration: '{SECONDS}s', preAllocatedVUs: 100}}}}}};
          export default () => {{ http.get('http://127.0.0.1:{port}/'); }};
          export const handleSummary = data => ({{'result.json': JSON.stringify(data)}});"
     );
@@ -138,11 +143,11 @@ fn main() -> Result<()> {
         let k6 = "run --quiet --no-usage-report --address= s.js";
         let k6 = measure(folder, "k6", k6, "/metrics/http_reqs/values/count")?;
         let Some((own, k6)) = own.zip(k6) else {
-            println!("no figure: the machine is too busy for {RATE} requests/s");
+            println!("no figure: the machine is too busy for {rate} requests/s");
             continue;
         };
         println!(
-            "processor time for a request at {RATE}/s: firedrill {own:.0} us, k6 {k6:.0} us ({:.0} %)",
+            "processor time for a request at {rate}/s: firedrill {own:.0} us, k6 {k6:.0} us ({:.0} %)",
             100.0 * own / k6
         );
     }
