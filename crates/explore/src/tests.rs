@@ -1,4 +1,4 @@
-//! Searches simulated systems, some of which fail only sometimes.
+//! Searches simulated systems. Some of them fail only now and then.
 
 use std::collections::BTreeSet;
 

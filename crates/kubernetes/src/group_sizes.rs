@@ -14,7 +14,7 @@ use firedrill_core::runtime;
 use firedrill_target::{Notice, TargetError};
 
 impl RunningTarget {
-    /// Sends the notices of a node. Its death is no death if its pod was deleted, and the controller wants no more pods
+    /// Sends the notices of a node. It was scaled away if its pod was deleted, and the controller wants no more pods
     /// than it had left then.
     pub(super) fn notify(
         self: &Arc<Self>,

@@ -17,7 +17,7 @@ pub fn suite_name(scenario: &str) -> String {
     format!("{scenario}-explore")
 }
 
-/// The search as one report, with a case for each finding, and one for what was tried. `folder` has its files.
+/// The search as one report, with a case for each finding, and one for its coverage. `folder` has its files.
 pub fn cases(search: &Exploration, folder: &str) -> RunReport {
     let mut report = RunReport::aborted(&suite_name(&search.scenario), &search.file, "")
         .with_target(&search.target);
