@@ -38,8 +38,10 @@ fn command(home: &Home, scenario: &str, settings: &[&str]) -> Command {
         format!("scenarios/disaster-recovery/{scenario}.yaml")
     };
     let mut command = home.command(&format!("run {file} --json j.json"));
-    // Other tests run on the same machine.
-    command.args(["--set", "steady_state.success=50%", "--set", "steady_state.rate=30%"]);
+    if !scenario.ends_with(".yaml") || home.read(&file).contains("workload:") {
+        // Other tests run on the same machine.
+        command.args(["--set", "steady_state.success=50%", "--set", "steady_state.rate=30%"]);
+    }
     command.args(settings.iter().flat_map(|setting| ["--set", *setting])).env("PATH", path());
     command
 }
