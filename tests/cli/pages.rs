@@ -110,6 +110,9 @@ fn truncated_record_gives_a_page_that_says_so() {
     released_runs(&home);
     let folder = home.path("reports/released-register");
     home.run("report released-register").expect(0, &[]);
+    fs::write(folder.join("run.jsonl"), "").unwrap();
+    home.run("report released-register -o cut.html").expect(0, &["truncated"]);
+    fs::remove_file(folder.join("run.jsonl")).unwrap();
     let history = folder.join("history.jsonl.zst");
     let compressed = fs::read(&history).unwrap();
     let text = zstd::decode_all(&compressed[..]).unwrap();

@@ -80,6 +80,8 @@ fn planted_faults_fail_with_their_code() {
         ("refuse", WEBSOCKET, "aborted-read"),
         ("refuse", POLL, "aborted-read"),
         ("damage", POLL, "phantom"),
+        ("garbage", EVENTS, "phantom"),
+        ("patient", EVENTS, "not-reconnected"),
         ("swap", WEBSOCKET, "out-of-order"),
         ("hold", POLL, "late-message"),
         ("late", WEBSOCKET, "late-message"),
@@ -89,7 +91,11 @@ fn planted_faults_fail_with_their_code() {
         let checks = "{delivery: {guarantee: at-most-once, within: 2s}}";
         let (output, delivery) = drill(&Home::new(), &scenario(behaviour, client, checks));
         assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
-        let what = if *code == "phantom" { "a damaged text" } else { " sent it via a at " };
+        let what = match *code {
+            "phantom" => "a damaged text",
+            "not-reconnected" => "never got back",
+            _ => " sent it via a at ",
+        };
         output.expect(1, &[what, "fault 1: kill a"]);
     });
 }

@@ -128,12 +128,13 @@ impl Scan {
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50, 0x2a, 0x4d, 0x18, ..] => {
                 self.unpack(marks, name, &mut zstd::Decoder::new(file)?, depth + 1)
             }
-            // xz, bzip2, zip, lz4 and 7-Zip
+            // xz, bzip2, zip, lz4, 7-Zip, and the custom format of pg_dump
             [0xfd, b'7', b'z', b'X', ..]
             | [b'B', b'Z', b'h', _, b'1', b'A', ..]
             | [b'P', b'K', 3, 4, ..]
             | [4, 0x22, 0x4d, 0x18, ..]
-            | [b'7', b'z', 0xbc, 0xaf, ..] => {
+            | [b'7', b'z', 0xbc, 0xaf, ..]
+            | [b'P', b'G', b'D', b'M', b'P', _, _, _, _, _, 1, ..] => {
                 self.skip(name, "firedrill cannot open its compression");
                 Ok(())
             }
@@ -221,6 +222,7 @@ mod tests {
     fn counts_what_it_has_examined_and_reports_damage() {
         assert_eq!(scan(&gzip(&[7; 2_000])), Scan { bytes: 2_000, ..Scan::default() });
         assert_eq!(scan(&gzip(b"")).bytes, 0);
+        assert_eq!(scan(b"PGDMP\x01\x0e\0\x04\x08\x01\x01").skipped.len(), 1);
         assert_eq!(scan(&[&gzip(b"text")[..10], &[0xff; 50]].concat()).skipped.len(), 1);
     }
 }

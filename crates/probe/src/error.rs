@@ -78,6 +78,8 @@ pub(crate) enum TlsFlaw {
     NotOffered,
     #[error("accepts clients without TLS")]
     Plaintext,
+    #[error("accepts replication without TLS")]
+    PlainReplication,
     #[error("accepts {0}")]
     OldVersion(&'static str),
     #[error("has a certificate that is valid only until {0}")]
@@ -98,7 +100,10 @@ pub(crate) enum TlsFlaw {
 
 impl TlsFlaw {
     pub fn is_violation(&self) -> bool {
-        use TlsFlaw::{Certificate, Expires, NotOffered, OldVersion, Plaintext};
-        matches!(self, NotOffered | Plaintext | OldVersion(_) | Expires(_) | Certificate(_))
+        use TlsFlaw::{Certificate, Expires, NotOffered, OldVersion, PlainReplication, Plaintext};
+        matches!(
+            self,
+            NotOffered | Plaintext | PlainReplication | OldVersion(_) | Expires(_) | Certificate(_)
+        )
     }
 }

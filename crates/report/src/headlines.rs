@@ -53,6 +53,15 @@ fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>
     Limit { status: if is_skipped { Status::Skipped } else { case.finding.verdict.into() }, text }
 }
 
+/// The checks `regression` that this figure keeps from passing.
+fn regressions(judged: &[Judged], metric: Metric) -> Vec<Limit> {
+    let own = judged.iter().filter(|(check, case)| {
+        matches!(check, RunCheck::Regression(..))
+            && case.finding.object.as_deref() == Some(metric.name())
+    });
+    own.map(|(_, case)| limit(case, "as good as the baseline".into(), "", None)).collect()
+}
+
 /// The name of a check's figure, its limit, and from when it counts, if the check limits an outage.
 fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
     match (check, spec(check)) {
@@ -69,7 +78,7 @@ fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
 
 fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Judged]) -> Headline {
     let has_clients = record.header.workload.has_clients();
-    let of_all_faults = spec::Recovery { from: Since::Injection, fault: None, ..rule.clone() };
+    let of_all_faults = spec::Recovery { from: Since::Injection, ..rule.clone() };
     let mut figure = match has_clients && *rule != of_all_faults {
         true => key_figures::longest_recovery(record, &of_all_faults),
         false => all.get(Metric::Recovery),
@@ -80,13 +89,16 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
     };
     // The clients that publish can be back long before the subscribers.
     for (_, Case { finding, .. }) in judged {
-        let ms = finding.figures.get("reconnect_ms").copied().unwrap_or_default();
+        let unfinished = finding.figures.get("not_reconnected_ms");
+        let ms = finding.figures.get("reconnect_ms").or(unfinished).copied().unwrap_or_default();
         if let Some(figure) = figure.as_mut().filter(|figure| ms > figure.value) {
             let resolution = finding.figures.get("reconnect_resolution_ms").copied();
             (figure.value, figure.resolution) = (ms, resolution.unwrap_or_default());
             note = "until all subscribers received again";
         }
-        figure.iter_mut().for_each(|time| time.at_least |= finding.code == Code::NotReconnected);
+        figure.iter_mut().for_each(|time| {
+            time.at_least |= unfinished.is_some() || finding.code == Code::NotReconnected
+        });
     }
     let format = |ms| Metric::Recovery.format(ms);
     // Probes have no figure from the injection unless a check measures it.
@@ -113,8 +125,15 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
         let own = case.finding.figures.get(name).copied();
         let own = own.filter(|ms| case.finding.verdict == Verdict::Pass || is_beyond(ms));
         let own = own.map(format).filter(|own| !value.starts_with(own));
-        Some(limit(case, format!("limit {within}{after}"), "recovery", own))
+        let of = match spec(check) {
+            Some(Spec::Recovery(spec::Recovery { fault: Some(name), .. })) => {
+                format!(" for fault {name}")
+            }
+            _ => String::new(),
+        };
+        Some(limit(case, format!("limit {within}{after}{of}"), "recovery", own))
     });
+    let limits = limits.chain(regressions(judged, Metric::Recovery));
     Headline { label: "Outage".into(), limits: limits.collect(), value, note }
 }
 
@@ -203,5 +222,6 @@ fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> 
         let own = share.map(format).filter(|own| *own != value);
         limit(case, format!("at least {least}{phase}"), "availability", own)
     });
+    let limits = limits.chain(regressions(judged, Metric::Availability));
     Headline { label: "Availability".into(), limits: limits.collect(), value, note }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::error::ConfigError;
+use crate::error::{ConfigError, UnreadRules};
 use crate::folder::CONFIG_FILE;
 use firedrill_check::history::encoding;
 use firedrill_scenario::ConfigFile;
@@ -17,6 +17,20 @@ pub(crate) fn find(
         Some(path) => read(path).map(Some).map_err(|e| ConfigError { is_named: true, ..e }),
         None => in_folder(Path::new(""), scenario),
     }
+}
+
+/// Fails if a configuration in or above the current folder or that of the scenario has rules that nothing would read.
+pub(crate) fn check_unread(scenario: &Path) -> Result<(), ConfigError> {
+    if in_folder(Path::new(""), scenario)?.is_some_and(|config| config.has_rules()) {
+        return Ok(());
+    }
+    let starts = [scenario, Path::new(".")].map(fs::canonicalize);
+    let folders = starts.iter().flatten().flat_map(|path| path.ancestors());
+    let files = folders.flat_map(|folder| [CONFIG_FILE, "firedrill.yml"].map(|n| folder.join(n)));
+    let unread = files.filter_map(|path| read(&path).ok()).find(ConfigFile::has_rules);
+    unread.map_or(Ok(()), |ConfigFile { name, .. }| {
+        Err(ConfigError { name, source: UnreadRules.into(), is_named: false })
+    })
 }
 
 /// Reads the configuration in a folder, if there is one.

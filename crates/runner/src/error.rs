@@ -341,6 +341,14 @@ pub struct ConfigError {
     pub(crate) is_named: bool,
 }
 
+/// A configuration can refuse drills, but is not where firedrill reads it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "its windows, blackouts or preflight would be ignored, because only firedrill.yaml in the \
+     current folder is read; name this file or another one with --config"
+)]
+pub(crate) struct UnreadRules;
+
 const CONFIG_HINT: &str = "; --config expects a file with `probes` and `notify` for many scenarios";
 
 /// Why a secret cannot be read.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::{assemble, reports};
-use firedrill_check::check::{self, Budget, CaseKind, RunCheck, Spec, Verdict};
+use firedrill_check::check::{self, Budget, CaseKind, Code, RunCheck, Spec, Verdict};
 use firedrill_check::history::action::ActionKind;
 use firedrill_check::history::run::{Run, find_history};
 use firedrill_check::history::{End, Time};
@@ -60,7 +60,10 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
     let checks = scenario.checks.iter().zip(&all).map(|(written, check)| {
         let finding = is_quick(check).then(|| cases.next()).flatten().map(|case| &case.finding);
-        let result = finding.map(|finding| (finding.verdict, finding.summary.clone()));
+        let result = finding.map(|finding| match finding.code {
+            Code::NoFault | Code::NotApplicable => (Verdict::Inconclusive, "no fault yet".into()),
+            _ => (finding.verdict, finding.summary.clone()),
+        });
         LiveCheck { name: written.scope().qualify(written.name()), result }
     });
     let checks = checks.collect();

@@ -165,6 +165,10 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         let place = command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
         format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
     });
+    let cleanups = scenario.all_faults().filter_map(|(_, fault)| {
+        let firedrill_scenario::fault::Spec::RestoreCopy(copy) = &fault.value else { return None };
+        Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))
+    });
     let markers = scenario.checks.iter().filter_map(|check| match &check.scope().value {
         Scope::Group(name) if check.as_record() == Some(&Spec::Convergence) => {
             scenario.groups.get(name)?.client.as_ref()?;
@@ -178,7 +182,7 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         .is_some_and(|load| load.model == firedrill_core::model::Model::Access);
     let credentials =
         is_access.then(|| "the workload creates credentials, and removes them at the end".into());
-    commands.chain(markers).chain(credentials).collect()
+    commands.chain(cleanups).chain(markers).chain(credentials).collect()
 }
 
 /// Reads the file of the workload's rate. Its path is relative to the scenario, or else to the current folder.
@@ -233,6 +237,9 @@ pub(crate) fn parse_scenario(
             .next()
             .is_some_and(|key| key.trim().eq_ignore_ascii_case("preflight"))
     };
+    if config.is_none() {
+        config::check_unread(file).map_err(|e| InvalidScenario::new(file, e))?;
+    }
     let config = config::find(config, file).map_err(|e| InvalidScenario::new(file, e))?;
     // The pod of a drill gets its secrets through longer paths.
     if let Some((path, _)) =

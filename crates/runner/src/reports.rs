@@ -14,7 +14,7 @@ use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use crate::log_excerpts;
 use firedrill_check::check::{Code, Spec};
-use firedrill_check::history::run::{Run, find_history};
+use firedrill_check::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_check::quantity::Level;
 use firedrill_core::secret::{self, files};
 use firedrill_report::html::{self, Page, Threshold};
@@ -88,6 +88,9 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
         stored.as_ref().is_some_and(|old| old.key_figures.is_some() && old.aborted.is_none());
     let damage = damage.map(|error| error.to_string());
     let damage = damage.or((had_end && !has_end).then(|| "its end is missing".into()));
+    let has_stage = |name| run.iter().flat_map(|run| &run.stages).any(|(_, other)| *other == name);
+    let is_cut = had_end && folder.join(RUN_FILE).exists() && !has_stage(Stage::Restore);
+    let damage = damage.or(is_cut.then(|| format!("the end of {RUN_FILE} is missing")));
     let has_checks = stored.is_some() || scenario.is_ok();
     let mut report = stored.unwrap_or_else(|| match &run {
         Some(run) => judge::judge(run, folder, scenario.as_ref().ok(), options),

@@ -64,12 +64,21 @@ impl ConfigFile {
 
     /// Whether the file is a scenario, and not a configuration.
     pub fn is_scenario(&self) -> bool {
+        self.has("name") && self.has("target")
+    }
+
+    /// Whether it is a configuration that can refuse drills.
+    pub fn has_rules(&self) -> bool {
+        !self.is_scenario() && ["windows", "blackouts", "preflight"].iter().any(|key| self.has(key))
+    }
+
+    fn has(&self, key: &str) -> bool {
         let Ok(Node { value: Value::Map(entries), .. }) =
             tree::read(&self.text, CONFIG, &mut Ids::default())
         else {
             return false;
         };
-        ["name", "target"].iter().all(|key| entries.iter().any(|entry| entry.key == *key))
+        entries.iter().any(|entry| entry.key == key)
     }
 }
 

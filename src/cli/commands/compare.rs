@@ -38,7 +38,11 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
         notes.extend(set.notes.iter().map(|note| format!("in {letter}, {note}")));
     }
     let differences = a.runs.iter().zip(&b.runs).take(1).flat_map(|(a, b)| a.1.differences(&b.1));
-    notes.extend(differences.map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")));
+    let differences = Vec::from_iter(differences);
+    let are_unlike = differences.iter().any(|[name, ..]| *name != "scenario");
+    notes.extend(
+        differences.iter().map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")),
+    );
     // A folder of runs may still contain those of the baseline, and the test needs independent sets.
     let is_shared = |run: &(String, KeyFigures), other: &Set| {
         let is_close = |metric: &Metric, other: &KeyFigures| {
@@ -63,6 +67,8 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     if step(&of_a).zip(step(&of_b)).is_some_and(|(a, b)| is_diluted(a, b) || is_diluted(b, a)) {
         notes.push("the loads differ in length, which changes the availability".into());
     }
+    let slower_faults = comparison::slower_faults(&of_a, &of_b);
+    notes.extend(slower_faults.clone());
     let names = [&args.a, &args.b].map(|path| path.display().to_string());
     terminal::data(&match args.json {
         true => format!("{:#}\n", serde_json::json!({"format": 1, "figures": all, "notes": notes})),
@@ -71,7 +77,7 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     // The runs that B lacks may be its worst.
     Ok(Exit::merge(all.iter().map(|comparison| match comparison.result {
         Difference::Worse => Exit::Fail,
-        _ if b.is_partial => Exit::Inconclusive,
+        _ if b.is_partial || are_unlike || !slower_faults.is_empty() => Exit::Inconclusive,
         Difference::TooFewRuns => Exit::Inconclusive,
         Difference::Better | Difference::NoDifferenceSeen => Exit::Pass,
     })))

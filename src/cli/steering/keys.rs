@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
+use ratatui::crossterm::execute;
 use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
 use tokio::runtime::Handle;
 
@@ -72,12 +73,18 @@ impl Keys {
             modes.special_codes[SpecialCodeIndex::VMIN] = 1;
             // What was typed before the view appeared is not meant as keys.
             let _ = termios::tcsetattr(io::stdin(), OptionalActions::Flush, &modes);
+            let _ = execute!(io::stderr(), event::EnableBracketedPaste);
             while event::poll(Duration::ZERO).unwrap_or(false) && event::read().is_ok() {}
         }
         while event::poll(Duration::ZERO).unwrap_or(false) {
             match event::read() {
                 Ok(Event::Key(key)) if (key.modifiers - KeyModifiers::SHIFT).is_empty() => {
                     self.press(key.code)
+                }
+                // Pasted text is no sequence of keys.
+                Ok(Event::Paste(text)) => {
+                    let text = text.replace(char::is_control, " ");
+                    self.prompt.iter_mut().for_each(|(.., answer)| *answer += &text);
                 }
                 Ok(_) => {}
                 Err(_) => break,
@@ -246,6 +253,7 @@ impl Drop for Keys {
             && termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpgrp())
         {
             let _ = termios::tcsetattr(io::stdin(), OptionalActions::Flush, modes);
+            let _ = execute!(io::stderr(), event::DisableBracketedPaste);
         }
     }
 }

@@ -201,6 +201,13 @@ impl Session {
             self.state.borrow().faults.values().rfind(|f| f.name.as_deref() == Some(name)).cloned();
         let mut last = last
             .ok_or_else(|| RequestError::Unknown("no fault with this name was requested".into()))?;
+        // A test that goes on after the limit would pass without its fault.
+        if let Some((from, to)) = last.span.injected.as_ref().zip(last.span.healed.as_ref())
+            && to.issued.since(from.issued) >= self.scenario.max_hold.0
+        {
+            let state = "had already ended, at the limit `max_hold`";
+            return Err(Rejection::Fault { id: last.span.id, state }.into());
+        }
         // A rolling restart has several injections. Skipping the later ones first keeps them from starting.
         for Fault { span, .. } in self.named(name).into_iter().rev() {
             for action in [ActionKind::Skip { fault: span.id }, ActionKind::Heal { fault: span.id }]

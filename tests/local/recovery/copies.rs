@@ -5,6 +5,9 @@ use rustix::process::Signal;
 
 use super::{Redis, assert_case, command, home, run};
 
+const LOCAL: &str = "{run: [./restore.sh, '{backups}', '{data}'], cleanup: [touch, cleaned], into: {local: {nodes: {copy: dc1}, ports: [client], \
+         command: [redis-server, --bind, '{listen.client.host}', --port, '{listen.client.port}', --dir, '{data}']}}}";
+
 /// Runs the shipped scenario of Redis with a copy in place of its disaster.
 fn settings(copy: &str) -> [String; 2] {
     [
@@ -29,10 +32,7 @@ fn early(home: &Home, copy: &str) -> firedrill_testkit::RunningProcess {
 #[test]
 fn copy_in_local_processes_is_read() {
     let Some(home) = home("redis-server") else { return };
-    let [fault, limit] = settings(
-        "{run: [./restore.sh, '{backups}', '{data}'], cleanup: [touch, cleaned], into: {local: {nodes: {copy: dc1}, ports: [client], \
-         command: [redis-server, --bind, '{listen.client.host}', --port, '{listen.client.port}', --dir, '{data}']}}}",
-    );
+    let [fault, limit] = settings(LOCAL);
     run(&home, "redis-restore", &[&fault, &limit]).expect(0, &["ok    data-loss", "ok    set"]);
     assert_case(&home, "recovery", "ok", "the copy answered after");
     exists(&home.path("cleaned")).unwrap();
@@ -68,4 +68,14 @@ fn killed_runner_leaves_no_copy() {
     early(&home, &copy).wait_for("restore: sleep").signal(Signal::KILL);
     eventually("the watchdog runs the cleanup", || exists(&home.path("cleaned")));
     home.assert_nothing_left();
+}
+
+#[test]
+fn copy_is_read_again_when_its_last_erasures_are_due() {
+    let Some(home) = home("redis-server") else { return };
+    let erasure = "checks.1={erasure: {within: 6s}}";
+    let times = ["faults.0.at=7s", "backup.every=1h", "backup.at=3s", "recover=1s"];
+    run(&home, "redis-restore", &[&[&settings(LOCAL)[0], erasure], &times[..]].concat())
+        .expect(1, &[]);
+    assert_case(&home, "erasure", "erased-data-found", "in the copy");
 }

@@ -31,6 +31,15 @@ fn snapshot_that_redis_writes_at_its_end_is_searched() {
 }
 
 #[test]
+fn backup_that_the_restore_moves_away_is_searched() {
+    let Some(home) = home("redis-server") else { return };
+    let fault = "faults=[{at: 8s, inject: {disaster: {nodes: all, restore: [sh, -c, 'mv {backups}/* {data}']}}}]";
+    let settings =
+        [fault, "backup.every=1h", "backup.at=1s", "checks=[{no-plaintext: {in: [backups]}}]"];
+    run(&home, "redis-restore", &settings).expect(1, &["clear text in backups"]);
+}
+
+#[test]
 fn link_or_unknown_compression_gives_no_pass() {
     let Some(home) = home("redis-server") else { return };
     let backup = |end: &str| {
@@ -42,6 +51,7 @@ fn link_or_unknown_compression_gives_no_pass() {
     };
     drill("ln -s {data}/dump.rdb {backups}/latest").expect(1, &["backups (latest)"]);
     drill("xz <{data}/dump.rdb >{backups}/dump.xz").expect(3, &["cannot open its compression"]);
+    drill("date >{backups}/log; sleep 999").expect(3, &["no backup finished"]);
 }
 
 #[test]
@@ -91,5 +101,17 @@ fn mariadb_must_require_tls() {
         );
         home.write("server", &script.replace("--sync-binlog=1", &options));
         run(&home, "s.yaml", &[]).expect(code, &[text]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn replication_must_require_tls() {
+        let Some(home) = home("psql") else { return };
+        let rule = "backup={run: [sh, -c, 'cd {data}/data && echo host replication all all trust >>pg_hba.conf && kill -HUP $(head -n 1 postmaster.pid)']}";
+        run(&home, "postgres-encryption", &["probes.0.tls.timeout=10s", rule])
+            .expect(1, &["accepts replication without TLS"]);
     }
 }

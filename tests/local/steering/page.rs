@@ -129,7 +129,9 @@ fn keys_steer_the_drill() {
     press(&["h"], "HELD");
     press(&["i"], "[y/N] Inject now: pause n1");
     press(&["y", "Enter"], "fault 1: injected");
-    press(&["n", "quiet so far", "Enter"], ": quiet so far");
+    press(&["n"], "Enter or Esc");
+    tmux(&["set-buffer", "all\nquiet", ";", "paste-buffer", "-p"]);
+    press(&[" so far", "Enter"], ": all quiet so far");
     press(&["e", "y", "Enter"], "fault 1: healed");
     press(&["s", "y", "Enter"], "skips fault 2");
     press(&["q"], "\nended");

@@ -2,7 +2,7 @@
 
 use jiff::{Timestamp, ToSpan};
 
-use super::{home_with, is_paused, result};
+use super::{Api, home_with, is_paused, result};
 use firedrill_testkit::mock::{MockServer, Response};
 
 const PAUSE: &str = "  - {at: 1s, for: 5m, inject: {pause: {nodes: n1}}}\n";
@@ -49,6 +49,8 @@ fn drills_keep_to_windows_and_blackouts() {
         ["not run: blackout until", "(freeze); the next window opens Fri 2099-01-02 00:00 UTC"];
     home.run("run s.yaml").expect(3, &expected);
     home.run("run s.yaml --set blackouts=[]").expect(2, &["blackouts"]);
+    std::fs::rename(home.path("firedrill.yaml"), home.path("firedrill.yml")).unwrap();
+    home.run("run s.yaml").expect(2, &["firedrill.yml: its windows, blackouts", "--config"]);
     blackout(200);
     home.run("run s.yaml").expect(3, &["not run: the plan needs 5m"]);
     assert!(home.runs().is_empty());
@@ -96,4 +98,20 @@ fn preflight_needs_a_yes() {
     assert_eq!(server.requests()[0].json()["scenario"], "short");
     home.write("alerts", "0");
     home.run("serve --scenario s.yaml --set checks=[] -- true").expect(0, &[]);
+}
+
+#[test]
+fn preflight_is_asked_again_after_a_wait() {
+    let home = home_with(
+        "  - {after: confirm, for: 1s, inject: {pause: {nodes: n1}}}\nprobes: [{name: alerts, command: {run: [cat, alerts]}}]\n\
+         preflight: [{probe: alerts, at_most: 0}]\n",
+    );
+    home.write("alerts", "0");
+    let mut drill = home.start("run s.yaml --ui");
+    let api = Api::of(&mut drill, "control");
+    drill.wait_for("fault 1 waits");
+    home.write("alerts", "1");
+    std::thread::sleep(std::time::Duration::from_secs(6));
+    api.act("inject-now", 1);
+    assert!(!drill.end().expect(3, &["preflight: probe alerts"]).err.contains("injecting"));
 }

@@ -101,6 +101,7 @@ fn exit_code_is_that_of_the_command() {
     home.assert_nothing_left();
     start().signal(Signal::KILL);
     home.assert_nothing_left();
+    home.write("wait.sh", "sleep 1234 & touch started; wait");
     let server = start();
     home.run("halt --machine --reason incident").expect(0, &[]);
     server.end().expect(3, &["incident"]);
@@ -144,4 +145,18 @@ fn inject_holds_its_fault_until_a_line() {
     held.end().expect(0, &["fault 1: healed"]);
     home.run("nodes --scenario s.yaml").expect(0, &["n3    dc3"]);
     home.assert_nothing_left();
+}
+
+#[test]
+fn fault_that_reached_its_limit_is_reported_at_its_heal() {
+    let home = home();
+    let mut server = home.start("serve --scenario s.yaml --set max_hold=1s");
+    let api = Api::of(&mut server, "control");
+    api.call("PUT /faults/a", "pause: {nodes: n1}", 200);
+    firedrill_testkit::eventually("the fault ends", || {
+        let faults = api.call("GET /faults", "", 200);
+        (faults[0]["state"] == "healed").then_some(()).ok_or(faults.to_string())
+    });
+    assert!(api.call("DELETE /faults/a", "", 409).to_string().contains("max_hold"));
+    server.interrupt().expect(0, &[]);
 }

@@ -104,6 +104,9 @@ pub struct KeyFigures {
     pub conditions: BTreeMap<String, String>,
     /// The figures that the run has, by [`Metric::name`].
     pub values: BTreeMap<String, Figure>,
+    /// The recovery time of each fault, in the order of the plan, if the run has several.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub recovery_by_fault: Vec<Option<Figure>>,
 }
 
 impl KeyFigures {
@@ -115,6 +118,14 @@ impl KeyFigures {
     /// Adds a figure, if there is one.
     pub fn set(&mut self, metric: Metric, figure: Option<Figure>) {
         self.values.extend(figure.map(|figure| (metric.name().to_string(), figure)));
+    }
+
+    /// Only the recovery time of the fault at this position. Faults that vary between runs have none.
+    pub fn of_fault(&self, position: usize) -> KeyFigures {
+        let figure = self.recovery_by_fault.get(position).copied().flatten();
+        let mut figures = KeyFigures::default();
+        figures.set(Metric::Recovery, figure.filter(|_| self.conditions.contains_key(FAULTS)));
+        figures
     }
 
     /// The conditions in which two runs differ: the name, the value here, and the other value. Faults count only if

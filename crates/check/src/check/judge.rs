@@ -117,7 +117,7 @@ fn judge_parts(
                         check_record(&run.record, Some(run), check, budget)
                             .with_evidence([remark.clone()])
                     }
-                    (_, Some(whole)) => restores::with_copies(
+                    (_, Some(whole)) => restores::with_restores(
                         whole,
                         &check.spec,
                         check_record(record, run, check, budget),
@@ -140,7 +140,9 @@ fn judge_parts(
             RunCheck::Regression(..) => Finding::new(Code::Undecided, String::new()),
         };
         let finding = match run.zip(check.as_record()) {
-            Some((run, check)) => actions::review(run, &check.spec, finding),
+            Some((run, check)) => actions::review(run, &check.spec, finding, |run| {
+                check_record(&run.record, Some(run), check, budget)
+            }),
             None => finding,
         };
         let seconds = started_at.elapsed().as_secs_f64();

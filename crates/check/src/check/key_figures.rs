@@ -52,14 +52,15 @@ impl KeyFigures {
 
     fn measure_service(&mut self, record: &Record, rule: &spec::Recovery) {
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
-        let fault = rule.fault.as_ref().map(|fault| format!(" of fault {fault}"));
         let spec::Recovery { window, success, rate, .. } = rule;
-        let definition = format!(
-            "from {from}{}, window {window}, success {success}, rate {rate}",
-            fault.unwrap_or_default()
-        );
+        let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
         self.set_condition("recovery", definition);
-        self.set(Metric::Recovery, longest_recovery(record, rule));
+        let times = Recovery(rule.clone()).times(record);
+        self.set(Metric::Recovery, slowest(times.iter().map(|time| time.map(|time| time.figure))));
+        for fault in record.faults.iter().filter(|_| record.faults.len() > 1) {
+            let own = times.iter().flatten().filter(|time| time.fault == fault.number());
+            self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
+        }
         let all = spec::Availability { at_least: Ratio::NONE, when: When::All };
         let measured = Availability(all).check(record).figures;
         let Some(load) = Load::from_record(record) else { return };
@@ -101,16 +102,18 @@ fn is_comparable(cases: &[Case], is_down: bool) -> bool {
     cases.iter().all(|case| match case.kind {
         CaseKind::Check => case.finding.code != Code::RunnerBusy,
         CaseKind::Heal if is_down && case.finding.code == Code::FaultNotProven => true,
+        _ if is_down && case.finding.code == Code::NodeDied => true,
         _ if case.finding.code == Code::NotEnoughWork => case.finding.fault.is_some(),
         _ => case.finding.verdict != Verdict::Inconclusive,
     })
 }
 
-/// The first `recovery` of all operations among the checks. Without one, the default rule with a limit of a day.
+/// The first `recovery` of all operations among the checks, applied to all faults. Without one, the default rule with a
+/// limit of a day.
 pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
     let whole = checks.iter().filter_map(RunCheck::as_record).filter(|c| c.scope == Scope::All);
     let mut rules = whole.filter_map(|check| match &check.spec {
-        Spec::Recovery(rule) => Some(rule.clone()),
+        Spec::Recovery(rule) => Some(spec::Recovery { fault: None, ..rule.clone() }),
         _ => None,
     });
     rules.next().unwrap_or(spec::Recovery::within(Span::secs(86_400)))
@@ -178,6 +181,14 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rule_of_one_fault_measures_all() {
+        let rule =
+            spec::Recovery { fault: Some("pause".into()), ..spec::Recovery::within(Span::secs(1)) };
+        let check = crate::check::ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
+        assert_eq!(recovery_rule(&[RunCheck::Record(check)]).fault, None);
+    }
 
     #[test]
     fn unknown_recovery_hides_shorter_ones() {

@@ -21,6 +21,10 @@ pub enum Observation {
     /// A disaster destroyed data. `has_writes`: the drill's own values were found in it. `archived_at`: the last change
     /// of the backup folder. `keeps`: it spared some volumes.
     Destroyed { fault: u32, has_writes: bool, archived_at: Option<Time>, keeps: bool },
+    /// The destroyed data had none of the drill's values, and the restore gave the nodes no data.
+    NothingLoaded { fault: u32 },
+    /// The steps of `restore-copy` have ended. `archived_at`: the last change of the backup folder.
+    Copied { fault: u32, archived_at: Time },
     /// A step of a restore ran.
     RestoreStep { fault: u32, name: String, from: Time, to: Time, error: Option<String> },
     /// A client removed an element from a set, or tried to.

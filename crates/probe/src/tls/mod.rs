@@ -172,12 +172,19 @@ impl Options {
                 )
             }
             Protocol::Postgres(user, database) => {
-                let mut stream = TcpStream::connect(address).await?;
-                let answer = exchange(&mut stream, &wire::postgres_login(user, database)).await?;
+                let log_in = |replicates| async move {
+                    let login = wire::postgres_login(user, database, replicates);
+                    exchange(&mut TcpStream::connect(address).await?, &login).await
+                };
+                let answer = log_in(false).await?;
                 let text = String::from_utf8_lossy(&answer);
                 match answer.first() {
                     Some(b'R') => true,
                     Some(b'E') if text.contains("\0C28000\0") || text.contains("SSL required") => {
+                        // Replication has its own rules.
+                        if log_in(true).await?.starts_with(b"R") {
+                            return Err(TlsFlaw::PlainReplication);
+                        }
                         false
                     }
                     _ => return Err(TlsFlaw::UnexpectedAnswer),

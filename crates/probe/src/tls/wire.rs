@@ -52,8 +52,9 @@ pub fn agreed_version(answer: &[u8]) -> Option<&'static str> {
 }
 
 /// PostgreSQL's first message of a login.
-pub fn postgres_login(user: &str, database: &str) -> Vec<u8> {
-    let body = format!("\0\x03\0\0user\0{user}\0database\0{database}\0\0");
+pub fn postgres_login(user: &str, database: &str, replicates: bool) -> Vec<u8> {
+    let option = if replicates { "replication\0true\0" } else { "" };
+    let body = format!("\0\x03\0\0user\0{user}\0database\0{database}\0{option}\0");
     [&(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat()
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn sentence(report: &RunReport) -> String {
             _ => format!("There is no verdict: {}.", crate::text::describe_verdict(report)),
         };
     };
-    let summary = case.summary.trim_end_matches('.');
+    let summary = case.summary.lines().next().unwrap_or_default().trim_end_matches(['.', ':']);
     match (case.status, case.kind) {
         (Status::Fail, _) if case.code != Code::Other => {
             let mut meaning = case.code.meaning().to_string();
@@ -47,7 +47,13 @@ pub(crate) fn sentence(report: &RunReport) -> String {
     }
 }
 
-/// When the last operation that shows a result began, or else when its fault was injected, in seconds.
+/// Whether the operations of a case are writes that went missing at some later time.
+fn is_loss(case: &CaseReport) -> bool {
+    matches!(case.code, Code::LostWrite | Code::DataLossTooHigh | Code::NothingRestored)
+}
+
+/// When the first lost write or the last operation that shows a result began, or else when its fault was injected, in
+/// seconds.
 pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) -> Option<f64> {
     let operations = run.map_or(&[][..], |run| &run.record.operations);
     let fault = case.fault.and_then(|number| report.faults.iter().find(|f| f.id + 1 == number));
@@ -57,6 +63,9 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) 
         let is_load = operation.stage == firedrill_check::history::Stage::Load;
         is_load.then(|| operation.invoked.as_secs_f64())
     });
+    if is_loss(case) {
+        return times.reduce(f64::min).or(injected);
+    }
     // The evidence starts with the writes that the last operation contradicts.
     times.reduce(f64::max).or(injected)
 }
@@ -69,6 +78,10 @@ fn when(case: &CaseReport, page: Page) -> Option<String> {
         Some(fault) if case.operations.is_empty() => {
             format!("fault {} ({}), injected at {at}", fault.id + 1, fault.what)
         }
+        Some(fault) if is_loss(case) => {
+            format!("writes from {at} on, with fault {} ({})", fault.id + 1, fault.what)
+        }
+        None if is_loss(case) => format!("writes from {at} on"),
         Some(fault) => format!("at {at}, with fault {} ({})", fault.id + 1, fault.what),
         None => format!("at {at}"),
     })

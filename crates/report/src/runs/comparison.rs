@@ -27,7 +27,7 @@ pub enum Difference {
     Better,
     /// The runs show no difference. There may still be one within the interval.
     NoDifferenceSeen,
-    /// The test cannot show any difference with so few runs, or does not confirm a median that is far worse.
+    /// The test cannot show any difference with so few runs, or does not confirm runs that are far worse.
     TooFewRuns,
 }
 
@@ -90,7 +90,11 @@ pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> O
         Metric::Availability => 100.0 - sample.median,
         _ => sample.median,
     };
-    let is_far_worse = |(a, b)| cost(b) > FAR_WORSE * cost(a) + 2.0 * resolution;
+    let is_far_worse = |(a, b): (Sample, Sample)| {
+        let has_new_loss = metric == Metric::Loss && a.worst == 0.0 && b.worst > 0.0;
+        let stays_down = a.worst.is_finite() && b.worst.is_infinite();
+        has_new_loss || stays_down || cost(b) > FAR_WORSE * cost(a) + 2.0 * resolution
+    };
     let result = match interval.map(|ends| ends.map(|end| metric.direction() * end)) {
         None => Difference::TooFewRuns,
         Some(ends) if ends.iter().all(|end| *end > resolution) => Difference::Worse,
@@ -106,6 +110,23 @@ pub fn compare(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<Comparison> {
     Metric::ALL.iter().filter_map(|metric| compare_figure(*metric, a, b)).collect()
 }
 
+/// Describes each fault whose own recovery is far worse. The longest recovery time can hide that.
+pub fn slower_faults(a: &[&KeyFigures], b: &[&KeyFigures]) -> Vec<String> {
+    let describe = |position| {
+        let [a, b] = [a, b].map(|set| Vec::from_iter(set.iter().map(|run| run.of_fault(position))));
+        let found = compare_figure(Metric::Recovery, &Vec::from_iter(&a), &Vec::from_iter(&b))?;
+        let (a, b) = (found.a?.median, found.b?.median);
+        (found.result != Difference::NoDifferenceSeen
+            && found.interval.is_some()
+            && b > FAR_WORSE * a)
+            .then(|| {
+                let [a, b] = [a, b].map(|ms| Metric::Recovery.format(ms));
+                format!("the recovery from fault {} takes {a} in A, but {b} in B", position + 1)
+            })
+    };
+    (0..b.first().map_or(0, |run| run.recovery_by_fault.len())).filter_map(describe).collect()
+}
+
 /// Renders a comparison of two sets, each with its name and its number of runs.
 pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> String {
     let mut out = String::new();
@@ -118,7 +139,7 @@ pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> S
     out += &format!("\n{}", table(&rows));
     let hint = all.iter().find(|c| c.result == Difference::TooFewRuns).map(|c| match c {
         Comparison { interval: Some(_), .. } => {
-            "a median is far worse, but the runs overlap: compare more runs"
+            "some runs are far worse, but the sets overlap: compare more runs"
         }
         Comparison { a: None, .. } | Comparison { b: None, .. } => {
             "only one side has a figure: do both have the same checks?"
@@ -190,7 +211,19 @@ mod tests {
     }
 
     #[test]
-    fn one_good_run_does_not_hide_four_bad_ones() {
+    fn slower_fault_is_named() {
+        let [a, b] = [1e3, 4e3].map(|ms| {
+            let mut figures = KeyFigures::default();
+            figures.conditions.insert("faults".into(), "two".into());
+            figures.recovery_by_fault = [5e3, ms].map(|ms| Some(Figure::new(ms, 10.0))).into();
+            figures
+        });
+        let expected = "the recovery from fault 2 takes 1 s in A, but 4 s in B";
+        assert_eq!(slower_faults(&[&a; 5], &[&b; 5]), [expected]);
+    }
+
+    #[test]
+    fn good_runs_do_not_hide_a_new_loss() {
         let runs = [0.0, 55.0].map(|lost| {
             let mut figures = KeyFigures::default();
             figures.set(Metric::Loss, Some(Figure::new(lost, 0.0)));
@@ -198,7 +231,7 @@ mod tests {
         });
         let [good, bad] = runs.each_ref();
         assert_eq!(
-            compare(&[good; 5], &[bad, bad, good, bad, bad])[0].result,
+            compare(&[good; 5], &[good, bad, good, good, bad])[0].result,
             Difference::TooFewRuns
         );
     }

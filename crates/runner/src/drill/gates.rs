@@ -5,11 +5,15 @@ use std::time::Duration;
 
 use super::Drill;
 use super::timeline::Timeline;
-use crate::error::Abort;
+use crate::error::{Abort, Refusal};
+use crate::shared::preflight;
+use firedrill_check::check::spec::{Spec, When};
 use firedrill_check::history::Time;
 use firedrill_check::history::action::ActionKind;
 use firedrill_core::event::EventKind;
 use firedrill_scenario::plan::{self, GateCondition, PlanError, PlannedFault};
+
+const PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(5);
 
 impl Drill {
     /// Whether the fault at this position of the pending ones may start. If not, it is due again after `tick`. `Err`:
@@ -79,11 +83,45 @@ impl Drill {
                 let why = match (steady.held, is_recent) {
                     (false, _) => self.describe_unsteady(&steady),
                     (true, true) => "it is still being measured".into(),
-                    (true, false) => self.unsteady_probe(changed, now)?,
+                    (true, false) => self
+                        .unsteady_probe(changed, now)
+                        .or_else(|| self.bad_checked_probe(changed?, now))?,
                 };
                 Some(format!("no steady state: {why}"))
             }
         }
+    }
+
+    /// Without clients and without probes of the steady state, only the checked probes show whether the system is back.
+    fn bad_checked_probe(&self, changed: Time, now: Time) -> Option<String> {
+        let is_blind = self.options.workload.is_none() && self.options.steady_probes.is_empty();
+        let scenario = &self.options.admission.as_ref().filter(|_| is_blind)?.scenario;
+        scenario.record_checks().find_map(|check| match check.value {
+            Spec::Probe(limits) if limits.when != Some(When::Faulted) => {
+                self.missed_since(limits, Some(changed), now)
+            }
+            _ => None,
+        })
+    }
+
+    /// Whether people or a wait have decided the time of this first fault, and the answer of `preflight` is old.
+    pub(super) fn needs_preflight(&self, timeline: &Timeline, id: u32, now: Time) -> bool {
+        let has_gate = timeline.faults.iter().any(|fault| fault.id == id && fault.gate.is_some());
+        self.options.protection.iter().any(|o| !o.prepared.scenario.preflight.is_empty())
+            && (timeline.is_steered || has_gate)
+            && now.since(timeline.preflight_at) > PREFLIGHT_AGE_MAX
+    }
+
+    /// Asks `preflight` again. No fault may be active, because the plan waits meanwhile.
+    pub(super) async fn repeat_preflight(&self, timeline: &mut Timeline) -> Result<(), Abort> {
+        let (Some(options), from) = (&self.options.protection, self.clock.now()) else {
+            return Ok(());
+        };
+        let answer = self.unless_stopped(preflight::ask(&options.prepared, &options.paths.binary));
+        answer.await?.map_err(|why| Abort::failed(Refusal::Preflight(why)))?;
+        timeline.preflight_at = self.clock.now();
+        timeline.shift(timeline.preflight_at.since(from));
+        Ok(())
     }
 
     /// How the fault would exceed the blast radius together with the active ones.

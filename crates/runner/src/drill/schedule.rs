@@ -117,6 +117,9 @@ impl Drill {
                 violation = self.alarm.raised() => return Err(Abort::Requested(violation)),
                 () = self.clock.sleep_until(wake) => {
                     self.start_due_changes(reconciler, systems, inventory, timeline, changes)?;
+                    if std::mem::take(&mut timeline.needs_preflight) {
+                        self.repeat_preflight(timeline).await?;
+                    }
                 }
                 Some(done) = changes.next(), if !changes.is_empty() => {
                     self.complete_change(timeline, done);
@@ -227,6 +230,10 @@ impl Drill {
                 break;
             }
             let first = !timeline.has_injected;
+            if first && self.needs_preflight(timeline, id, now) {
+                timeline.needs_preflight = true;
+                break;
+            }
             if first && !self.check_steady_state(timeline, id)? {
                 self.check_delay(timeline.origin)?;
                 if self.has_rate_risen(now) {

@@ -10,7 +10,7 @@
 
 mod machine;
 mod permit;
-mod preflight;
+pub(crate) mod preflight;
 mod store;
 
 pub(crate) use permit::{Permit, Rules, release_after_loss};

@@ -20,7 +20,7 @@ const TIMEOUT: Span = Span::secs(10);
 const QUOTE_MAX: usize = 200;
 
 /// `Err`: the first refusal.
-pub(super) async fn ask(prepared: &Prepared, binary: &Path) -> Result<(), String> {
+pub(crate) async fn ask(prepared: &Prepared, binary: &Path) -> Result<(), String> {
     let ask_one = async |question: &Preflight| match (&question.probe, &question.webhook) {
         (Some(name), _) => {
             let (name, at_most, at_least) =

@@ -185,7 +185,7 @@ async fn stay_subscribed(
         let mut random =
             ChaCha8Rng::seed_from_u64(options.seed ^ attempt << 32 ^ u64::from(number));
         let share = 1.0 - options.jitter.fraction() * random.random::<f64>();
-        sleep(backoff.min(options.max_backoff).mul_f64(share)).await;
+        sleep(backoff.min(options.max_backoff).mul_f64(share).max(inbox.retry_after)).await;
         backoff = (backoff * 2).min(options.max_backoff);
     }
 }

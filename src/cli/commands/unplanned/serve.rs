@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 use tokio::process::Command;
 
 use super::setup::{self, Drill};
@@ -15,7 +15,9 @@ use crate::cli::display::terminal::Show;
 use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::{CliError, UsageError, terminal};
+use firedrill_agent::process::{Roster, stat};
 use firedrill_check::history::action::ActionKind;
+use firedrill_check::inventory::NodeId;
 
 /// How long the command may take to end after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(10);
@@ -83,7 +85,12 @@ async fn run_command(
         }
     }
     if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id as i32)) {
-        let _ = kill_process(pid, Signal::TERM);
+        // It shares the terminal's process group, so its children are found one by one.
+        let node = NodeId::new("command");
+        let roster = Roster::new(server.control_token(), std::slice::from_ref(&node));
+        roster.add(pid, stat(pid).map_or(0, |stat| stat.started), &node);
+        roster.members_of(&node).iter().for_each(|member| member.signal(Signal::TERM));
+        terminal::say("the drill has ended early, so its command is stopped");
     }
     let _ = tokio::time::timeout(STOP_LIMIT, child.wait()).await;
     Ok(None)

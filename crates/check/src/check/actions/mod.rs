@@ -3,6 +3,7 @@
 //! A fault that was skipped, or healed before its time, was not survived as planned, so the drill is inconclusive. A
 //! refuted hypothesis fails it. A hypothesis that nobody marked is not judged.
 
+mod dilution;
 #[cfg(test)]
 pub(super) mod tests;
 mod text;
@@ -70,6 +71,13 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
     });
     cases.extend(marks);
     let has_checks = cases.iter().any(|case| case.kind == CaseKind::Check);
+    // `serve` finishes when its command ends, which decides the result.
+    let is_finish =
+        |a: &Action| a.kind == ActionKind::Finish && a.by.as_deref() != Some("firedrill");
+    if has_checks && run.record.faults.is_empty() && run.actions.iter().any(is_finish) {
+        let faults = cases.iter_mut().filter(|case| case.name == "faults");
+        faults.for_each(|case| replace(&mut case.finding, Code::NoFault, text::NO_FAULT.into()));
+    }
     for case in cases.iter_mut().filter(|c| matches!(c.kind, CaseKind::Injection | CaseKind::Heal))
     {
         let Some(fault) = run.record.faults.iter().find(|f| Some(f.id) == case.finding.fault)
@@ -81,6 +89,12 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
         if let Some(action) = find(ActionKind::Skip { fault: fault.id }) {
             replace(finding, Code::FaultSkipped, text::skipped(fault, action));
         } else if case.kind == CaseKind::Injection {
+            if let Some(action) = find(ActionKind::InjectNow { fault: fault.id })
+                && let Some(other) = run.record.faults.iter().find(|f| are_separated(fault, f))
+                && finding.verdict == Verdict::Pass
+            {
+                replace(finding, Code::FaultCutShort, text::separated(fault, other, action));
+            }
             let Response { time_to_detect, time_to_mitigate } = response(run, fault);
             for (name, time) in
                 [("time_to_detect_ms", time_to_detect), ("time_to_mitigate_ms", time_to_mitigate)]
@@ -102,6 +116,15 @@ fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
     // `firedrill inject` plans a day for a fault that lasts until a person heals it.
     let is_planned = fault.line > 0 && fault.planned_for < Duration::from_secs(24 * 3600);
     (is_planned && length < fault.planned_for).then_some(length)
+}
+
+/// Whether two planned faults were active together for clearly less time than planned.
+fn are_separated(a: &FaultSpan, b: &FaultSpan) -> bool {
+    let end = |fault: &FaultSpan| fault.planned_at + fault.planned_for;
+    let planned = end(a).min(end(b)).saturating_sub(a.planned_at.max(b.planned_at));
+    let span = |f: &FaultSpan| Some((f.injected.as_ref()?.issued, f.healed.as_ref()?.effective));
+    let together = span(a).zip(span(b)).map(|(a, b)| a.1.min(b.1).since(a.0.max(b.0)));
+    a.id != b.id && b.line > 0 && together.is_some_and(|time| time < planned.mul_f64(0.9))
 }
 
 fn replace(finding: &mut Finding, code: Code, summary: String) {

@@ -1,8 +1,10 @@
 //! Tests of the verdicts of steered drills.
 
 use super::*;
-use crate::check::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
-use crate::history::{Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply};
+use crate::check::{Budget, RunCheck, Scope, ScopedCheck, Spec, fixtures, judge_all, spec};
+use crate::history::{
+    Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
+};
 use crate::quantity::{Ratio, Span};
 
 fn second(at: u64) -> Time {
@@ -131,4 +133,57 @@ fn hold_does_not_dilute_an_outage() {
     let held =
         |until| outage(&[(20, ActionKind::Hold), (until, ActionKind::Continue)], rule.clone());
     assert_eq!([held(30), held(50)], [Code::Ok, Code::TooUncertain]);
+}
+
+/// A minute of load, with a fault of 4 s from 50 s on, in which operations are slow and a probe fails.
+fn delayed(planned_at: u64, spec: &str) -> Code {
+    let (mut record, is_bad) = (fixtures::record("register"), |n| (500..540).contains(&n));
+    fixtures::whole(&mut record, 60e3);
+    record.header.workload.rate = "10/s".parse().unwrap();
+    for n in 0..600 {
+        let at = Time(n * 100_000_000);
+        let end = Some(at + Duration::from_millis(if is_bad(n) { 90 } else { 1 }));
+        let outcome = Outcome::Ok(Reply::Value(None));
+        fixtures::put(&mut record, 0, Stage::Load, Call::Read { key: 0 }, at, end, outcome);
+        let value = if is_bad(n) { SampleValue::Fails("down".into()) } else { SampleValue::Holds };
+        record.samples.push(Sample { probe: "page".into(), at, returned: at, value });
+    }
+    record.faults.push(planned(0, planned_at, 50));
+    let mut run = Run::from(record);
+    run.actions.push(Action::new(second(50), None, ActionKind::InjectNow { fault: 0 }));
+    let check = ScopedCheck::new(serde_json::from_str(spec).unwrap(), Scope::All, None);
+    let mut cases = judge_all(&run, &[RunCheck::Record(check)], Budget::default(), &|_| None).cases;
+    cases.pop().unwrap().finding.code
+}
+
+/// A planned fault of 4 s.
+fn planned(id: u32, planned_at: u64, at: u64) -> FaultSpan {
+    let [planned_at, planned_for] = [planned_at, 4].map(Duration::from_secs);
+    FaultSpan { line: 7, planned_at, planned_for, ..fixtures::kill(id, second(at), second(at + 4)) }
+}
+
+#[test]
+fn wait_dilutes_neither_probes_nor_percentiles() {
+    for spec in
+        [r#"{"latency": {"p90": "50ms"}}"#, r#"{"probe": {"name": "page", "holds": "85%"}}"#]
+    {
+        assert_eq!([50, 5].map(|at| delayed(at, spec)), [Code::Ok, Code::TooUncertain], "{spec}");
+    }
+}
+
+#[test]
+fn drill_needs_its_faults_and_their_planned_overlap() {
+    let has = |code, faults, kind| {
+        let mut run = Run::from(Record { faults, ..fixtures::record("register") });
+        run.actions.push(Action::new(second(5), Some("ops".into()), kind));
+        let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
+        let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
+        cases.iter().any(|case| case.finding.code == code)
+    };
+    let is_separated = |at| {
+        let faults = vec![planned(0, 12, at), planned(1, 13, 13)];
+        has(Code::FaultCutShort, faults, ActionKind::InjectNow { fault: 0 })
+    };
+    assert_eq!([5, 12].map(is_separated), [true, false]);
+    assert!(has(Code::NoFault, vec![], ActionKind::Finish));
 }

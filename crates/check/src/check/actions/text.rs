@@ -6,6 +6,8 @@ use crate::history::FaultSpan;
 use crate::history::action::Action;
 use crate::quantity::Span;
 
+pub(super) const NO_FAULT: &str = "the drill was finished before any fault was injected";
+
 fn by(action: &Action) -> String {
     format!("by {} at {}", action.by.as_deref().unwrap_or("firedrill"), action.at)
 }
@@ -28,5 +30,17 @@ pub(super) fn healed_outage(fault: &FaultSpan, heal: &Action) -> String {
 }
 
 pub(super) fn diluted(added: Duration) -> String {
-    format!("but not without the {:.0} s of holds and waits", added.as_secs_f64())
+    format!(
+        "but not without the {:.0} s that holds, waits or faults on demand added",
+        added.as_secs_f64()
+    )
+}
+
+pub(super) fn held(fault: &FaultSpan, time: Duration) -> String {
+    format!("a hold lengthened fault {} by {:.1} s", fault.number(), time.as_secs_f64())
+}
+
+pub(super) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
+    let (what, other) = (&fault.what, other.number());
+    format!("{what}: started {}, so it did not overlap fault {other} as planned", by(action))
 }

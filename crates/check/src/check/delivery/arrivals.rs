@@ -5,6 +5,7 @@ use std::time::Duration;
 use foldhash::HashMap;
 
 use super::connections::Connections;
+use super::interruptions::UNINTERRUPTED;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
 use crate::history::deliveries::{Delivery, Subscriber};
@@ -37,7 +38,7 @@ pub enum Kind {
     NeverReceived,
     /// The message is missing, but its time was not over.
     Pending,
-    /// Too few messages were sent after the last fault to show that the subscriber is back.
+    /// Too few messages were sent after the last fault, or at the end, to show that the subscriber is back.
     Untested,
 }
 
@@ -207,8 +208,10 @@ impl Inspection<'_> {
         // Even `at-most-once` does not allow a subscription to stop for good.
         let newest = arrivals.order.iter().max().map(|position| self.channel()[*position].sent)?;
         let last_start = newest.max(self.connections.all.last()?.from);
-        if self.offered(last_start).is_some_and(|length| length >= within) {
-            return problem(Kind::Silent, last_start);
+        match self.offered(last_start) {
+            Some(length) if length >= within => return problem(Kind::Silent, last_start),
+            Some(length) if length > UNINTERRUPTED => return problem(Kind::Untested, last_start),
+            _ => {}
         }
         // If the load ends with the last fault, the messages during that fault have to suffice.
         let healed = |fault: &FaultSpan| Some(fault.healed.as_ref()?.effective);

@@ -148,8 +148,9 @@ impl Measurement<'_> {
             let later = later.into_iter().map(|at| measure(silent_since(at), Some(at)));
             let silences = self.silences(subscriber, first.to.unwrap_or(NEVER), next);
             let later = later.chain(silences.map(|from| measure(from, None)));
-            let later =
-                later.filter(|other| other.to.is_some() || other.least > self.spec.within.0);
+            let is_owed = self.first_unanswered(subscriber, NEVER).is_some();
+            let least = self.spec.within.0.min(if is_owed { UNINTERRUPTED } else { Duration::MAX });
+            let later = later.filter(|other| other.to.is_some() || other.least > least);
             let longest = later.chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
             recovery.interruptions.extend(longest);
         }

@@ -78,16 +78,19 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         }
         None if !is_felt() => Finding::new(Code::NotInterrupted, text::NOT_INTERRUPTED),
         None => {
-            Finding::pass(summary(recovery, longest) + &text::without_disconnections(&recoveries))
+            let remarks =
+                text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
+            Finding::pass(summary(recovery, longest) + &remarks)
         }
     };
     let finding = finding
         .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(&all, recovery)))
+        .with_evidence(text::unpublished(facts, longest))
         .with_evidence((attempts > 0).then(|| text::peak(attempts, peak_at)))
         .with_figure("peak_connections_per_s", attempts as f64);
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     match longest.to {
-        None => finding,
+        None => finding.with_figure("not_reconnected_ms", milliseconds(longest.length)),
         Some(_) => finding
             .with_figure("reconnect_ms", milliseconds(longest.length))
             .with_figure("reconnect_resolution_ms", milliseconds(longest.length - longest.least)),

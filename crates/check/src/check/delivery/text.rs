@@ -114,7 +114,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         }
         Kind::Untested => {
             return format!(
-                "{subscriber} received no message after the last fault, but too few were \
+                "{subscriber} received no message from after {at}, but too few were \
                  acknowledged on {own} to tell whether it is back"
             );
         }
@@ -306,6 +306,22 @@ pub fn without_disconnections(recoveries: &[Recovery]) -> String {
         [number] => format!("; fault {number} disconnected no subscriber"),
         ref all => format!("; {} disconnected no subscriber", count(all.len(), "fault")),
     }
+}
+
+/// Names a subscriber that is disconnected much more often than the faults explain.
+pub fn unstable(all: &[Connections], recoveries: &[Recovery]) -> String {
+    let most = all.iter().map(|connections| connections.ends().count()).zip(0..).max();
+    most.filter(|(ends, _)| *ends > 5 * recoveries.len())
+        .map(|(ends, number)| format!("; subscriber {number} was disconnected {ends} times"))
+        .unwrap_or_default()
+}
+
+/// Says if a subscriber received nothing because publishing failed.
+pub fn unpublished(facts: &Facts, silence: &Interruption) -> Option<String> {
+    let key = facts.subscriptions.subscribers[silence.subscriber].key;
+    let later = facts.publications.since(key, silence.from);
+    (silence.to.is_none() && later.iter().all(|publication| publication.acknowledged.is_none()))
+        .then(|| format!("no message to {} was acknowledged after {}", channel(key), silence.from))
 }
 
 pub fn storm(spec: &ReconnectCheck, attempts: usize) -> String {

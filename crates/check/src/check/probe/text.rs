@@ -123,6 +123,9 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         (None, Some((elapsed, resolution))) if recoveries.0.iter().any(has_left) => {
             format!("{name}: back after {} \u{b1} {}", ms(elapsed), ms(resolution))
         }
+        (None, _) if spec.from == Some(Since::Heal) => {
+            format!("{name}: within its limits after each heal")
+        }
         (None, _) => format!("{name}: always within its limits"),
     };
     let lag = lag_remark(readings);

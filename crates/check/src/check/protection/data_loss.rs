@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::facts::Loss;
+use super::facts::{self, Loss};
 use super::restores;
 use super::writes::{self, Missing, Write, Writes};
 use super::{Injected, injected, text};
@@ -78,6 +78,10 @@ fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a
 }
 
 fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
+    if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
+        return Finding::new(Code::FaultNotProven, text::not_restored(fault))
+            .during(Some(fault.span));
+    }
     let (loss, worst) = (measure(writes, fault, 0), measure(writes, fault, 1));
     let (summary, is_restore) = (text::loss(&loss, limit), fault.is_disaster() || fault.is_copy());
     let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
@@ -99,6 +103,9 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
         }
         _ if is_restore && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) => {
             Finding::new(Code::TooUncertain, text::idle(&loss))
+        }
+        _ if facts::loads_nothing(run, fault) => {
+            Finding::new(Code::DataNotDestroyed, text::nothing_loaded(fault))
         }
         (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
             Finding::new(Code::DataNotDestroyed, text::not_destroyed(fault))

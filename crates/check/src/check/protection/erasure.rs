@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::facts::Sighting;
+use super::facts::{self, Sighting};
 use super::{Injected, have_ceased, injected, last_before, text, writes};
 use crate::check::operations::reply;
 use crate::check::{Code, Finding};
@@ -89,7 +89,9 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
         let mut earlier = erased.iter().filter(|(_, at)| **at < fault.from).peekable();
         match fault.is_copy() {
             true => {
-                earlier.any(|((key, _), at)| is_read(Some(fault.span.id), *key, *at + within.0))
+                earlier.peek().is_some()
+                    && earlier
+                        .all(|((key, _), at)| is_read(Some(fault.span.id), *key, *at + within.0))
             }
             false => {
                 earlier.peek().is_some()
@@ -97,6 +99,10 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             }
         }
     };
+    let lives = run.record.operations.iter().filter_map(|operation| {
+        let Call::Insert { key, element } = operation.call else { return None };
+        Some((operation.returned?, *erased.get(&(key, element))?))
+    });
     let finding = match (sightings.first(), unread, faults.iter().find(|fault| !is_tested(fault))) {
         (Some(first), ..) => Finding::new(
             Code::ErasedDataFound,
@@ -114,7 +120,12 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
         _ if have_ceased(&faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) => {
             Finding::new(Code::NoSuccess, text::ceased(text::REMOVAL, failure))
         }
-        _ => Finding::pass(text::erased(erased.len(), failures.len(), within)),
+        _ => match facts::harmless_restore(run, &faults, &lives.collect::<Vec<_>>()) {
+            Some(fault) => {
+                Finding::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault))
+            }
+            None => Finding::pass(text::erased(erased.len(), failures.len(), within)),
+        },
     };
     finding
         .with_figure("erased_elements", erased.len() as f64)

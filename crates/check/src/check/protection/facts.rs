@@ -80,13 +80,36 @@ pub(super) fn latest_backup<'a>(run: &'a Run, fault: &FaultSpan) -> Option<Backu
     backups(run).filter(|backup| backup.to <= at).last()
 }
 
-/// Whether a disaster hit the drill's values and the archive may be out of sight, and the last change of the backup
-/// folder.
+/// Whether a restore may have used an archive that is out of sight, and the last change of the backup folder.
 pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
     run.protection.iter().find_map(|observation| match observation {
         Observation::Destroyed { fault, has_writes, archived_at, keeps } if *fault == id => {
             Some((*has_writes && (*keeps || archived_at.is_none()), *archived_at))
         }
+        Observation::Copied { fault, archived_at } if *fault == id => {
+            Some((false, Some(*archived_at)))
+        }
         _ => None,
+    })
+}
+
+/// Whether a restore gave the nodes no data.
+pub(super) fn loads_nothing(run: &Run, fault: Injected) -> bool {
+    run.protection.contains(&Observation::NothingLoaded { fault: fault.span.id })
+}
+
+/// A restore whose backup has nothing that was taken away before the fault, so that nothing could come back. `lives`:
+/// when each element or credential was created, and when it was taken away.
+pub(super) fn harmless_restore<'a>(
+    run: &Run,
+    faults: &[Injected<'a>],
+    lives: &[(Time, Time)],
+) -> Option<Injected<'a>> {
+    faults.iter().copied().filter(|fault| fault.is_disaster() || fault.is_copy()).find(|fault| {
+        latest_backup(run, fault.span).is_some_and(|backup| {
+            !lives
+                .iter()
+                .any(|(from, to)| *from < backup.from && (backup.to..fault.from).contains(to))
+        })
     })
 }

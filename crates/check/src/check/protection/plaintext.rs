@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::text;
+use super::{facts, text};
 use crate::check::{Code, Finding};
 use crate::history::protection::{Observation, Place};
 use crate::history::run::Run;
@@ -27,11 +27,17 @@ pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
         .copied()
         .filter(|bytes| *bytes < WRITE_SIZE_MIN * writes as u64);
     let empty = examined.iter().find(|(_, bytes)| **bytes == 0);
+    let is_interrupted =
+        |observation: &Observation| matches!(observation, Observation::BackupInterrupted { .. });
+    let is_cut = places.contains(&Place::Backups) && run.protection.iter().any(is_interrupted);
     let finding = match (all_skipped.first(), empty) {
         _ if !all_found.is_empty() => {
             Finding::new(Code::PlaintextFound, text::plaintext(&all_found))
         }
         _ if writes == 0 => Finding::new(Code::NoSuccess, text::NO_WRITE),
+        _ if is_cut && facts::backups(run).next().is_none() => {
+            Finding::new(Code::NotExamined, text::NO_BACKUP)
+        }
         (Some((place, why)), _) => Finding::new(Code::NotExamined, text::skipped(*place, why)),
         (_, Some((place, _))) => Finding::new(Code::NotExamined, text::nothing_examined(*place)),
         _ => match links {
@@ -39,9 +45,6 @@ pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
             None => Finding::pass(text::no_plaintext(&examined)),
         },
     };
-    let is_interrupted =
-        |observation: &Observation| matches!(observation, Observation::BackupInterrupted { .. });
-    let is_cut = places.contains(&Place::Backups) && run.protection.iter().any(is_interrupted);
     let finding = finding
         .with_evidence(text::places(&all_found))
         .with_evidence(is_cut.then(|| text::INTERRUPTED.to_string()));

@@ -6,6 +6,7 @@ use std::time::Duration;
 pub use super::facts::Step;
 use super::facts::{backups, destruction};
 use super::{Injected, ProtectionCheck, injected, text, writes};
+use crate::check::spec::Since;
 use crate::check::{Case, CaseKind, Code, Finding, RunCheck, Spec, Verdict, describe};
 use crate::history::protection::{Observation, Source};
 use crate::history::run::Run;
@@ -133,23 +134,32 @@ fn without(run: &Run, absent: &HashSet<(u32, i64)>) -> Run {
     run
 }
 
-/// Adds the restores of copies to a finding of `recovery`. Their source has no outage, so the time until the copy
-/// answers counts.
-pub(in crate::check) fn with_copies(run: &Run, spec: &Spec, finding: Finding) -> Finding {
+/// Adds to a finding of `recovery` what clients do not see: the time until a copy answers, and the steps of a restore
+/// that fail, or that run after the start of the nodes.
+pub(in crate::check) fn with_restores(run: &Run, spec: &Spec, finding: Finding) -> Finding {
     let Spec::Recovery(rule) = spec else { return finding };
-    let copies = injected(&run.record).into_iter().filter(|fault| fault.is_copy());
     let is_named = |fault: &Injected| {
         let names = [fault.span.fault.clone(), fault.span.number().to_string()];
         rule.fault.as_ref().is_none_or(|name| names.contains(&name.to_lowercase()))
     };
-    let times = copies.filter(is_named).map(|fault| {
-        let first = run.protection.iter().find_map(|observation| match observation {
+    let times = injected(&run.record).into_iter().filter(is_named).filter_map(|fault| {
+        let from = match (rule.from, &fault.span.healed) {
+            (Since::Heal, Some(healed)) if fault.is_disaster() => healed.issued,
+            _ => fault.from,
+        };
+        let first_read = run.protection.iter().find_map(|observation| match observation {
             Observation::Read { source: Source::Copy(id), to, .. } if *id == fault.span.id => {
                 Some(*to)
             }
             _ => None,
         });
-        (fault, first.map(|to| to.since(fault.from)))
+        let end = match steps(run, fault.span).last() {
+            _ if fault.is_copy() => first_read,
+            Some(Step { error: Some(_), .. }) => None,
+            Some(Step { name: "start", .. }) | None => return None,
+            Some(_) => fault.span.healed.as_ref().map(|healed| healed.effective),
+        };
+        Some((fault, end.map(|end| end.since(from))))
     });
     let Some((fault, time)) = times.max_by_key(|(_, time)| time.unwrap_or(Duration::MAX)) else {
         return finding;
@@ -157,10 +167,11 @@ pub(in crate::check) fn with_copies(run: &Run, spec: &Spec, finding: Finding) ->
     let code = match time {
         Some(time) if time <= rule.within.0 => Code::Ok,
         Some(_) => Code::RecoveryTooSlow,
-        None => Code::NoReads,
+        None if fault.is_copy() => Code::NoReads,
+        None => Code::Undecided,
     };
     let mut own =
-        Finding::new(code, text::copy_time(fault, time, rule.within)).during(Some(fault.span));
+        Finding::new(code, text::restore_time(fault, time, rule.within)).during(Some(fault.span));
     own.figures.extend(time.map(|time| ("recovery_ms".into(), time.as_secs_f64() * 1e3)));
     let ms = |finding: &Finding| finding.figures.get("recovery_ms").copied().unwrap_or_default();
     let is_slower =

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::facts::Use;
+use super::facts::{self, Use};
 use super::{Injected, have_ceased, injected, last_before, text};
 use crate::check::operations::{latest_effect, may_take_effect};
 use crate::check::{Code, Finding};
@@ -27,6 +27,8 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             _ => {}
         }
     }
+    let lives =
+        Vec::from_iter(granted.iter().filter_map(|(key, at)| Some((*at, *revoked.get(key)?))));
     granted.retain(|key, _| !revoked.contains_key(key) && !in_doubt.contains(key));
     uses.sort_by_key(|used| used.operation.invoked);
     let faults = injected(&run.record);
@@ -99,13 +101,18 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
         {
             Finding::new(Code::NoSuccess, text::ceased(text::REVOCATION, error))
         }
-        _ => Finding::pass(text::revoked(
-            revoked.len(),
-            late.len(),
-            anonymous().count(),
-            granted.len(),
-            within,
-        )),
+        _ => match facts::harmless_restore(run, &faults, &lives) {
+            Some(fault) => {
+                Finding::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault))
+            }
+            None => Finding::pass(text::revoked(
+                revoked.len(),
+                late.len(),
+                anonymous().count(),
+                granted.len(),
+                within,
+            )),
+        },
     };
     finding
         .with_figure("revoked_credentials", revoked.len() as f64)

@@ -293,7 +293,7 @@ fn each_history_has_its_verdict() {
     not-read-at-end: k0 was not read after fault 1: disaster
     ok: 9.490 s of data lost (10 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: restore-copy
     data-loss-too-high: 49.490 s of data lost (50 acknowledged writes, resolution 1.000 s), allowed 30s, by fault 1: restore-copy
-    not-read-at-end: k0 was not read after fault 1: restore-copy
+    not-read-at-end: the copy of fault 1: restore-copy was never read
     lost-write: `insert 3 into k0` was acknowledged at 3.010 s, and lost without any fault
     ok: no acknowledged write lost, allowed 30s, by fault 1: disaster
     ok: none of 1 erased element was read later than 5s after its removal
@@ -354,4 +354,35 @@ fn recovery_of_a_copy_counts_until_it_answers() {
     );
     let case = last_case(&run, Spec::Recovery(spec::Recovery::within(Span::secs(10))), &[]);
     assert_eq!(case.finding.code, Code::RecoveryTooSlow);
+}
+
+#[test]
+fn restore_that_tests_nothing_gives_no_pass() {
+    let unloaded = with(set(&DISASTER, |_| true), [Observation::NothingLoaded { fault: 0 }]);
+    assert_eq!(LOSS.check(&unloaded).code, Code::DataNotDestroyed);
+    let copy = |second| {
+        let copied = Observation::Copied { fault: 0, archived_at: at(second) };
+        let run = set(&[("restore-copy", 70.5)], |_| true);
+        LOSS.check(&with(run, [copied, read(Source::Copy(0), 75.0, values(60, |_| true))])).code
+    };
+    assert_eq!([60.5, 20.0].map(copy), [Code::Ok, Code::DataNotDestroyed]);
+    let erasure = |second| {
+        let run =
+            with(set(&DISASTER, |e| e != 3), [removal(3, 65.0, done()), backup(second, None)]);
+        ProtectionCheck::Erasure(WITHIN).check(&run).code
+    };
+    assert_eq!([60.0, 70.0].map(erasure), [Code::Ok, Code::TooShort]);
+}
+
+#[test]
+fn recovery_lasts_until_the_last_step_of_the_restore() {
+    let code = |name: &str| {
+        let (name, from, to) = (name.into(), at(71.0), at(77.0));
+        let step = Observation::RestoreStep { fault: 0, name, from, to, error: None };
+        let mut run = with(set(&DISASTER, |_| true), [step]);
+        run.record.faults[0].healed.as_mut().unwrap().effective = to;
+        let rule = Spec::Recovery(spec::Recovery::within(Span::secs(3)));
+        restores::with_restores(&run, &rule, Finding::pass("back")).code
+    };
+    assert_eq!(["start", "load the dump"].map(code), [Code::Ok, Code::RecoveryTooSlow]);
 }

@@ -22,6 +22,7 @@ pub(super) const EMPTY_RESTORE: &str =
 const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing write: a part of \
  the archive may be missing, or was not replayed";
 pub(super) const INTERRUPTED: &str = "a backup was still running when it was interrupted";
+pub(super) const NO_BACKUP: &str = "no backup finished; let the drill run longer";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
@@ -127,7 +128,10 @@ pub(super) fn unreadable(fault: Injected, why: &str) -> String {
 }
 
 pub(super) fn unread(fault: Injected, key: Key) -> String {
-    format!("k{key} was not read after {}", name(fault))
+    match fault.is_copy() {
+        true => format!("the copy of {} was never read", name(fault)),
+        false => format!("k{key} was not read after {}", name(fault)),
+    }
 }
 
 pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
@@ -146,6 +150,7 @@ pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
     });
     let archive =
         facts::destruction(run, fault.span.id).map(|(_, archived_at)| match archived_at {
+            Some(at) if at > fault.from => "the backup folder changed during the fault".into(),
             Some(at) => format!(
                 "the backup folder last changed {} before the fault",
                 time(fault.from.since(at))
@@ -211,8 +216,12 @@ pub(super) fn steps(all: &[Step]) -> String {
     Vec::from_iter(all.iter().map(|step| format!("{} {}", step.name, time(step.time)))).join(", ")
 }
 
-pub(super) fn copy_time(fault: Injected, taken: Option<Duration>, limit: Span) -> String {
+pub(super) fn restore_time(fault: Injected, taken: Option<Duration>, limit: Span) -> String {
     match taken {
+        Some(taken) if fault.is_disaster() => {
+            format!("the restore ended after {}, allowed {limit}, in {}", time(taken), name(fault))
+        }
+        None if fault.is_disaster() => format!("the restore of {} is not complete", name(fault)),
         Some(taken) => {
             format!("the copy answered after {}, allowed {limit}, in {}", time(taken), name(fault))
         }
@@ -388,7 +397,34 @@ pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
     with_error(format!("the last request {request} was neither accepted nor refused"), why)
 }
 
+pub(super) fn not_restored(fault: Injected) -> String {
+    format!("{} was not proven, so no restore ran", name(fault))
+}
+
+pub(super) fn nothing_loaded(fault: Injected) -> String {
+    format!(
+        "writes outlasted {}, although the restore left the data folders empty: do the nodes keep \
+         their data elsewhere?",
+        name(fault)
+    )
+}
+
+pub(super) fn harmless_restore(change: &str, fault: Injected) -> String {
+    format!(
+        "no {change} lies between the latest backup and {}, so nothing could come back; leave \
+         more time between them",
+        name(fault)
+    )
+}
+
 pub(super) fn not_destroyed(fault: Injected) -> String {
+    if fault.is_copy() {
+        return format!(
+            "the copy of {} is newer than all of the backup folder, so the backups may be \
+             untested: does `run` read the source?",
+            name(fault)
+        );
+    }
     format!(
         "writes that are newer than every backup outlasted {}, so the restore may be untested: \
          do other nodes or other storage keep the data?",

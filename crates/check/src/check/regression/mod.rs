@@ -74,6 +74,8 @@ pub struct RegressionCheck {
 /// The result for one figure.
 struct Comparison {
     metric: Metric,
+    /// The number of the fault, if the figure is that of one fault.
+    fault: Option<usize>,
     tolerance: Ratio,
     outcome: Outcome,
 }
@@ -116,13 +118,17 @@ impl RegressionCheck {
         }
         let compare = |(metric, tolerance)| {
             let outcome = compare(metric, tolerance, figures, baseline);
-            Comparison { metric, tolerance, outcome }
+            Comparison { metric, fault: None, tolerance, outcome }
         };
         let mut all: Vec<Comparison> = self.tolerances(baseline).into_iter().map(compare).collect();
+        if let Some(longest) = all.iter().find(|comparison| comparison.metric == Metric::Recovery) {
+            all.extend(slower_faults(longest.tolerance, figures, baseline));
+        }
         all.sort_by_key(|comparison| std::cmp::Reverse(comparison.code().verdict()));
         let code = all.first().map_or(Code::BaselineUnusable, Comparison::code);
         let mut finding = Finding::new(code, text::summary(&all));
-        for comparison in &all {
+        finding.object = all.first().filter(|_| code != Code::Ok).map(|c| c.metric.name().into());
+        for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
             if let Outcome::Measured { figure, median, .. } = comparison.outcome {
                 let name = comparison.metric.name();
                 finding = finding.with_figure(name, figure.value);
@@ -147,6 +153,19 @@ impl RegressionCheck {
         let selected = all.into_iter().filter(|(metric, _)| !is_default || has(*metric));
         selected.filter_map(|(metric, tolerance)| Some((metric, tolerance?))).collect()
     }
+}
+
+/// The regressions of single faults, which the longest recovery time hides.
+fn slower_faults(tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) -> Vec<Comparison> {
+    let all = (0..figures.recovery_by_fault.len()).map(|position| {
+        let earlier =
+            baseline.runs.iter().map(|run| (String::new(), run.figures.of_fault(position)));
+        let metric = Metric::Recovery;
+        let outcome =
+            compare(metric, tolerance, &figures.of_fault(position), &Baseline::new(earlier));
+        Comparison { metric, fault: Some(position + 1), tolerance, outcome }
+    });
+    all.filter(|c| matches!(c.code(), Code::Regression | Code::TooUncertain)).collect()
 }
 
 /// Works on values for which larger is worse.

@@ -103,3 +103,18 @@ fn noise_rarely_fails_and_a_doubled_time_never_passes() {
     let [passed, failed] = verdicts(0.15, 2.0);
     assert!(passed == 0 && failed > 990, "{passed} {failed}");
 }
+
+#[test]
+fn longest_recovery_hides_no_other_fault() {
+    let run = |ms| {
+        let mut figures = recovery(5_000.0);
+        figures.conditions.insert("faults".into(), "kill for 1s, pause for 4s".into());
+        figures.recovery_by_fault = [ms, 5_000.0].map(|ms| Some(Figure::new(ms, 10.0))).into();
+        figures
+    };
+    let check = check([990.0, 1_000.0, 1_010.0].map(run));
+    assert_eq!(
+        [1_100.0, 4_000.0].map(|ms| check.check(&run(ms)).code),
+        [Code::Ok, Code::Regression]
+    );
+}

@@ -34,8 +34,8 @@ pub(super) fn summary(all: &[Comparison]) -> String {
     format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
 }
 
-pub(super) fn describe(Comparison { metric, tolerance, outcome }: &Comparison) -> String {
-    let label = metric.label();
+pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Comparison) -> String {
+    let label = fault.map_or(metric.label().into(), |number| format!("fault {number}: recovery"));
     let Outcome::Measured { figure, median, runs, limit, code } = outcome else {
         return match outcome {
             Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),

@@ -52,6 +52,19 @@ fn findings_have_their_data() {
 }
 
 #[test]
+fn silence_at_the_end_is_no_pass_with_a_longer_limit() {
+    let folder = "tests/deliveries/not-reconnected--stops-receiving-later";
+    let run =
+        Run::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(HISTORY_FILE)).unwrap();
+    for text in
+        [r#"{"delivery": {"guarantee": "at-most-once"}}"#, r#"{"reconnect": {"within": "5s"}}"#]
+    {
+        let finding = serde_json::from_str::<MessageCheck>(text).unwrap().check(&run);
+        assert_eq!(finding.code, crate::check::Code::TooShort, "{finding:?}");
+    }
+}
+
+#[test]
 fn recorded_runs_are_described() {
     let describe = |(name, finding): &(String, Finding)| {
         let evidence = finding.evidence.first().filter(|line| !line.starts_with("lag "));
@@ -234,7 +247,7 @@ fn recorded_runs_are_described() {
           allowed: 1 message delayed by reconnections
         subscriber 0 (connected to n2) was notified of a gap at 3.500 s: $.limited (during fault 1: kill n1)
     too-short--no-message-after-the-fault
-        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) received no message after the last fault, but too few were acknowledged on channel 0 to tell whether it is back
+        subscriber 0 (disconnected from n1 at 2.000 s, back on n2 at 2.500 s) received no message from after 2.000 s, but too few were acknowledged on channel 0 to tell whether it is back
     too-uncertain--few-messages
         all subscribers received again 2.120 s after fault 1, limit 1s;
           at most 2 connections/s;

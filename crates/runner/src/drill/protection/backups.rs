@@ -98,6 +98,7 @@ impl Drill {
                 },
                 None => Observation::BackupInterrupted { from, to },
             });
+            self.search_backups().await;
         }
     }
 }

@@ -24,7 +24,7 @@ use crate::{Runner, assemble};
 use firedrill_check::check::spec;
 use firedrill_check::history::protection::{Observation, Source};
 use firedrill_check::history::run::Stage;
-use firedrill_check::history::{Change, Evidence};
+use firedrill_check::history::{Call, Change, Evidence, Reply};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_check::quantity::Span;
 use firedrill_core::secret::files;
@@ -207,6 +207,7 @@ impl Restored<'_> {
     /// Runs the steps, starts the copy, and returns its reads. `None`: a step has failed, and is recorded.
     async fn restore(&mut self) -> Result<Option<Vec<Observation>>, CopyError> {
         let Restored { drill, systems, id, spec, .. } = *self;
+        let began = Instant::now();
         if self.is_local() {
             self.create().await?;
         }
@@ -249,6 +250,25 @@ impl Restored<'_> {
             from,
             read.err().map(|why| CopyError::Read(why.to_string()).to_string()),
         );
+        if let Some(archived_at) = drill.archived_at().await {
+            keep(Observation::Copied { fault: id, archived_at });
+        }
+        // The last removals before the restore are due only later.
+        let limits = self.options.prepared.scenario.protection_checks();
+        if let Some(within) =
+            limits.filter_map(|check| check.value.within()).max().filter(|_| is_read)
+        {
+            let keep = |read| {
+                if let Observation::Read { source, from, call, reply, .. } = read
+                    && let (Call::Elements { key }, Reply::Values(found)) = (call, reply)
+                {
+                    keep(Observation::ErasureRead { source, from, key, found });
+                }
+            };
+            drill.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
+            let again = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);
+            let _ = drill.unless_stopped(again).await?;
+        }
         Ok(is_read.then(|| reads.into_inner()))
     }
 

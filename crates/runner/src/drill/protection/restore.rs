@@ -8,6 +8,7 @@ use crate::drill::commands::Purpose;
 use crate::drill::groups::Systems;
 use crate::drill::reconcile::Reconciler;
 use crate::error::Abort;
+use firedrill_agent::plaintext::Scan;
 use firedrill_check::history::protection::{Observation, Place};
 use firedrill_check::history::run::Stage;
 use firedrill_check::history::{Change, Evidence, Time};
@@ -20,6 +21,8 @@ pub(super) struct Pending {
     nodes: Vec<NodeId>,
     /// Whether its injection is proven. Otherwise no command runs.
     is_proven: bool,
+    /// Whether the destroyed data had values of the drill.
+    had_writes: bool,
     /// Holds back the backups.
     _backups: Option<OwnedMutexGuard<()>>,
 }
@@ -34,6 +37,10 @@ impl Drill {
         effect: Effect,
     ) -> Change {
         let (nodes, mut backups) = (effect.victims.clone(), None);
+        let mut had_writes = false;
+        if matches!(spec, Spec::RestoreCopy(_) | Spec::Disaster(_)) {
+            self.search_backups().await;
+        }
         let change = match &spec {
             Spec::RestoreCopy(copy) => {
                 backups =
@@ -45,7 +52,7 @@ impl Drill {
                 self.protection.disasters.send_modify(|count| *count += 1);
                 let mut change = reconciler.inject(id, effect).await;
                 if change.unproven.is_none() {
-                    self.destroy(id, disaster, &nodes, &mut change).await;
+                    had_writes = self.destroy(id, disaster, &nodes, &mut change).await;
                 }
                 change
             }
@@ -53,21 +60,28 @@ impl Drill {
         };
         self.protection.restores.lock().insert(
             id,
-            Pending { spec, nodes, is_proven: change.unproven.is_none(), _backups: backups },
+            Pending {
+                spec,
+                nodes,
+                is_proven: change.unproven.is_none(),
+                had_writes,
+                _backups: backups,
+            },
         );
         change
     }
 
+    /// Returns whether the data had values of the drill.
     async fn destroy(
         &self,
         fault: u32,
         disaster: &Disaster,
         nodes: &[NodeId],
         change: &mut Change,
-    ) {
+    ) -> bool {
         let Some(storage) = self.target.storage() else {
             change.unproven = Some("this target destroys no data".into());
-            return;
+            return false;
         };
         let (marks, archived_at, mut has_writes) = (self.marks(), self.archived_at().await, false);
         // One at a time, because nodes may share a volume.
@@ -85,7 +99,7 @@ impl Drill {
                 }
                 Err(error) => {
                     change.unproven = Some(error.to_string());
-                    return;
+                    return false;
                 }
             }
         }
@@ -96,6 +110,18 @@ impl Drill {
             archived_at,
             keeps: !disaster.keep.is_empty(),
         });
+        has_writes
+    }
+
+    async fn are_empty(&self, nodes: &[NodeId]) -> bool {
+        let Some(storage) = self.target.storage() else { return false };
+        for node in nodes {
+            let examined = storage.examine(node, &self.marks(), None).await;
+            if !examined.is_ok_and(|examined| examined.scan == Scan::default()) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Heals a fault. If it has a restore, the heal includes that.
@@ -111,12 +137,18 @@ impl Drill {
                 let restored = self.restore_copy(systems, id, copy).await;
                 Change { issued, ..self.with_proof(reconciler.heal(id).await, restored) }
             }
-            Some(Pending { spec: Spec::Disaster(disaster), nodes, is_proven: true, .. }) => {
-                Change {
-                    issued,
-                    ..self.restore_nodes(reconciler, systems, id, &disaster.restore.0, nodes).await
-                }
-            }
+            Some(Pending {
+                spec: Spec::Disaster(disaster),
+                nodes,
+                is_proven: true,
+                had_writes,
+                ..
+            }) => Change {
+                issued,
+                ..self
+                    .restore_nodes(reconciler, systems, id, &disaster.restore.0, nodes, *had_writes)
+                    .await
+            },
             _ => reconciler.heal(id).await,
         };
         if pending.is_some_and(|pending| matches!(pending.spec, Spec::Disaster(_))) {
@@ -133,11 +165,16 @@ impl Drill {
         id: u32,
         steps: &[RestoreStep],
         nodes: &[NodeId],
+        had_writes: bool,
     ) -> Change {
         let purpose =
             Purpose { stage: Stage::Recovery, target: self.target.as_ref(), nodes, are_down: true };
         let mut is_restored =
             self.run_steps(systems, id, steps, RestorePhase::BeforeStart, purpose).await;
+        let is_complete = steps.iter().all(|step| step.when == RestorePhase::BeforeStart);
+        if is_restored && is_complete && !had_writes && self.are_empty(nodes).await {
+            self.observe(Observation::NothingLoaded { fault: id });
+        }
         let from = self.clock.now();
         let mut change = reconciler.heal(id).await;
         if is_restored && !self.stop.soft.is_cancelled() {

@@ -21,9 +21,15 @@ impl Drill {
         self.scenario().is_some_and(|scenario| scenario.searches(place))
     }
 
-    pub(super) fn add_scan(&self, place: Place, scan: Scan) {
+    pub(super) fn add_scan(&self, place: Place, mut scan: Scan) {
         if self.searches(place) {
-            self.protection.scans.lock().entry(place).or_default().add(scan);
+            let mut all = self.protection.scans.lock();
+            let total = all.entry(place).or_default();
+            if place == Place::Backups {
+                // Each search covers the whole folder again.
+                scan.bytes = scan.bytes.saturating_sub(total.bytes);
+            }
+            total.add(scan);
         }
     }
 
@@ -62,11 +68,17 @@ impl Drill {
         }
     }
 
+    /// Searches the backup folder, from which a later backup or a restore may remove files.
+    pub(super) async fn search_backups(&self) {
+        let Some(options) = &self.options.protection else { return };
+        self.search_folder(Place::Backups, backups_in(&options.paths.data)).await;
+    }
+
     /// Searches what ends with the nodes.
     pub(in crate::drill) async fn search_storage(&self) {
         let Some(options) = &self.options.protection else { return };
         self.search_links().await;
-        self.search_folder(Place::Backups, backups_in(&options.paths.data)).await;
+        self.search_backups().await;
         if let Some(storage) = self.target.storage().filter(|_| self.searches(Place::Data)) {
             // Many servers write their data only when they stop.
             let stopped = Condition { life: Life::Stopped, ..Condition::default() };

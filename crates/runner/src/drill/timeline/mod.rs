@@ -23,6 +23,10 @@ pub(super) struct Timeline {
     pub faults: Vec<PlannedFault>,
     /// The number of faults in the plan. Higher IDs are those of unplanned faults.
     planned: usize,
+    /// When `preflight` last allowed the drill.
+    pub preflight_at: Time,
+    /// Whether the first fault waits for a new answer.
+    pub needs_preflight: bool,
     /// Whether any injection has started.
     pub has_injected: bool,
     /// The faults that are healed, or that could not be injected.
@@ -70,6 +74,8 @@ impl Timeline {
             end: origin + plan.load,
             faults: plan.faults.clone(),
             planned: plan.faults.len(),
+            preflight_at: Time::ZERO,
+            needs_preflight: false,
             has_injected: false,
             finished: BTreeSet::new(),
             pending: plan.faults.iter().cloned().collect(),

@@ -77,6 +77,7 @@ impl Listener {
         let Member { reader, service, .. } = &mut self.member;
         while let Some(event) = events.next().await {
             let event = event.map_err(|error| Error::External(root_cause(&error)))?;
+            inbox.retry_after = event.retry.map_or(inbox.retry_after, Duration::from_millis);
             let text = event.data.unwrap_or_default();
             let kind = event.event.as_deref().unwrap_or("message");
             reader.read(&Frame::new(&text, Some(kind)), &service.texts, inbox);

@@ -45,13 +45,17 @@ pub(super) struct Frame<'a> {
     event: Option<&'a str>,
     /// Its JSON values. Some protocols put a number before the JSON, or several values into one frame.
     documents: Vec<Value>,
+    /// Whether nothing follows these values.
+    is_json: bool,
 }
 
 impl<'a> Frame<'a> {
     pub fn new(text: &'a str, event: Option<&'a str>) -> Frame<'a> {
         let json = &text[text.find(['{', '[']).unwrap_or(0)..];
-        let documents = serde_json::Deserializer::from_str(json).into_iter().map_while(Result::ok);
-        Frame { text, event, documents: documents.collect() }
+        let mut values = serde_json::Deserializer::from_str(json).into_iter();
+        let documents = Vec::from_iter(values.by_ref().map_while(Result::ok));
+        let is_json = !documents.is_empty() && values.byte_offset() == json.len();
+        Frame { text, event, documents, is_json }
     }
 
     /// The matches of a path, with arrays replaced by their items.
@@ -110,6 +114,8 @@ pub(super) struct Reader {
     cursor_path: Option<JpQuery>,
     event: Option<String>,
     gap: Option<(Matcher, String)>,
+    /// Whether the first frame with a message was valid JSON.
+    expects_json: Option<bool>,
     /// The cursor of the last message.
     pub cursor: Option<Value>,
 }
@@ -122,6 +128,7 @@ impl Reader {
             cursor_path: compile(receive.cursor.as_ref(), placeholders)?,
             gap: gap.zip(receive.gap.as_ref().map(|gap| gap.description.clone())),
             event: receive.event.clone(),
+            expects_json: None,
             cursor: None,
         })
     }
@@ -141,6 +148,16 @@ impl Reader {
                 has_any = true;
                 has_own |= inbox.receive(texts, &text_of(value));
             }),
+        }
+        // Engine.IO separates the values of one answer with this character.
+        let is_json = frame.is_json || frame.text.contains('\x1e');
+        self.expects_json = self.expects_json.or(has_own.then_some(is_json));
+        if !is_json
+            && self.expects_json == Some(true)
+            && frame.text.contains('{')
+            && texts.find(frame.text).next().is_some()
+        {
+            inbox.receive_damaged(frame.text);
         }
         let lacked_cursor = self.cursor.is_none() && self.cursor_path.is_some();
         if has_own || has_any {

@@ -66,6 +66,8 @@ pub struct Inbox {
     heartbeat: Duration,
     next_ping: Instant,
     awaits_pong: bool,
+    /// The least delay before the next attempt, as the server requests it.
+    pub(crate) retry_after: Duration,
 }
 
 impl Inbox {
@@ -91,6 +93,7 @@ impl Inbox {
             heartbeat,
             next_ping: Instant::now(),
             awaits_pong: false,
+            retry_after: Duration::ZERO,
         }
     }
 
@@ -186,6 +189,12 @@ impl Inbox {
             self.expects_plain.get_or_insert(true);
             return self.search(texts, text);
         }
+        self.receive_damaged(text);
+        true
+    }
+
+    /// Records the arrival of a text that users could not read as its message.
+    pub(in crate::client) fn receive_damaged(&mut self, text: &str) {
         if !std::mem::replace(&mut self.observations.lock().has_damage, true) {
             tracing::warn!(
                 "subscriber {} received the damaged text {:?}",
@@ -194,7 +203,6 @@ impl Inbox {
             );
         }
         self.deliver(DAMAGED.0, DAMAGED.1);
-        true
     }
 
     /// Sets or clears a mistake in the scenario that the subscriber has noticed.

@@ -1,0 +1,88 @@
+//! Holds, waits and faults on demand lengthen a drill. The added time dilutes shares and percentiles.
+
+use std::time::Duration;
+
+use crate::check::spec::{self, Spec, When};
+use crate::check::timeline::Timeline;
+use crate::check::{Finding, Verdict};
+use crate::history::action::ActionKind;
+use crate::history::run::Run;
+use crate::history::{LoadSpan, Time};
+
+/// A step may be this late without anybody's help.
+const SLACK: Duration = Duration::from_millis(500);
+
+/// The added time, if a check passes only with it. `judge` repeats the check on another run.
+pub(super) fn needed_time(
+    run: &Run,
+    spec: &Spec,
+    finding: &Finding,
+    judge: impl Fn(&Run) -> Finding,
+) -> Option<Duration> {
+    let (when, share) = match spec {
+        Spec::Availability(rule) => (rule.when, Some(("availability_percent", rule.at_least))),
+        Spec::Probe(spec::Probe { within: None, holds: Some(least), when, .. }) => {
+            (when.unwrap_or(When::All), Some(("probe_good_percent", *least)))
+        }
+        Spec::Latency(rule) => (rule.when, None),
+        _ => return None,
+    };
+    let LoadSpan { began, ended } = run.record.load?;
+    let (added, phases) = (added(run, began, ended?), Timeline::from_record(&run.record));
+    let in_phase = |&(from, to): &(Time, Time)| -> Duration {
+        phases.spans(when, from, to).iter().map(|(from, to)| to.since(*from)).sum()
+    };
+    let time = Some(added.iter().map(in_phase).sum::<Duration>()).filter(|time| !time.is_zero())?;
+    let is_needed = match share {
+        Some((figure, least)) => {
+            let planned = 1.0 - time.div_duration_f64(in_phase(&(began, ended?))).min(1.0);
+            1.0 - finding.figures.get(figure)? / 100.0 > (1.0 - least.fraction()) * planned
+        }
+        None => {
+            let mut planned = run.clone();
+            let is_added = |at| added.iter().any(|(from, to)| (*from..*to).contains(&at));
+            planned.record.operations.retain(|operation| !is_added(operation.invoked));
+            judge(&planned).verdict != Verdict::Pass
+        }
+    };
+    is_needed.then_some(time)
+}
+
+/// The intervals by which planned injections and heals, and the end, came later than the plan has them.
+fn added(run: &Run, began: Time, end: Time) -> Vec<(Time, Time)> {
+    use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
+    let mut kinds = run.actions.iter().map(|action| &action.kind);
+    if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
+    {
+        return vec![];
+    }
+    let (planned, demanded): (Vec<_>, Vec<_>) = run.record.faults.iter().partition(|f| f.line > 0);
+    let changes = planned.iter().flat_map(|fault| {
+        [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
+    });
+    let mut changes =
+        Vec::from_iter(changes.filter_map(|(change, at)| Some((change.as_ref()?, at))));
+    changes.sort_by_key(|(change, _)| change.issued);
+    let (mut all, mut last, mut last_in_plan) = (vec![], began, Duration::ZERO);
+    for (change, at) in changes {
+        all.push((last + at.saturating_sub(last_in_plan), change.issued));
+        (last, last_in_plan) = (last.max(change.effective), at);
+    }
+    let heals =
+        demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
+    let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
+    all.push((end - held(run, last, end).max(on_demand), end));
+    all.retain(|(from, to)| to.since(*from) > SLACK);
+    all
+}
+
+/// How long the plan was held between two times.
+pub(super) fn held(run: &Run, from: Time, to: Time) -> Duration {
+    let holds = run.actions.iter().filter(|action| action.kind == ActionKind::Hold);
+    let lengths = holds.map(|hold| {
+        let mut later = run.actions.iter().filter(|action| action.at >= hold.at);
+        let next = later.find(|a| matches!(a.kind, ActionKind::Continue | ActionKind::Finish));
+        next.map_or(to, |action| action.at.min(to)).since(hold.at.max(from))
+    });
+    lengths.sum()
+}
