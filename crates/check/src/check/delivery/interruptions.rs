@@ -116,7 +116,8 @@ impl Measurement<'_> {
             move |(start, end)| {
                 let start = self.first_unanswered(subscriber, start)?;
                 // A pause that lasts into the next fault counts only if it is too long without that fault.
-                let least = if end <= next { UNINTERRUPTED } else { self.spec.within.0 };
+                let least =
+                    if end <= next || end == NEVER { UNINTERRUPTED } else { self.spec.within.0 };
                 (end.min(next).since(start) > least).then_some(start)
             },
         )

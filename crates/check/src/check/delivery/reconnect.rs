@@ -80,7 +80,9 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         None => {
             let remarks =
                 text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
-            Finding::pass(summary(recovery, longest) + &remarks)
+            Finding::pass(
+                summary(recovery, longest) + text::own_delay(facts, &all, longest) + &remarks,
+            )
         }
     };
     let finding = finding

@@ -24,6 +24,8 @@ pub const TOO_FEW_MESSAGES: &str =
     "; too few messages were sent to tell: raise `rate`, or use fewer `keys`";
 pub const NOT_INTERRUPTED: &str = "no fault disconnected a subscriber or stopped its messages, so \
      nothing shows that they can reconnect; inject a fault into the nodes that serve them";
+const NO_REPLAY: &str = "; resuming is untested, because no message was acknowledged while a \
+     subscriber was away: raise `rate` or `reconnect.backoff`";
 
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
 const IN_FLIGHT: Duration = Duration::from_millis(250);
@@ -266,9 +268,21 @@ pub fn highest_lags(totals: &Totals) -> String {
 
 /// Says if the drill has not tested how subscribers resume.
 pub fn undisturbed(facts: &Facts) -> &'static str {
-    let mut all = facts.subscriptions.subscribers.iter().map(Connections::of);
-    let is_tested = facts.record.faults.is_empty() || all.any(|all| all.ends().next().is_some());
-    if is_tested { "" } else { "; no subscriber was disconnected" }
+    let needs_replay = facts.subscriptions.subscribers.iter().filter_map(|subscriber| {
+        let all = Connections::of(subscriber).all;
+        let has_message = all.windows(2).filter_map(|two| {
+            let later = facts.publications.since(subscriber.key, two[0].end?.0).iter();
+            let mut times = later.take_while(|p| p.sent < two[1].from).flat_map(|p| p.acknowledged);
+            Some(times.any(|at| at < two[1].from))
+        });
+        has_message.max()
+    });
+    match needs_replay.max() {
+        _ if facts.record.faults.is_empty() => "",
+        None => "; no subscriber was disconnected",
+        Some(false) => NO_REPLAY,
+        Some(true) => "",
+    }
 }
 
 pub fn lag(phase: When, percentiles: &[String]) -> String {
@@ -314,6 +328,16 @@ pub fn unstable(all: &[Connections], recoveries: &[Recovery]) -> String {
     most.filter(|(ends, _)| *ends > 5 * recoveries.len())
         .map(|(ends, number)| format!("; subscriber {number} was disconnected {ends} times"))
         .unwrap_or_default()
+}
+
+/// Says if firedrill's own trouble has lengthened an interruption.
+pub fn own_delay(facts: &Facts, all: &[Connections], longest: &Interruption) -> &'static str {
+    let (from, to) = (longest.from, longest.from + longest.length);
+    let has_failed = all[longest.subscriber].local_failure.is_some_and(|(at, _)| at <= to);
+    match has_failed || facts.stalled(from, to) * 2 > longest.length {
+        true => "; this includes a delay of the runner or the client program",
+        false => "",
+    }
 }
 
 /// Says if a subscriber received nothing because publishing failed.

@@ -51,11 +51,25 @@ fn findings_have_their_data() {
     }
 }
 
+fn recorded(name: &str) -> Run {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/deliveries");
+    Run::read(&root.join(name).join(HISTORY_FILE)).unwrap()
+}
+
+#[test]
+fn pass_says_if_no_message_needed_a_replay() {
+    let mut run = recorded("ok--resumed-after-a-kill");
+    // The subscribers are away from 2 s to 2.5 s.
+    for operation in &mut run.record.operations[8..10] {
+        operation.outcome = crate::check::fixtures::unknown();
+    }
+    let summary = MessageCheck::Delivery(Default::default()).check(&run).summary;
+    assert!(summary.contains("resuming is untested"), "{summary}");
+}
+
 #[test]
 fn silence_at_the_end_is_no_pass_with_a_longer_limit() {
-    let folder = "tests/deliveries/not-reconnected--stops-receiving-later";
-    let run =
-        Run::read(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(HISTORY_FILE)).unwrap();
+    let run = recorded("not-reconnected--stops-receiving-later");
     for text in
         [r#"{"delivery": {"guarantee": "at-most-once"}}"#, r#"{"reconnect": {"within": "5s"}}"#]
     {
