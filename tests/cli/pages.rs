@@ -128,6 +128,8 @@ fn truncated_record_gives_a_page_that_says_so() {
     }
     home.run("report released-register").expect(0, &[]);
     assert_eq!(result(&folder)["verdict"], "pass");
+    home.run("report released-register -o reports/released-register/report.json")
+        .expect(2, &["is not overwritten"]);
     home.run("report nothing").expect(2, &["no run `nothing`"]);
 }
 

@@ -50,6 +50,9 @@ fn subscribers_resume_after_a_restart() {
         output.expect(0, &["delivered to 6 subscribers exactly once"]);
         let figure = |name: &str| delivery["figures"][name].as_f64().unwrap();
         assert!(figure("deliveries") >= 3.0 * figure("acknowledged_messages"), "{delivery}");
+        let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
+        let compared = &report["runs"][0]["key_figures"]["values"]["recovery_ms"]["value"];
+        assert!(compared.as_f64() >= Some(figure("interruption_ms")), "{compared}");
         let again = home.run(&format!("check {}", home.run_folder().display()));
         again.expect(0, &[delivery["summary"].as_str().unwrap()]);
     });

@@ -146,7 +146,10 @@ impl Scan {
             _ => {
                 let (mut buffer, mut tail) = (vec![0; 64 << 10], vec![]);
                 while let count @ 1.. = file.read(&mut buffer)? {
-                    self.bytes += count as u64;
+                    // An archive without files has only zeros.
+                    if buffer[..count].iter().any(|byte| *byte != 0) {
+                        self.bytes += count as u64;
+                    }
                     if marks.are_in_stream(&mut tail, &buffer[..count]) {
                         self.found.insert(name.into());
                         break;
@@ -221,7 +224,7 @@ mod tests {
     #[test]
     fn counts_what_it_has_examined_and_reports_damage() {
         assert_eq!(scan(&gzip(&[7; 2_000])), Scan { bytes: 2_000, ..Scan::default() });
-        assert_eq!(scan(&gzip(b"")).bytes, 0);
+        assert_eq!(scan(&gzip(&[0; 10_240])).bytes, 0);
         assert_eq!(scan(b"PGDMP\x01\x0e\0\x04\x08\x01\x01").skipped.len(), 1);
         assert_eq!(scan(&[&gzip(b"text")[..10], &[0xff; 50]].concat()).skipped.len(), 1);
     }

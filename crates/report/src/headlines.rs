@@ -29,7 +29,7 @@ impl RunReport {
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
         let judged: Vec<Judged> = checks.iter().zip(cases).collect();
         self.headlines = vec![
-            outage(record, &rule, &figures, &judged),
+            outage(record, &rule, &figures, &judged, &judgement.cases),
             loss(record, &figures, &judged),
             availability(&self, &figures, &judged),
         ];
@@ -76,7 +76,13 @@ fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
     }
 }
 
-fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Judged]) -> Headline {
+fn outage(
+    record: &Record,
+    rule: &spec::Recovery,
+    all: &KeyFigures,
+    judged: &[Judged],
+    cases: &[Case],
+) -> Headline {
     let has_clients = record.header.workload.has_clients();
     let of_all_faults = spec::Recovery { from: Since::Injection, ..rule.clone() };
     let mut figure = match has_clients && *rule != of_all_faults {
@@ -87,18 +93,18 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
         true => "from the injection until the service was back",
         false => "until the probes were good again",
     };
-    // The clients that publish can be back long before the subscribers.
-    for (_, Case { finding, .. }) in judged {
-        let unfinished = finding.figures.get("not_reconnected_ms");
-        let ms = finding.figures.get("reconnect_ms").or(unfinished).copied().unwrap_or_default();
-        if let Some(figure) = figure.as_mut().filter(|figure| ms > figure.value) {
-            let resolution = finding.figures.get("reconnect_resolution_ms").copied();
-            (figure.value, figure.resolution) = (ms, resolution.unwrap_or_default());
-            note = "until all subscribers received again";
+    for (case, other) in
+        cases.iter().filter_map(|case| Some((case, key_figures::other_recovery(case)?)))
+    {
+        if let Some(figure) =
+            figure.as_mut().filter(|f| (other.at_least, other.value) >= (f.at_least, f.value))
+        {
+            *figure = other;
+            note = match case.kind {
+                CaseKind::Check => "until all subscribers received again",
+                _ => "the time of the restore",
+            };
         }
-        figure.iter_mut().for_each(|time| {
-            time.at_least |= unfinished.is_some() || finding.code == Code::NotReconnected
-        });
     }
     let format = |ms| Metric::Recovery.format(ms);
     // Probes have no figure from the injection unless a check measures it.
@@ -109,12 +115,17 @@ fn outage(record: &Record, rule: &spec::Recovery, all: &KeyFigures, judged: &[Ju
     let (value, note) = match figure {
         _ if injected == 0 => ("not measured".into(), "no fault was injected".into()),
         None => ("unknown".into(), "the record does not show when the service was back".into()),
+        Some(Figure { at_least: true, value, .. }) if !has_clients => (
+            format!("over {}", format(value)),
+            "a probe was not good again within its limit".into(),
+        ),
         Some(Figure { at_least: true, value, .. }) => {
             (format!("over {}", format(value)), "the service was not seen to come back".into())
         }
         Some(Figure { value, resolution, .. }) => {
             let of = if injected > 1 { format!(", worst of {injected} faults") } else { "".into() };
-            (format(value) + after_heal, format!("{note}{of}; resolution {}", format(resolution)))
+            let step = (resolution > 0.0).then(|| format!("; resolution {}", format(resolution)));
+            (format(value) + after_heal, format!("{note}{of}{}", step.unwrap_or_default()))
         }
     };
     let limits = judged.iter().filter_map(|(check, case)| {
@@ -165,6 +176,10 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
         let is_beyond = key_figures::lost(check, case).zip(max).is_some_and(|(n, m)| n > m as f64);
         if limit.status == Status::Fail && !is_beyond {
             limit.text += "; the check failed for another reason";
+        } else if limit.status == Status::Pass
+            && record.faults.iter().any(|f| f.fault == "disaster")
+        {
+            limit.text += ", apart from the disaster's loss";
         }
         Some(limit)
     });

@@ -179,6 +179,9 @@ impl Reader {
     }
 
     async fn read_replica(&self, node: &NodeId, call: &Call) -> Option<Outcome> {
+        if let Some(mut client) = self.sessions.driver().client_at(node) {
+            return Some(client.invoke(call).await);
+        }
         self.sessions
             .guard_call(self.sessions.driver().read_replica(node, call), Duration::ZERO, Some)
             .await
@@ -239,6 +242,29 @@ impl Reader {
             Ok(())
         };
         try_join_all((0..CONCURRENCY).map(|_| work())).await.map(drop)
+    }
+
+    /// Reads from each node that has a [`Driver::client_at`], until it fails three times in a row. `source`: that of
+    /// the observations, instead of the node.
+    pub async fn read_nodes(&self, calls: &[Call], source: Option<Source>, record: Record<'_>) {
+        let source = &source;
+        let read = |node: NodeId| async move {
+            let mut client = self.sessions.driver().client_at(&node)?;
+            for call in calls.iter().cloned() {
+                let (from, mut retries) = (self.clock.now(), 0..2);
+                let reply = loop {
+                    if let Outcome::Ok(reply) = client.invoke(&call).await {
+                        break reply;
+                    }
+                    retries.next()?;
+                    sleep(PAUSE).await;
+                };
+                let source = source.clone().unwrap_or(Source::Replica(node.clone()));
+                record(Observation::Read { source, from, to: self.clock.now(), call, reply });
+            }
+            Some(())
+        };
+        join_all(self.nodes.iter().cloned().map(read)).await;
     }
 
     /// Removes a random acknowledged element in each `interval`, and reads the system and each replica again when

@@ -9,7 +9,7 @@ use crate::cli::{CliError, UsageError, terminal};
 use firedrill_check::history::run::find_history;
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::judge::CheckOptions;
-use firedrill_runner::reports::{self, HTML_FILE};
+use firedrill_runner::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_runner::runs;
 
 /// Finds a run by its folder or its name.
@@ -26,6 +26,9 @@ pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
     let mut contents = reports::read(&folder, &options);
     let path = args.output.clone().unwrap_or_else(|| folder.join(HTML_FILE));
     match &args.output {
+        Some(path) if path.ends_with(JSON_FILE) && path.exists() => {
+            return Err(UsageError::FileExists(path.clone()).into());
+        }
         Some(path) => replace_file(path, &contents.page(&folder)?)?,
         None => drop(contents.save(&folder).map_err(CliError::PageNotSaved)?),
     }

@@ -35,6 +35,13 @@ fn copy_in_local_processes_is_read() {
     let [fault, limit] = settings(LOCAL);
     run(&home, "redis-restore", &[&fault, &limit]).expect(0, &["ok    data-loss", "ok    set"]);
     assert_case(&home, "recovery", "ok", "the copy answered after");
+    let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
+    let compared = report["runs"][0]["key_figures"]["values"]["recovery_ms"]["value"].as_f64();
+    assert!(
+        compared
+            >= super::case(&home, "fault 1 restore-copy: restored")["figures"]["restore_ms"]
+                .as_f64()
+    );
     exists(&home.path("cleaned")).unwrap();
 }
 

@@ -1,6 +1,7 @@
 //! Drills of disaster recovery, with real servers on this machine.
 
 mod access;
+mod applications;
 mod copies;
 mod encryption;
 mod restores;

@@ -40,8 +40,12 @@ impl KeyFigures {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
             figures.measure_service(record, &recovery_rule(checks));
+            let times = [figures.get(Metric::Recovery)].into_iter();
+            let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
+            figures.set(Metric::Recovery, slowest(times.chain(others)));
         } else {
             figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));
+            figures.measure_probes(record, checks);
         }
         let lost = judged().filter_map(|(check, case)| lost(check, case)).reduce(f64::max);
         let is_down = figures.get(Metric::Recovery).is_some_and(|time| time.at_least);
@@ -83,6 +87,22 @@ impl KeyFigures {
             });
             self.set(metric, figure);
         }
+    }
+
+    fn measure_probes(&mut self, record: &Record, checks: &[RunCheck]) {
+        let probes = checks.iter().filter_map(|check| match &check.as_record()?.spec {
+            Spec::Probe(probe) if probe.within.is_some() => Some(probe),
+            _ => None,
+        });
+        let rules = probes.clone().map(|probe| {
+            let from = if probe.from == Some(Since::Heal) { "heal" } else { "injection" };
+            format!("probe {} from the {from}", probe.name)
+        });
+        self.set_condition("recovery", Vec::from_iter(rules).join(", "));
+        let all = Vec::from_iter(probes.map(|probe| super::probe::returns(probe, record)));
+        let faults = (0..record.faults.len()).filter(|_| record.faults.len() > 1);
+        self.recovery_by_fault =
+            faults.map(|at| slowest(all.iter().map(|times| times[at]))).collect();
     }
 
     fn set_condition(&mut self, name: &str, value: String) {
@@ -128,6 +148,17 @@ pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTim
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
     let times = Recovery(rule.clone()).times(record).into_iter();
     slowest(times.map(|time| Some(time?.figure)))
+}
+
+/// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.
+pub fn other_recovery(case: &Case) -> Option<Figure> {
+    let figure = |name| case.finding.figures.get(name).copied();
+    let unfinished = figure("not_reconnected_ms");
+    let value = unfinished.or(figure("interruption_ms")).or(figure("restore_ms"))?;
+    let at_least = unfinished.is_some()
+        || matches!(case.finding.code, Code::RestoreFailed | Code::NotReconnected);
+    let resolution = figure("interruption_resolution_ms").unwrap_or_default();
+    Some(Figure { value, resolution, at_least })
 }
 
 /// An unknown time may be the longest, unless another one never ended.
@@ -181,6 +212,38 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn probes_have_their_rule_and_a_figure_for_each_fault() {
+        use crate::check::fixtures::{kill, ms, record};
+        let mut record = record("register");
+        record.faults = vec![kill(0, ms(1e3), ms(9e3)), kill(1, ms(11e3), ms(19e3))];
+        for second in 0..20 {
+            let value = if (11..15).contains(&second) {
+                SampleValue::Fails("down".into())
+            } else {
+                SampleValue::Holds
+            };
+            let at = ms(f64::from(second) * 1e3);
+            record.samples.push(crate::history::Sample {
+                probe: "page".into(),
+                at,
+                returned: at,
+                value,
+            });
+        }
+        let spec = serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
+        let mut figures = KeyFigures::default();
+        figures.measure_probes(
+            &record,
+            &[RunCheck::Record(crate::check::ScopedCheck::new(spec, Scope::All, None))],
+        );
+        assert_eq!(figures.conditions["recovery"], "probe page from the injection");
+        assert_eq!(
+            Vec::from_iter(figures.recovery_by_fault.iter().flatten().map(|f| f.value)),
+            [0.0, 4e3]
+        );
+    }
 
     #[test]
     fn rule_of_one_fault_measures_all() {

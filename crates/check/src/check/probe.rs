@@ -14,6 +14,9 @@ mod recovery_time;
 mod share;
 mod text;
 
+use std::time::Duration;
+
+use super::figures::Figure;
 use super::{Check, Finding, spec};
 use crate::history::Record;
 use readings::Readings;
@@ -47,6 +50,16 @@ impl Check for Probe {
         }
         .about(&spec.name)
     }
+}
+
+/// The time until a probe was back after each fault.
+pub(super) fn returns(spec: &spec::Probe, record: &Record) -> Vec<Option<Figure>> {
+    let (readings, within) = (Readings::from_record(spec, record), spec.within.map(|span| span.0));
+    let ms = |time: Duration| time.as_secs_f64() * 1e3;
+    let recoveries = recovery_time::measure(spec, record, &readings, within.unwrap_or_default());
+    // An outage between two samples is not seen.
+    let figure = |(time, step): (Duration, Duration)| Figure::new(ms(time), ms(step).max(500.0));
+    recoveries.times().map(|time| time.map(figure)).collect()
 }
 
 #[cfg(test)]

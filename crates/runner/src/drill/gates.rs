@@ -106,9 +106,9 @@ impl Drill {
 
     /// Whether people or a wait have decided the time of this first fault, and the answer of `preflight` is old.
     pub(super) fn needs_preflight(&self, timeline: &Timeline, id: u32, now: Time) -> bool {
-        let has_gate = timeline.faults.iter().any(|fault| fault.id == id && fault.gate.is_some());
+        let has_gate = timeline.faults.iter().any(|fault| fault.id <= id && fault.gate.is_some());
         self.options.protection.iter().any(|o| !o.prepared.scenario.preflight.is_empty())
-            && (timeline.is_steered || has_gate)
+            && (timeline.is_steered || has_gate || !timeline.waited.is_zero())
             && now.since(timeline.preflight_at) > PREFLIGHT_AGE_MAX
     }
 

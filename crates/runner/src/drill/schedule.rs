@@ -108,6 +108,12 @@ impl Drill {
             let is_open = timeline.is_open_ended || timeline.held_since.is_some();
             let complete = is_idle && !is_open && self.clock.now() >= timeline.end;
             if complete && !self.waits_for_recovery(timeline) && !self.waits_for_samples(timeline) {
+                // A game day without any fault is no baseline, and must not pass.
+                let is_game_day =
+                    self.options.admission.iter().any(|p| !p.scenario.on_demand.is_empty());
+                if is_game_day && timeline.faults.is_empty() && !timeline.is_finishing {
+                    self.record_action(None, ActionKind::Finish);
+                }
                 return Ok(());
             }
             let wake = next.unwrap_or(timeline.end.max(self.clock.now() + TICK));

@@ -275,7 +275,9 @@ impl Drill {
             let reads = options.calls.len() * (1 + options.nodes.len());
             self.emit(EventKind::FinalReads { reads });
             let sink = self.monitor.clone() as Arc<dyn Sink>;
-            final_reads::run(options, driver.clone(), sink, self.clock).await.flaw
+            let flaw = final_reads::run(options, driver.clone(), sink, self.clock).await.flaw;
+            self.read_nodes(driver, book).await;
+            flaw
         };
         self.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
     }

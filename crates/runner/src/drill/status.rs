@@ -20,7 +20,8 @@ impl Drill {
         let next = next.map(|fault| {
             let blocked = timeline.blocked.clone().filter(|(id, ..)| *id == fault.id);
             let due_in = fault.at.saturating_sub(timeline.elapsed(now));
-            Next { fault: fault.id, due_in, waits: blocked.map(|(_, why, _)| why) }
+            let gate = fault.gate.as_ref().map(|_| "the condition of its step".into());
+            Next { fault: fault.id, due_in, waits: blocked.map(|(_, why, _)| why).or(gate) }
         });
         let outage = self.options.workload.as_ref().map(|_| {
             let pause = Duration::from_secs_f64(

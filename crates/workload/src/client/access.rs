@@ -140,6 +140,11 @@ impl WithAccess {
         WithAccess { inner, health: Health::new(shared.nodes.len(), Box::new(probe)), shared }
     }
 
+    fn user(&self, inner: Option<Box<dyn Client>>) -> User {
+        let (shared, health) = (self.shared.clone(), self.health.clone());
+        User { inner, shared, health, chosen: Mutex::default() }
+    }
+
     /// Grants a credential and uses it, so that a wrong setting is not taken for lost access.
     async fn try_credential(&self) -> Result<(), Error> {
         let (deadline, mut is_granted) = (Instant::now() + TRIAL_LIMIT, false);
@@ -163,8 +168,7 @@ impl Driver for WithAccess {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let inner =
             self.shared.accounts.is_none().then(|| self.inner.client(process)).transpose()?;
-        let (shared, health) = (self.shared.clone(), self.health.clone());
-        Ok(Box::new(User { inner, shared, health, chosen: Mutex::default() }))
+        Ok(Box::new(self.user(inner)))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -191,7 +195,12 @@ impl Driver for WithAccess {
         node: &'a NodeId,
         call: &'a Call,
     ) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { self.shared.try_at(node, AccessCall::of(call)?.credential()).await })
+        Box::pin(async {
+            match self.inner.client_at(node) {
+                None => self.shared.try_at(node, AccessCall::of(call)?.credential()).await,
+                inner => Some(self.user(inner).invoke(call).await),
+            }
+        })
     }
 
     fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {

@@ -133,6 +133,8 @@ pub struct Http {
     steps: Steps,
     /// The sessions whose client was replaced, for the next client.
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
+    /// For each node, the session of the clients that ask only this node.
+    pinned: Vec<Arc<Session>>,
     /// For the driver of a copy.
     settings: (Options, Api),
 }
@@ -246,7 +248,9 @@ impl Http {
             name,
         });
         let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup));
-        Ok(Http { service, balancer, renewal: None, keys, steps, idle: Arc::default(), settings })
+        let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
+        let idle = Arc::default();
+        Ok(Http { service, balancer, renewal: None, keys, steps, idle, pinned, settings })
     }
 
     /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
@@ -404,6 +408,10 @@ impl Driver for Http {
             return Ok(sender);
         }
         Ok(Box::new(self.new_user(process).map_err(client_error)?))
+    }
+
+    fn client_at(&self, node: &NodeId) -> Option<Box<dyn Client>> {
+        Some(Box::new(self.user_at(node)?))
     }
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {

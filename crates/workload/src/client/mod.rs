@@ -147,6 +147,10 @@ pub trait Driver: Send + Sync {
     fn knows_leader(&self) -> bool {
         true
     }
+    /// A client that asks only this node, if clients are spread over several nodes without replicas to read.
+    fn client_at(&self, _node: &NodeId) -> Option<Box<dyn Client>> {
+        None
+    }
     /// Reads from one node's own replica, without involving the others. `None`: this system has no such read.
     fn read_replica<'a>(
         &'a self,

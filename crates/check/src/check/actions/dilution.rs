@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::overlap;
 use crate::check::spec::{self, Spec, When};
 use crate::check::timeline::Timeline;
 use crate::check::{Finding, Verdict};
@@ -11,6 +12,8 @@ use crate::history::{LoadSpan, Time};
 
 /// A step may be this late without anybody's help.
 const SLACK: Duration = Duration::from_millis(500);
+/// At how many instants the load is examined.
+const STEPS: u32 = 10_000;
 
 /// The added time, if a check passes only with it. `judge` repeats the check on another run.
 pub(super) fn needed_time(
@@ -28,33 +31,50 @@ pub(super) fn needed_time(
         _ => return None,
     };
     let LoadSpan { began, ended } = run.record.load?;
-    let (added, phases) = (added(run, began, ended?), Timeline::from_record(&run.record));
-    let in_phase = |&(from, to): &(Time, Time)| -> Duration {
-        phases.spans(when, from, to).iter().map(|(from, to)| to.since(*from)).sum()
+    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
+    let (added, has_plan) =
+        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.line > 0));
+    let is_added = |at: Time| {
+        // Faults on demand lengthen this phase wherever they are.
+        let active = run
+            .record
+            .faults
+            .iter()
+            .filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
+        let is_demanded =
+            when == When::Faulted && has_plan && active.map(|f| f.line).max() == Some(0);
+        is_demanded || added.iter().any(|(from, to)| (*from..*to).contains(&at))
     };
-    let time = Some(added.iter().map(in_phase).sum::<Duration>()).filter(|time| !time.is_zero())?;
+    let instants = (0..STEPS).map(|step| began + length / STEPS * step);
+    let instants = Vec::from_iter(instants.filter(|at| phases.is_in_phase(*at, when)));
+    let [time, total] = [instants.iter().filter(|at| is_added(**at)).count(), instants.len()]
+        .map(|count| length / STEPS * count as u32);
+    // Outages that are planned one after the other may have become one.
+    let merged: Duration = overlap::unplanned(run).map(|(.., time)| time).sum();
     let is_needed = match share {
+        _ if (time + merged).is_zero() => false,
         Some((figure, least)) => {
-            let planned = 1.0 - time.div_duration_f64(in_phase(&(began, ended?))).min(1.0);
-            1.0 - finding.figures.get(figure)? / 100.0 > (1.0 - least.fraction()) * planned
+            let bad = (1.0 - finding.figures.get(figure)? / 100.0) * total.as_secs_f64();
+            bad + bad.min(merged.as_secs_f64())
+                > (1.0 - least.fraction()) * (total - time).as_secs_f64()
         }
         None => {
             let mut planned = run.clone();
-            let is_added = |at| added.iter().any(|(from, to)| (*from..*to).contains(&at));
             planned.record.operations.retain(|operation| !is_added(operation.invoked));
             judge(&planned).verdict != Verdict::Pass
         }
     };
-    is_needed.then_some(time)
+    is_needed.then_some(time + merged)
 }
 
-/// The intervals by which planned injections and heals, and the end, came later than the plan has them.
-fn added(run: &Run, began: Time, end: Time) -> Vec<(Time, Time)> {
+/// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: nobody
+/// changed any time.
+fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
     use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
     let mut kinds = run.actions.iter().map(|action| &action.kind);
     if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
     {
-        return vec![];
+        return None;
     }
     let (planned, demanded): (Vec<_>, Vec<_>) = run.record.faults.iter().partition(|f| f.line > 0);
     let changes = planned.iter().flat_map(|fault| {
@@ -73,7 +93,7 @@ fn added(run: &Run, began: Time, end: Time) -> Vec<(Time, Time)> {
     let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
     all.push((end - held(run, last, end).max(on_demand), end));
     all.retain(|(from, to)| to.since(*from) > SLACK);
-    all
+    Some(all)
 }
 
 /// How long the plan was held between two times.

@@ -4,6 +4,7 @@
 //! refuted hypothesis fails it. A hypothesis that nobody marked is not judged.
 
 mod dilution;
+mod overlap;
 #[cfg(test)]
 pub(super) mod tests;
 mod text;
@@ -90,7 +91,8 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
             replace(finding, Code::FaultSkipped, text::skipped(fault, action));
         } else if case.kind == CaseKind::Injection {
             if let Some(action) = find(ActionKind::InjectNow { fault: fault.id })
-                && let Some(other) = run.record.faults.iter().find(|f| are_separated(fault, f))
+                .or(find(ActionKind::HoldExpired { fault: fault.id }))
+                && let Some(other) = run.record.faults.iter().find(|f| overlap::is_lost(fault, f))
                 && finding.verdict == Verdict::Pass
             {
                 replace(finding, Code::FaultCutShort, text::separated(fault, other, action));
@@ -116,15 +118,6 @@ fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
     // `firedrill inject` plans a day for a fault that lasts until a person heals it.
     let is_planned = fault.line > 0 && fault.planned_for < Duration::from_secs(24 * 3600);
     (is_planned && length < fault.planned_for).then_some(length)
-}
-
-/// Whether two planned faults were active together for clearly less time than planned.
-fn are_separated(a: &FaultSpan, b: &FaultSpan) -> bool {
-    let end = |fault: &FaultSpan| fault.planned_at + fault.planned_for;
-    let planned = end(a).min(end(b)).saturating_sub(a.planned_at.max(b.planned_at));
-    let span = |f: &FaultSpan| Some((f.injected.as_ref()?.issued, f.healed.as_ref()?.effective));
-    let together = span(a).zip(span(b)).map(|(a, b)| a.1.min(b.1).since(a.0.max(b.0)));
-    a.id != b.id && b.line > 0 && together.is_some_and(|time| time < planned.mul_f64(0.9))
 }
 
 fn replace(finding: &mut Finding, code: Code, summary: String) {

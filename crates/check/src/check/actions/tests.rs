@@ -187,3 +187,40 @@ fn drill_needs_its_faults_and_their_planned_overlap() {
     assert_eq!([5, 12].map(is_separated), [true, false]);
     assert!(has(Code::NoFault, vec![], ActionKind::Finish));
 }
+
+#[test]
+fn sample_that_waits_for_the_heal_shows_no_return() {
+    let code = |answered_at| {
+        let sample = |(at, returned)| Sample {
+            probe: "page".into(),
+            at: second(at),
+            returned: second(returned),
+            value: SampleValue::Holds,
+        };
+        let samples = [(9, 9), (10, answered_at), (16, 16)].map(sample).into();
+        let record =
+            Record { samples, faults: vec![planned(0, 10, 10)], ..fixtures::record("register") };
+        let spec = serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
+        crate::check::judge(&record, &[(spec, None)]).cases.pop().unwrap().finding.code
+    };
+    assert_eq!([11, 15].map(code), [Code::Ok, Code::TooShort]);
+}
+
+#[test]
+fn merged_faults_and_faults_on_demand_dilute_no_share() {
+    let is_diluted = |second_fault, when, (percent, least)| {
+        let mut record = fixtures::record("register");
+        fixtures::whole(&mut record, 40e3);
+        record.faults = vec![planned(0, 20, 20), second_fault];
+        let mut run = Run::from(record);
+        run.actions.push(Action::new(second(5), None, ActionKind::InjectNow { fault: 1 }));
+        let spec = Spec::Availability(spec::Availability { at_least: Ratio::new(least), when });
+        let finding = Finding::pass("").with_figure("availability_percent", percent);
+        dilution::needed_time(&run, &spec, &finding, |_| finding.clone()).is_some()
+    };
+    let merged = [20, 30].map(|at| is_diluted(planned(1, 30, at), spec::When::All, (90.0, 0.85)));
+    let demanded = FaultSpan { line: 0, ..planned(1, 5, 5) };
+    let phases = [spec::When::Faulted, spec::When::All]
+        .map(|when| is_diluted(demanded.clone(), when, (50.0, 0.49)));
+    assert_eq!([merged, phases], [[true, false]; 2]);
+}

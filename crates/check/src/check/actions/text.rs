@@ -31,7 +31,7 @@ pub(super) fn healed_outage(fault: &FaultSpan, heal: &Action) -> String {
 
 pub(super) fn diluted(added: Duration) -> String {
     format!(
-        "but not without the {:.0} s that holds, waits or faults on demand added",
+        "but not without the {:.0} s by which actions and waits changed the plan",
         added.as_secs_f64()
     )
 }
@@ -42,5 +42,14 @@ pub(super) fn held(fault: &FaultSpan, time: Duration) -> String {
 
 pub(super) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
     let (what, other) = (&fault.what, other.number());
-    format!("{what}: started {}, so it did not overlap fault {other} as planned", by(action))
+    let verb = if action.by.is_some() { "started" } else { "healed" };
+    format!("{what}: {verb} {}, so it did not overlap fault {other} as planned", by(action))
+}
+
+pub(super) fn joined((fault, other, _): (&FaultSpan, &FaultSpan, Duration)) -> String {
+    format!(
+        "fault {} was started during fault {}, unlike in the plan",
+        fault.number(),
+        other.number()
+    )
 }

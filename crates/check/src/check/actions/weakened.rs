@@ -1,6 +1,6 @@
 //! Passes that people have made easier: by a heal that ended an outage, or by waiting, which dilutes one.
 
-use super::{dilution, replace, text};
+use super::{dilution, overlap, replace, text};
 use crate::check::spec::{self, Since, Spec};
 use crate::check::{Code, Finding, Verdict, key_figures};
 use crate::history::action::ActionKind;
@@ -15,6 +15,7 @@ pub(in crate::check) fn review(
 ) -> Finding {
     if finding.verdict == Verdict::Fail {
         let planned = run.record.faults.iter().filter(|fault| fault.line > 0);
+        let finding = finding.with_evidence(overlap::unplanned(run).map(text::joined));
         return finding.with_evidence(planned.filter_map(|fault| {
             let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
             let time = dilution::held(run, from, to);

@@ -141,8 +141,13 @@ impl Inspection<'_> {
         match self.connections.latest(acknowledged).map(|connection| connection.end) {
             Some(None) => at.since(acknowledged),
             Some(Some((end, _))) if (acknowledged..at).contains(&end) => {
-                self.first_disturbance(acknowledged).min(end).since(acknowledged)
-                    + subscribed(end, at)
+                // A connection that an injection has just closed was intact until then.
+                let mut injections = self.facts.record.faults.iter().flat_map(|f| &f.injected);
+                let cause =
+                    injections.find(|c| (c.issued..=c.effective + UNINTERRUPTED).contains(&end));
+                let broken =
+                    cause.map_or_else(|| self.first_disturbance(acknowledged), |c| c.issued);
+                broken.min(end).since(acknowledged) + subscribed(end, at)
             }
             _ => subscribed(acknowledged, at),
         }
@@ -218,6 +223,15 @@ impl Inspection<'_> {
         let injected = |fault: &FaultSpan| Some(fault.injected.as_ref()?.effective);
         let starts =
             [faults.iter().filter_map(healed).max(), faults.iter().filter_map(injected).max()];
+        // A channel that takes no message any more shows nothing about its subscribers.
+        let sent =
+            self.facts.publications.since(self.subscriber.key, starts[0].unwrap_or_default());
+        let refused = sent.iter().rev().take_while(|p| p.acknowledged.is_none() && p.sent > newest);
+        if let Some((first, last)) = refused.last().zip(sent.last())
+            && last.sent.since(first.sent) >= within
+        {
+            return problem(Kind::Untested, first.sent);
+        }
         for start in starts.into_iter().flatten() {
             let later = self.facts.publications.since(self.subscriber.key, start);
             if arrivals.times[arrivals.times.len() - later.len()..].iter().any(Option::is_some) {

@@ -1,7 +1,7 @@
 //! Measures how long each subscriber receives no new message after a fault.
 //!
 //! A subscriber receives again when a message arrives that was sent after the injection (or the heal), and after the
-//! subscriber came back from its last disconnection during the fault. A replay does not count, because new messages may
+//! subscriber came back from the disconnections before that one. A replay does not count, because new messages may
 //! still not arrive. A later disconnection or silence is an interruption of its own, from when messages stopped
 //! arriving.
 
@@ -138,14 +138,15 @@ impl Measurement<'_> {
         let subscribers = self.facts.subscriptions.subscribers.iter().zip(all).enumerate();
         for (number, (subscriber, connections)) in subscribers {
             let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
-            let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= healed);
-            recovery.disconnected += usize::from(during.len() + later.len() > 0);
             let measure =
                 |from, lost| self.interruption((number, subscriber, connections), from, lost);
+            let back = measure(origin, None).to.map_or(healed, |at| at.min(healed));
+            let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= back);
+            recovery.disconnected += usize::from(during.len() + later.len() > 0);
             let first = measure(origin, during.last().copied());
             // After a disconnection just before the end of the load, there may be no message to wait for.
             let silent_since =
-                |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(healed, at);
+                |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(back, at);
             let later = later.into_iter().map(|at| measure(silent_since(at), Some(at)));
             let silences = self.silences(subscriber, first.to.unwrap_or(NEVER), next);
             let later = later.chain(silences.map(|from| measure(from, None)));

@@ -160,10 +160,11 @@ impl MessageCheck {
             return Finding::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
         };
         let facts = Facts::new(record, subscriptions);
-        match self {
+        let finding = match self {
             MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
             MessageCheck::Reconnect(spec) => reconnect::judge(&facts, spec),
-        }
+        };
+        reconnect::with_interruption(&facts, finding, Span(self.within()))
     }
 }
 

@@ -9,6 +9,7 @@ use crate::check::spec::Since;
 use crate::check::{Code, Finding};
 use crate::history::Time;
 use crate::history::deliveries::{Subscriber, SubscriberEvent};
+use crate::quantity::Span;
 
 /// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
 fn peak(facts: &Facts, from: Time) -> (usize, Time) {
@@ -97,4 +98,17 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
             .with_figure("reconnect_ms", milliseconds(longest.length))
             .with_figure("reconnect_resolution_ms", milliseconds(longest.length - longest.least)),
     }
+}
+
+/// Adds the longest time for which a subscriber received nothing new, counted from the injection.
+pub fn with_interruption(facts: &Facts, mut finding: Finding, within: Span) -> Finding {
+    let measured = judge(facts, &ReconnectCheck { within, from: Since::Injection, max_rate: None });
+    for (name, own) in [
+        ("reconnect_ms", "interruption_ms"),
+        ("reconnect_resolution_ms", "interruption_resolution_ms"),
+        ("not_reconnected_ms", "not_reconnected_ms"),
+    ] {
+        finding.figures.extend(measured.figures.get(name).map(|ms| (own.into(), *ms)));
+    }
+    finding
 }

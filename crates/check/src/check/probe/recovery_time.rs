@@ -13,6 +13,8 @@ use crate::quantity::Level;
 
 /// The part of its rise that an average may still have when it counts as back at its usual level.
 const REMAINDER: f64 = 0.02;
+/// A sample that takes longer may be waiting for the heal.
+const HANG: Duration = Duration::from_millis(500);
 
 /// How a probe developed after each fault.
 pub struct Recoveries<'a>(pub Vec<Recovery<'a>>);
@@ -35,6 +37,8 @@ pub enum Outcome<'a> {
     Stale(Duration),
     /// The probe was good, but can miss an outage of this length.
     Coarse(Duration),
+    /// Its only sample was answered after the heal.
+    Unanswered,
     /// The probe was never outside of its limits.
     Never,
     /// Good again after this time, with this resolution. The reading is the last one that was not good.
@@ -104,7 +108,18 @@ impl<'a> Window<'a> {
     fn judge(&self, spec: &spec::Probe, readings: &Readings) -> (Code, Outcome<'a>) {
         let Window { origin, end, within, .. } = *self;
         let timing = readings.timing;
-        let (inside, later) = self.readings.split_at(self.readings.partition_point(|r| r.at < end));
+        // A sample that hangs until the heal does not show a return during the fault.
+        let hangs = |r: &Reading| {
+            spec.from != Some(Since::Heal)
+                && r.is_good == Some(true)
+                && r.at + HANG < end
+                && r.returned > end
+        };
+        let count = self.readings.iter().take_while(|r| r.at < end && !hangs(r)).count();
+        let (inside, later) = self.readings.split_at(count);
+        if inside.is_empty() && later.first().is_some_and(hangs) {
+            return (Code::TooShort, Outcome::Unanswered);
+        }
         let Some(last) = inside.last() else {
             return (Code::ProbeWithoutData, Outcome::NoData(None));
         };
@@ -213,12 +228,16 @@ impl<'a> Recoveries<'a> {
 
     /// Returns the longest time until the probe was back, with its resolution.
     pub fn longest(&self) -> Option<(Duration, Duration)> {
-        let times = self.0.iter().filter_map(|recovery| match recovery.outcome {
+        self.times().flatten().max()
+    }
+
+    /// The same for each fault.
+    pub fn times(&self) -> impl Iterator<Item = Option<(Duration, Duration)>> {
+        self.0.iter().map(|recovery| match recovery.outcome {
             Outcome::Never => Some((Duration::ZERO, Duration::ZERO)),
             Outcome::Back(elapsed, resolution, _) => Some((elapsed, resolution)),
             _ => None,
-        });
-        times.max()
+        })
     }
 
     pub fn add_figures(&self, finding: Finding) -> Finding {

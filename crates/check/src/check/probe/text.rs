@@ -151,6 +151,10 @@ fn after_fault(spec: &Probe, recovery: &Recovery) -> String {
             "can miss an outage of {}: lower `every`, `timeout` or the scrape interval",
             ms(*resolution)
         ),
+        Outcome::Unanswered => "answered only after the fault: lower its `timeout`".into(),
+        Outcome::Never if spec.from == Some(Since::Heal) => {
+            "within its limits after the heal".into()
+        }
         Outcome::Never => "always within its limits".into(),
         Outcome::Back(elapsed, resolution, last) => format!(
             "back after {} \u{b1} {}; the last bad sample was {} at {}",

@@ -40,7 +40,7 @@ pub(super) fn check(run: &Run, limit: Span) -> Finding {
     let others: Vec<String> = others.take(20).map(|other| other.summary.clone()).collect();
     let lost = findings.iter().filter_map(|finding| figure(finding, "lost_writes"));
     worst.figures.extend(lost.reduce(|a, b| a + b).map(|lost| ("lost_writes".into(), lost)));
-    worst.with_evidence(others)
+    worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
 }
 
 /// `side`: 0 gives each missing write to the first fault that may have lost it, and 1 to the last.

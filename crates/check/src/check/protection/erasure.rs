@@ -8,7 +8,7 @@ use crate::check::operations::reply;
 use crate::check::{Code, Finding};
 use crate::history::protection::{Observation, Source};
 use crate::history::run::Run;
-use crate::history::{Call, Key, Outcome, Reply, Stage, Time};
+use crate::history::{Call, Key, Outcome, Reply, Time};
 use crate::quantity::Span;
 
 /// A read of a set.
@@ -24,7 +24,7 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
         let (&Call::Elements { key }, Reply::Values(elements)) = (&o.call, reply(o)?) else {
             return None;
         };
-        let node = o.node.clone().filter(|_| o.stage == Stage::Replica);
+        let node = o.node.clone();
         Some(Read {
             source: node.map_or(Source::System, Source::Replica),
             from: o.invoked,

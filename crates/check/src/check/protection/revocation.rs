@@ -114,7 +114,12 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             )),
         },
     };
+    let backup =
+        faults.iter().rfind(|f| f.is_disaster()).and_then(|f| facts::latest_backup(run, f.span));
+    let oldest = lost.iter().map(|used| granted[&used.credential]).min();
+    let are_newer = backup.zip(oldest).is_some_and(|(backup, at)| at > backup.from);
     finding
+        .with_evidence(are_newer.then(|| text::NEWER_GRANTS.to_string()))
         .with_figure("revoked_credentials", revoked.len() as f64)
         .with_figure("revoked_credentials_accepted", accepted_count as f64)
         .with_figure("granted_credentials_refused", lost_count as f64)

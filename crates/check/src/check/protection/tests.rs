@@ -386,3 +386,10 @@ fn recovery_lasts_until_the_last_step_of_the_restore() {
     };
     assert_eq!(["start", "load the dump"].map(code), [Code::Ok, Code::RecoveryTooSlow]);
 }
+
+#[test]
+fn answer_from_a_cache_is_no_loss_before_the_fault() {
+    let stale = read(Source::System, 69.5, values(67, |_| true));
+    let run = with(set(&DISASTER, |element| !(61..=70).contains(&element)), [stale]);
+    assert_eq!(LOSS.check(&run).code, Code::Ok);
+}

@@ -23,6 +23,8 @@ const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing wr
  the archive may be missing, or was not replayed";
 pub(super) const INTERRUPTED: &str = "a backup was still running when it was interrupted";
 pub(super) const NO_BACKUP: &str = "no backup finished; let the drill run longer";
+pub(super) const NEWER_GRANTS: &str =
+    "all refused credentials are newer than the latest backup: replay the grants, too";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
@@ -397,6 +399,14 @@ pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
     with_error(format!("the last request {request} was neither accepted nor refused"), why)
 }
 
+pub(super) fn unequal_nodes(items: &BTreeMap<&str, usize>) -> Option<String> {
+    let (node, least) = items.iter().min_by_key(|(_, count)| **count)?;
+    let (other, most) = items.iter().max_by_key(|(_, count)| **count)?;
+    (least < most).then(|| {
+        format!("at the end, {node} has {}, but {other} has {most}", count(*least, "write"))
+    })
+}
+
 pub(super) fn not_restored(fault: Injected) -> String {
     format!("{} was not proven, so no restore ran", name(fault))
 }
@@ -411,8 +421,8 @@ pub(super) fn nothing_loaded(fault: Injected) -> String {
 
 pub(super) fn harmless_restore(change: &str, fault: Injected) -> String {
     format!(
-        "no {change} lies between the latest backup and {}, so nothing could come back; leave \
-         more time between them",
+        "no {change} before {} concerns the content of the latest backup, so nothing could come \
+         back; leave more time before and after that backup",
         name(fault)
     )
 }

@@ -116,6 +116,11 @@ pub(super) fn follow<'a>(
         Observation::Read { source, from, to, call, reply } if *source == own => {
             Some((copy.is_some(), (*from, *to, call, reply)))
         }
+        Observation::Read { source: Source::Replica(_), from, to, call, reply }
+            if copy.is_none() =>
+        {
+            Some((true, (*from, *to, call, reply)))
+        }
         _ => None,
     }));
     reads.sort_by_key(|(_, (from, ..))| *from);
@@ -131,7 +136,15 @@ pub(super) fn follow<'a>(
             all.unread.push(key);
             continue;
         };
-        let present: HashSet<&i64> = last.items.iter().collect();
+        // A write is missing if any node answers without it.
+        let answers =
+            reads.iter().filter(|read| read.is_last).map(|read| read.items.iter().collect());
+        let present: HashSet<&i64> = answers.reduce(|a: HashSet<_>, b| &a & &b).unwrap_or_default();
+        let starts: HashMap<i64, Time> =
+            writes.iter().map(|w| (w.item, w.operation.invoked)).collect();
+        let newest =
+            |read: &Read| read.items.iter().filter_map(|item| starts.get(item)).max().copied();
+        let newest = Vec::from_iter(reads.iter().map(newest));
         let (surviving, missing): (Vec<_>, Vec<_>) =
             writes.into_iter().partition(|write| present.contains(&write.item));
         all.surviving.extend(surviving);
@@ -140,8 +153,15 @@ pub(super) fn follow<'a>(
         all.missing.extend(missing.into_iter().map(|write| {
             let seen_at = seen.get(&write.item).copied().unwrap_or_default();
             let seen_at = seen_at.max(write.acknowledged_at);
-            let later = &reads[reads.partition_point(|read| read.from <= seen_at)..];
-            let missed_at = later.iter().find(|read| read.is_whole).unwrap_or(last).to;
+            let mut later =
+                reads.iter().zip(&newest).skip(reads.partition_point(|read| read.from <= seen_at));
+            // Without a newer write and without a fault since, the answer may only be old.
+            let shows_loss = |(read, newest): &(&Read, &Option<Time>)| {
+                let is_between = |fault: &Injected| fault.from <= read.to && fault.to >= seen_at;
+                read.is_whole
+                    && (**newest > Some(write.acknowledged_at) || faults.iter().any(is_between))
+            };
+            let missed_at = later.find(shows_loss).map_or(last.to, |(read, _)| read.to);
             let faults = copy.map(|copy| [copy; 2]).or_else(|| causes(faults, seen_at, missed_at));
             Missing { write, faults }
         }));
@@ -195,4 +215,16 @@ pub(super) fn age_of_newer_copy(run: &Run, copy: Injected) -> Option<Duration> {
     let restored =
         later.filter(|operation| written(&operation.call).iter().any(|item| items.contains(item)));
     Some(ended.since(restored.map(|operation| operation.invoked).max()?))
+}
+
+/// How many items each node of an application has at the end.
+pub(super) fn items_by_node(run: &Run) -> BTreeMap<&str, usize> {
+    let mut all = BTreeMap::new();
+    for observation in &run.protection {
+        if let Observation::Read { source: Source::Replica(node), call, reply, .. } = observation {
+            let counts = found(call, reply).into_iter().map(|(.., items)| items.len());
+            *all.entry(node.as_str()).or_default() += counts.sum::<usize>();
+        }
+    }
+    all
 }

@@ -3,8 +3,10 @@
 
 use std::path::Path;
 
-use crate::check::Finding;
 use crate::check::delivery::MessageCheck;
+use crate::check::fixtures::{kill, ms, unknown};
+use crate::check::{Code, Finding};
+use crate::history::deliveries::SubscriberEvent;
 use crate::history::run::{HISTORY_FILE, Run};
 
 fn judged() -> Vec<(String, Finding)> {
@@ -61,10 +63,40 @@ fn pass_says_if_no_message_needed_a_replay() {
     let mut run = recorded("ok--resumed-after-a-kill");
     // The subscribers are away from 2 s to 2.5 s.
     for operation in &mut run.record.operations[8..10] {
-        operation.outcome = crate::check::fixtures::unknown();
+        operation.outcome = unknown();
     }
     let summary = MessageCheck::Delivery(Default::default()).check(&run).summary;
     assert!(summary.contains("resuming is untested"), "{summary}");
+}
+
+fn code(run: &Run, check: &str) -> Code {
+    serde_json::from_str::<MessageCheck>(check).unwrap().check(run).code
+}
+
+#[test]
+fn later_fault_does_not_excuse_a_silence() {
+    let mut run = recorded("ok--dead-connection-noticed-late");
+    run.record.faults.push(kill(1, ms(4_900.0), ms(5_000.0)));
+    assert_eq!(code(&run, r#"{"delivery": {"within": "1s"}}"#), Code::LateMessage);
+}
+
+#[test]
+fn short_disconnection_during_a_fault_counts_on_its_own() {
+    let mut run = recorded("ok--back-in-time");
+    let closed = SubscriberEvent::Disconnected { reason: "too old".into(), is_local: false };
+    let events = [(ms(3_500.0), closed), (ms(3_550.0), SubscriberEvent::Subscribed { node: None })];
+    run.subscriptions.as_mut().unwrap().subscribers[0].events.extend(events);
+    assert_eq!(code(&run, r#"{"reconnect": {"within": "1s"}}"#), Code::Ok);
+}
+
+#[test]
+fn channel_that_takes_no_more_messages_is_no_pass() {
+    let mut run = recorded("ok--resumed-after-a-kill");
+    run.record.operations[20..].iter_mut().for_each(|operation| operation.outcome = unknown());
+    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+        subscriber.deliveries.truncate(10);
+    }
+    assert_eq!(code(&run, r#"{"delivery": {"within": "1s"}}"#), Code::TooShort);
 }
 
 #[test]
@@ -73,8 +105,7 @@ fn silence_at_the_end_is_no_pass_with_a_longer_limit() {
     for text in
         [r#"{"delivery": {"guarantee": "at-most-once"}}"#, r#"{"reconnect": {"within": "5s"}}"#]
     {
-        let finding = serde_json::from_str::<MessageCheck>(text).unwrap().check(&run);
-        assert_eq!(finding.code, crate::check::Code::TooShort, "{finding:?}");
+        assert_eq!(code(&run, text), Code::TooShort, "{text}");
     }
 }
 

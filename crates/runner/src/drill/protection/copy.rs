@@ -250,6 +250,8 @@ impl Restored<'_> {
             from,
             read.err().map(|why| CopyError::Read(why.to_string()).to_string()),
         );
+        let calls = ledger.reads();
+        drill.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
         if let Some(archived_at) = drill.archived_at().await {
             keep(Observation::Copied { fault: id, archived_at });
         }
@@ -268,6 +270,7 @@ impl Restored<'_> {
             drill.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
             let again = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);
             let _ = drill.unless_stopped(again).await?;
+            drill.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
         }
         Ok(is_read.then(|| reads.into_inner()))
     }

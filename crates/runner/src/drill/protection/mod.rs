@@ -95,6 +95,14 @@ impl Drill {
         )
     }
 
+    /// Repeats the final reads at each node of an application, which may have its own data or its own cache.
+    pub(super) async fn read_nodes(&self, driver: &Arc<dyn Driver>, book: &AddressBook) {
+        let Some(ledger) = self.protection.ledger.get() else { return };
+        self.reader(driver, book)
+            .read_nodes(&ledger.reads(), None, &|read| self.observe(read))
+            .await;
+    }
+
     /// The sink of the load.
     pub(super) fn sink(&self) -> Arc<dyn Sink> {
         self.protection.ledger.get().map_or(self.monitor.clone(), |ledger| ledger.clone())

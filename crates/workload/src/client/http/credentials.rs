@@ -68,7 +68,8 @@ impl User {
         request: &Operation,
         arguments: Arguments<'_>,
     ) -> Result<bool, Error> {
-        let session = Session::new(self.connection.session.home);
+        let mut session = Session::new(self.connection.session.home);
+        session.is_pinned = self.connection.session.is_pinned;
         session.is_logged_in.store(true, Ordering::Relaxed);
         let service = Arc::clone(&self.service);
         let (connection, balancer) =

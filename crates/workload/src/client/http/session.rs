@@ -14,6 +14,8 @@ use reqwest::header::HeaderValue;
 pub(super) struct Session {
     /// The node to use while it answers, if clients connect to the nodes.
     pub(super) home: usize,
+    /// Whether it uses no other node.
+    pub(super) is_pinned: bool,
     pub(super) is_logged_in: AtomicBool,
     cookies: Jar,
     /// The hosts of the nodes that were asked.
@@ -23,6 +25,10 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(home: usize) -> Session {
         Session { home, ..Session::default() }
+    }
+
+    pub(super) fn pinned(home: usize) -> Session {
+        Session { is_pinned: true, ..Session::new(home) }
     }
 
     /// Declares that the host of this URL is a node.

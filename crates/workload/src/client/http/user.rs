@@ -7,7 +7,6 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::Service;
 use super::answer::Answer;
 use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
@@ -15,12 +14,13 @@ use super::pages::Page;
 use super::request::Request;
 use super::session::Session;
 use super::template::Placeholders;
+use super::{Http, Service};
 use crate::client::Client;
 use crate::client::access::Credential;
 use crate::error::{Error, HttpError};
 use firedrill_check::history::protection::AccessCall;
 use firedrill_check::history::{Call, Outcome, Reply};
-use firedrill_check::inventory::NodeId;
+use firedrill_check::inventory::{Backend, NodeId};
 
 /// The client of one process.
 pub(super) struct User {
@@ -34,10 +34,29 @@ pub(super) struct User {
     pub(super) idle: Option<Arc<Mutex<Vec<Arc<Session>>>>>,
 }
 
+impl Http {
+    /// A user that asks only this node, if it is one of several to which clients are sent.
+    pub(super) fn user_at(&self, node: &NodeId) -> Option<User> {
+        let Service { book, nodes, .. } = &*self.service;
+        let is_node = |backend: &Backend| backend.node.as_ref() == Some(node);
+        let serves =
+            self.service.is_at_nodes() && book.backends().is_none_or(|all| all.iter().any(is_node));
+        let index =
+            nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
+        self.user_of(self.pinned[index].clone(), false).ok()
+    }
+}
+
 impl User {
     /// Returns the server for the next request.
     pub(super) fn server(&self) -> Server {
-        self.balancer.choose(self.connection.session.home, &self.position)
+        let Session { home, is_pinned, .. } = *self.connection.session;
+        if !is_pinned {
+            return self.balancer.choose(home, &self.position);
+        }
+        let (address, node) =
+            (self.service.node_address(home), self.service.nodes.get(home).cloned());
+        Server { address, node, ..Server::default() }
     }
 
     /// Sends a request, and returns its answer. An error names the server and the request.

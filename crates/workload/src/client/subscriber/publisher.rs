@@ -5,13 +5,16 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Route, Server};
 use crate::Error;
 use crate::client::Client;
 use firedrill_check::history::{Call, Key, Message, Outcome};
 use firedrill_check::inventory::NodeId;
+
+/// How long a publisher tries the server that has closed its idle connection.
+const SAME_SERVER_LIMIT: Duration = Duration::from_millis(250);
 
 /// How to publish with a protocol.
 pub trait Protocol: Send + 'static {
@@ -53,10 +56,17 @@ impl<P: Protocol> Publisher<P> {
     }
 
     async fn open(&mut self, key: Key) -> Result<P::Connection, Error> {
-        if let Some(mut connection) = self.connection.take()
-            && self.protocol.refresh(&mut connection).await.is_ok()
-        {
-            return Ok(connection);
+        if let Some(mut connection) = self.connection.take() {
+            if self.protocol.refresh(&mut connection).await.is_ok() {
+                return Ok(connection);
+            }
+            // An idle publisher answers no ping, so its server may be healthy, and the next one down.
+            if let Some(server) = &self.server
+                && let Ok(Ok(connection)) =
+                    timeout(SAME_SERVER_LIMIT, self.protocol.connect(Some(server), key)).await
+            {
+                return Ok(connection);
+            }
         }
         self.server = self.route.as_mut().map(Route::advance).transpose()?;
         self.protocol.connect(self.server.as_ref(), key).await

@@ -1,0 +1,43 @@
+//! An application over HTTP, of which one node is restored from an old backup.
+
+use firedrill::history::Stage;
+use firedrill::history::run::{Run, find_history};
+use firedrill_testkit::Home;
+
+use super::{assert_case, run};
+
+const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/copies.py");
+
+fn drill(model: &str, operations: &str, checks: &str) -> Home {
+    let home = Home::new();
+    let scenario = format!(
+        "name: app\ntarget: {{local: {{zones: {{a: 3}}, ports: [client], command: [python3, '{SERVER}', '{{listen.client.host}}', \
+         '{{listen.client.port}}', '{{data}}']}}}}\nworkload: {{model: {model}, rate: 30/s, timeout: 5s, keys: 1, client: {{http: \
+         {{operations: {{{operations}}}}}}}}}\nbackup: {{run: [cp, '{{data}}/journal', '{{backups}}/{{name}}']}}\nfaults: [{{at: 9s, inject: \
+         {{disaster: {{nodes: n3, restore: [cp, '{{backups}}/n3', '{{data}}/journal']}}}}}}]\nrecover: 1s\nchecks: [{checks}]\n"
+    );
+    home.write("s.yaml", &scenario);
+    run(&home, "s.yaml", &[]).expect(1, &[]);
+    home
+}
+
+#[test]
+fn each_node_is_asked_for_lost_and_erased_data() {
+    let operations = "insert: {post: '/add/{key}/{value}'}, remove: {post: '/del/{key}/{value}'}, \
+                      elements: {get: '/{key}', values: '$[*]'}";
+    let home = drill("set", operations, "{data-loss: {at_most: 2s}}, {erasure: {within: 1s}}");
+    assert_case(&home, "data-loss", "data-loss-too-high", "at the end, n3 has");
+    assert_case(&home, "erasure", "erased-data-found", "fault 1");
+}
+
+#[test]
+fn each_node_is_asked_for_credentials() {
+    let operations = "grant: {post: '/add/t/{password}'}, revoke: {post: '/del/t/{password}'}, \
+                      use: {get: '/t/{password}'}";
+    let home = drill("access", operations, "{revocation: {within: 1s}}");
+    assert!(home.read("j.json").contains("n3 refused credential"));
+    let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
+    let answers =
+        record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());
+    assert_eq!(std::collections::BTreeSet::from_iter(answers.map(|o| &o.node)).len(), 3);
+}
