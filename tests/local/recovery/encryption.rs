@@ -85,6 +85,26 @@ fn each_requirement_of_tls_can_fail() {
 }
 
 #[test]
+fn node_that_restarts_without_its_tls_port_gives_no_pass() {
+    let Some(home) = home("redis-server") else { return };
+    certificates::make(&home.path(""));
+    home.write(
+        "server",
+        "port=$3; mkdir $4/started || port=0\nexec redis-server --bind $1 --port $2 --tls-port $port --tls-cert-file server.pem \
+         --tls-key-file server.key --tls-auth-clients no",
+    );
+    home.write(
+        "s.yaml",
+        "name: tls\nrecover: 1s\ntarget: {local: {nodes: {db: dc1}, ports: [client, secure], command: [sh, server, '{listen.client.host}', \
+         '{listen.client.port}', '{listen.secure.port}', '{data}']}}\nprobes: [{name: tls, tls: {port: secure}}]\n\
+         faults: [{at: 3s, for: 3s, inject: {kill: {nodes: db}}}]\nchecks: [{probe: {name: tls}}]\n",
+    );
+    home.run("run s.yaml").expect(3, &[]);
+    let report = std::fs::read_to_string(home.run_folder().join("report.json")).unwrap();
+    assert!(report.contains("probe-without-data"), "{report}");
+}
+
+#[test]
 fn mariadb_must_require_tls() {
     let Some(home) = home("mariadbd") else { return };
     certificates::make(&home.path(""));

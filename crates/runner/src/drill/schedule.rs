@@ -183,7 +183,9 @@ impl Drill {
         let (now, spans) = (self.clock.now(), Vec::from_iter(timeline.spans.values()));
         let end = timeline.end_of_plan.unwrap_or(now);
         let left = observation::remaining(&self.options.awaited, &self.samples, &spans, end, now);
-        let left = left.max(self.time_to_scale(&spans));
+        let left = left
+            .max(self.time_to_scale(&spans))
+            .max(self.time_to_probe_tls(timeline.last_change()));
         if let Some(left) = left.filter(|_| timeline.end_of_plan.replace(end).is_none()) {
             let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
             self.emit(EventKind::Sample(Sample { probe, at: end, returned: end, value }));

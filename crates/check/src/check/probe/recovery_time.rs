@@ -109,10 +109,12 @@ impl<'a> Window<'a> {
         let Window { origin, end, within, .. } = *self;
         let timing = readings.timing;
         // A sample that hangs until the heal does not show a return during the fault.
+        let before = self.readings.iter().rfind(|r| r.returned <= end);
+        let was_good = before.is_some_and(|r| r.is_good == Some(true));
         let hangs = |r: &Reading| {
             spec.from != Some(Since::Heal)
                 && r.is_good == Some(true)
-                && r.at + HANG < end
+                && (r.at + HANG < end || r.at < end && !was_good)
                 && r.returned > end
         };
         let count = self.readings.iter().take_while(|r| r.at < end && !hangs(r)).count();

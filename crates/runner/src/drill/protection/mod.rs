@@ -28,6 +28,7 @@ use crate::error::Abort;
 use crate::leftovers::Leftover;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_check::check::protection::ProtectionCheck;
+use firedrill_check::history::Time;
 use firedrill_check::history::protection::{Observation, Place, Source};
 use firedrill_check::inventory::AddressBook;
 use firedrill_core::event::EventKind;
@@ -41,6 +42,10 @@ use firedrill_workload::ledger::{Ledger, Reader};
 
 /// How long the reads after a heal are repeated.
 const READ_LIMIT: Duration = Duration::from_secs(10);
+/// How long after its effect probes may still take a heal for a part of the fault.
+const HEAL_MARGIN: Duration = Duration::from_millis(500);
+/// How long a drill waits for the last sample of a probe `tls`.
+const TLS_LIMIT: Duration = Duration::from_secs(60);
 /// The time limit for removing credentials.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(30);
 
@@ -101,6 +106,18 @@ impl Drill {
         self.reader(driver, book)
             .read_nodes(&ledger.reads(), None, &|read| self.observe(read))
             .await;
+    }
+
+    /// How much longer the load may continue until each probe `tls` has asked after the last heal. A fault excuses the
+    /// silence of a node, so earlier samples say nothing about one that has restarted.
+    pub(super) fn time_to_probe_tls(&self, healed: Option<Time>) -> Option<Duration> {
+        let (from, probes) = (healed? + HEAL_MARGIN, self.scenario()?.probes.iter());
+        let is_missing = probes.filter(|probe| probe.tls.is_some()).any(|probe| {
+            self.samples
+                .with(&probe.name, |series| series.readings.last().is_none_or(|(at, _)| *at < from))
+        });
+        Some((from + TLS_LIMIT).since(self.clock.now()))
+            .filter(|left| is_missing && !left.is_zero())
     }
 
     /// The sink of the load.
