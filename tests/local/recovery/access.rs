@@ -54,9 +54,9 @@ mod long {
         let Some(home) = home("psql") else { return };
         let url = "postgresql://postgres@{nodes.db.client}";
         let backup =
-            format!("backup={{at: 18s, run: [pg_dump, '{url}', '--file={{backups}}/dump']}}");
+            format!("backup={{at: 8s, run: [pg_dump, '{url}', '--file={{backups}}/dump']}}");
         let restore = format!(
-            "faults.0.inject.disaster.restore=[{{when: after-start, retry: true, run: [psql, '{url}', '--file={{backups}}/dump']}}]"
+            "faults.0.inject.disaster.restore=[{{when: after-start, retry: true, timeout: 1m, run: [psql, '{url}', '--file={{backups}}/dump']}}]"
         );
         run(&home, "postgres-restore", &[&ROLES[..], &[&backup, &restore]].concat()).expect(1, &[]);
         assert_case(&home, "revocation", "access-lost", "fault 1");
