@@ -81,7 +81,7 @@ impl Keys {
                 Ok(Event::Key(key)) if (key.modifiers - KeyModifiers::SHIFT).is_empty() => {
                     self.press(key.code)
                 }
-                // Pasted text is no sequence of keys.
+                // Pasted text is not a sequence of keys.
                 Ok(Event::Paste(text)) => {
                     let text = text.replace(char::is_control, " ");
                     self.prompt.iter_mut().for_each(|(.., answer)| *answer += &text);

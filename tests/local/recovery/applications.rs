@@ -1,4 +1,4 @@
-//! An application over HTTP, of which one node is restored from an old backup.
+//! An application over HTTP. One of its nodes is restored from an old backup.
 
 use firedrill::history::Stage;
 use firedrill::history::run::{Run, find_history};

@@ -108,7 +108,7 @@ impl Drill {
             let is_open = timeline.is_open_ended || timeline.held_since.is_some();
             let complete = is_idle && !is_open && self.clock.now() >= timeline.end;
             if complete && !self.waits_for_recovery(timeline) && !self.waits_for_samples(timeline) {
-                // A game day without any fault is no baseline, and must not pass.
+                // A game day without any fault is not a baseline, and must not pass.
                 let is_game_day =
                     self.options.admission.iter().any(|p| !p.scenario.on_demand.is_empty());
                 if is_game_day && timeline.faults.is_empty() && !timeline.is_finishing {

@@ -10,7 +10,7 @@ use crate::history::action::ActionKind;
 use crate::history::run::Run;
 use crate::history::{LoadSpan, Time};
 
-/// A step may be this late without anybody's help.
+/// A step may be this late without any action.
 const SLACK: Duration = Duration::from_millis(500);
 /// At how many instants the load is examined.
 const STEPS: u32 = 10_000;
@@ -67,8 +67,8 @@ pub(super) fn needed_time(
     is_needed.then_some(time + merged)
 }
 
-/// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: nobody
-/// changed any time.
+/// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no
+/// action changed any time.
 fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
     use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
     let mut kinds = run.actions.iter().map(|action| &action.kind);
