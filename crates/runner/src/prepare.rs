@@ -97,6 +97,7 @@ impl Runner {
     ) -> Result<Prepared, InvalidScenario> {
         let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
         let (config, set) = (overrides.config.as_deref(), &overrides.set);
+        check_unread_rules(file, config)?;
         let mut scenario = match &overrides.source {
             Some(source) => parse_scenario(file, source, config, set),
             None => read_scenario(file, config, set),
@@ -153,6 +154,14 @@ fn accept(
     accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     prepared.notes.extend(other_changes(&prepared.scenario));
     Ok(prepared)
+}
+
+/// Fails if a drill of this scenario would ignore the rules of a misplaced configuration. Healing must not call this.
+pub fn check_unread_rules(file: &Path, config: Option<&Path>) -> Result<(), InvalidScenario> {
+    match config {
+        Some(_) => Ok(()),
+        None => config::check_unread(file).map_err(|e| InvalidScenario::new(file, e)),
+    }
 }
 
 /// Describes what the drill does to the nodes in addition to its faults and its workload.
@@ -237,9 +246,6 @@ pub(crate) fn parse_scenario(
             .next()
             .is_some_and(|key| key.trim().eq_ignore_ascii_case("preflight"))
     };
-    if config.is_none() {
-        config::check_unread(file).map_err(|e| InvalidScenario::new(file, e))?;
-    }
     let config = config::find(config, file).map_err(|e| InvalidScenario::new(file, e))?;
     // The pod of a drill gets its secrets through longer paths.
     if let Some((path, _)) =

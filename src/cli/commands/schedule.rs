@@ -12,7 +12,7 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
 use firedrill_core::secret::{Reference, Secret};
 use firedrill_report::shell_quote;
-use firedrill_runner::{read_scenario, scenario_files};
+use firedrill_runner::{check_unread_rules, read_scenario, scenario_files};
 use firedrill_scenario::{After, Scenario, When};
 
 /// The name and the text of a file.
@@ -41,8 +41,9 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
     let (files, mut scenarios) =
         (scenario_files(&args.scenarios).map_err(CliError::invalid)?, vec![]);
     for file in &files {
-        let read =
-            read_scenario(file, args.config.as_deref(), &[]).inspect_err(output::print_errors);
+        let read = check_unread_rules(file, args.config.as_deref())
+            .and_then(|()| read_scenario(file, args.config.as_deref(), &[]))
+            .inspect_err(output::print_errors);
         let Ok(scenario) = read else { return Ok(Exit::Invalid) };
         if scenario
             .faults

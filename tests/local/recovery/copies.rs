@@ -72,7 +72,11 @@ fn killed_runner_leaves_no_copy() {
         "{{into: {{address: 'localhost:{}'}}, cleanup: [touch, cleaned], run: [sleep, '999']}}",
         other.port
     );
-    early(&home, &copy).wait_for("restore: sleep").signal(Signal::KILL);
+    let mut drill = early(&home, &copy);
+    drill.wait_for("restore: sleep");
+    // A misplaced configuration stops new drills, but not the cleanup.
+    home.write("firedrill.yml", "windows: [{days: mon}]");
+    drill.signal(Signal::KILL);
     eventually("the watchdog runs the cleanup", || exists(&home.path("cleaned")));
     home.assert_nothing_left();
 }
