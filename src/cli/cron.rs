@@ -113,6 +113,11 @@ fn has(field: &Field, value: i8) -> bool {
     field.as_ref().is_none_or(|values| values.contains(&value))
 }
 
+/// Whether the clocks showed the same time before, because daylight saving time has ended.
+pub fn is_repeated(zone: &TimeZone, at: Timestamp) -> bool {
+    zone.to_ambiguous_timestamp(zone.to_datetime(at)).earlier().is_ok_and(|first| first != at)
+}
+
 /// Lists the values, and joins three or more consecutive ones by `dash`.
 fn list(field: &Field, dash: &str, show: impl Fn(i8) -> String) -> String {
     let Some(values) = field else { return "*".into() };
@@ -148,18 +153,32 @@ impl Cron {
             && self.has_date(time.date())
     }
 
-    /// Whether one of its times is less than `within` ago. A local time that daylight saving time skips never comes,
-    /// and one that it repeats counts once.
+    /// Whether its latest time is less than `within` ago. A local time that daylight saving time skips never comes,
+    /// and one that it repeats counts once, unless the hour is `*`.
     pub fn is_due(&self, zone: &TimeZone, now: Timestamp, within: Duration) -> bool {
         let (second, within) = (now.as_second(), within.as_secs().min(86_400) as i64);
         let minutes =
             (0..).map(|ago| (second / 60 - ago) * 60).take_while(|at| second - at < within);
-        minutes.filter_map(|at| Timestamp::from_second(at).ok()).any(|at| {
-            let local = zone.to_datetime(at);
-            let is_first =
-                || zone.to_ambiguous_timestamp(local).earlier().is_ok_and(|first| first == at);
-            self.has(local) && (self.hours.is_none() || is_first())
-        })
+        let mut times = minutes.filter_map(|at| Timestamp::from_second(at).ok());
+        let latest = times.find(|at| self.has(zone.to_datetime(*at)));
+        latest.is_some_and(|at| self.hours.is_none() || !is_repeated(zone, at))
+    }
+
+    /// Its times in the year after `now`, in order.
+    pub fn times_in_a_year(&self, zone: &TimeZone, now: Timestamp) -> Vec<Timestamp> {
+        let dates = zone.to_datetime(now).date().series(1.day()).take(366);
+        let mut times = vec![];
+        for date in dates.filter(|date| self.has_date(*date)) {
+            for hour in (0..24).filter(|hour| has(&self.hours, *hour)) {
+                let minutes = (0..60).filter(|minute| has(&self.minutes, *minute));
+                times.extend(minutes.filter_map(|minute| {
+                    let local = date.at(hour, minute, 0, 0);
+                    let at = zone.to_ambiguous_timestamp(local).earlier().ok()?;
+                    (at > now && zone.to_datetime(at) == local).then_some(at)
+                }));
+            }
+        }
+        times
     }
 
     /// Its minutes in any time zone, as a field. The offsets of all zones are multiples of 15 minutes.
@@ -227,5 +246,14 @@ mod tests {
             [false; 3]
         );
         assert_eq!(["2026-10-25T00:30Z", "2026-10-25T01:30Z"].map(is_due), [true, false]);
+        // The job of the second 02:00 must not count as a late one of the first 02:30.
+        let twice = "0,30 2 * * *".parse::<Cron>().unwrap();
+        let is_due =
+            |now: &str| twice.is_due(&zone, now.parse().unwrap(), Duration::from_secs(3600));
+        let times =
+            ["2026-10-25T00:00Z", "2026-10-25T00:30Z", "2026-10-25T01:00Z", "2026-10-25T01:30Z"];
+        assert_eq!(times.map(is_due), [true, true, false, false]);
+        let year = cron.times_in_a_year(&zone, "2026-01-01T12:00Z".parse().unwrap());
+        assert_eq!(year.len(), 364, "one time is skipped, and none is repeated");
     }
 }

@@ -72,6 +72,8 @@ pub enum UsageError {
     CannotRun { program: String, source: io::Error },
     #[error("{0}: `after: confirm` needs a person: run it in a terminal, or with --ui")]
     NobodyConfirms(String),
+    #[error("{name} contains {defect}, which the job cannot contain")]
+    NotInJob { name: &'static str, defect: &'static str },
     #[error("--force requires a run: firedrill heal RUN --force")]
     ForceWithoutRun,
     #[error("--in-cluster accepts only one scenario")]

@@ -392,3 +392,26 @@ fn other_spellings_of_a_scenario_give_the_same_plan() {
         .replace('\n', "\r\n");
     assert_eq!(plan(&spelled), plan(SHORT));
 }
+
+#[test]
+fn two_reports_cannot_share_a_file() {
+    let home = Home::new();
+    home.write("s.yaml", SHORT);
+    fs::hard_link(home.write("old", "kept"), home.path("hard")).unwrap();
+    for (target, link) in [("new/r", "link"), ("new", "folder")] {
+        std::os::unix::fs::symlink(target, home.path(link)).unwrap();
+    }
+    for command in ["run s.yaml", "run s.yaml --in-cluster", "check s.yaml", "explore s.yaml"] {
+        for (junit, json) in
+            [("r", "r"), ("r", "./new/../r"), ("link", "folder/r"), ("old", "hard")]
+        {
+            let message = format!("--junit {junit} and --json {json} are the same file");
+            let is_built = cfg!(feature = "kubernetes") || !command.contains("cluster");
+            home.run(&format!("{command} --junit {junit} --json {json}"))
+                .expect(2, &[if is_built { &message } else { "" }]);
+        }
+    }
+    assert!(home.read("old") == "kept" && !home.path("new").exists() && home.runs().is_empty());
+    home.run("run s.yaml --json r --metrics r").expect(2, &["are the same file"]);
+    home.run("check none --junit /dev/null --json /dev/null").expect(2, &["none"]);
+}

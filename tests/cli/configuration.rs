@@ -1,7 +1,10 @@
 //! `firedrill.yaml`: probes and receivers for many scenarios.
 
-use firedrill_testkit::Home;
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+
 use firedrill_testkit::mock::{MockServer, Response};
+use firedrill_testkit::{Home, SHORT};
 
 #[test]
 fn record_keeps_its_configuration() {
@@ -20,7 +23,7 @@ notify:
     // As Windows' Notepad saves it.
     let wide = format!("\u{feff}{}", config.replace('\n', "\r\n"));
     let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    std::fs::write(home.path("drills/firedrill.yaml"), wide).unwrap();
+    fs::write(home.path("drills/firedrill.yaml"), wide).unwrap();
     home.write(
         "drills/s.yaml",
         &format!(
@@ -44,13 +47,20 @@ duration: 3s
     assert!(posts("/own").count() > 0, "{receiver:?}");
     let mut shared = posts("/shared");
     assert!(shared.any(|r| r.header("authorization") == Some("Bearer Open5esame")), "{receiver:?}");
-    std::fs::remove_dir_all(home.path("drills")).unwrap();
+    fs::remove_dir_all(home.path("drills")).unwrap();
     let run = home.run_folder();
-    for file in std::fs::read_dir(&run).unwrap().flatten().filter(|file| file.path().is_file()) {
-        let bytes = std::fs::read(file.path()).unwrap();
+    for file in fs::read_dir(&run).unwrap().flatten().filter(|file| file.path().is_file()) {
+        let bytes = fs::read(file.path()).unwrap();
         assert!(!String::from_utf8_lossy(&bytes).contains("Open5esame"), "{file:?}");
     }
     home.run(&format!("check {}", run.display())).expect(0, &["PASS  configured", "page: 7 in"]);
+    // Earlier releases ran drills with this.
+    let copy = run.join("firedrill.yaml");
+    fs::write(&copy, fs::read_to_string(&copy).unwrap() + "\nwindows: []\n").unwrap();
+    home.run(&format!("check {}", run.display())).expect(0, &["PASS  configured"]);
+    fs::remove_file(run.join("report.json")).unwrap();
+    home.run("history").expect(0, &["pass"]);
+    home.run(&format!("report {}", run.display())).expect(0, &[]);
 }
 
 const SCENARIO: &str = "name: x
@@ -97,4 +107,74 @@ fn scenario_may_be_called_firedrill_yaml() {
     home.write("other.yaml", &format!("{SCENARIO}{probes}").replace("page", "own"));
     home.run("plan firedrill.yaml").expect(0, &["probes: page"]);
     home.run("plan other.yaml").expect(0, &["probes: own"]);
+}
+
+#[test]
+fn unreadable_configuration_stops_drills() {
+    type Damage = fn(&std::path::Path) -> std::io::Result<()>;
+    let damages: [(Damage, &str); 6] = [
+        (|path| symlink("gone/rules.yaml", path), ": link to gone/rules.yaml: No such file"),
+        (|path| symlink(path, path), ": link to /"),
+        (|path| fs::create_dir(path), ": not a regular file"),
+        (|path| fs::write(path, b"\xff\xfe\x00\xd8"), ":"),
+        (|path| fs::write(path, "blackouts:\n  - a: b: c\n"), ":2:"),
+        (
+            |path| fs::File::create(path)?.set_permissions(PermissionsExt::from_mode(0o0)),
+            ": Permission denied",
+        ),
+    ];
+    let count = damages.len() - usize::from(rustix::process::getuid().is_root());
+    for (damage, reason) in &damages[..count] {
+        for file in
+            ["here/firedrill.yaml", "here/firedrill.yml", "firedrill.yaml", "drills/firedrill.yaml"]
+        {
+            let home = Home::new();
+            home.write("drills/s.yaml", SHORT);
+            fs::create_dir(home.path("here")).unwrap();
+            damage(&home.path(file)).unwrap();
+            let run = |arguments: &str| {
+                let mut command = home.command(&arguments.replace("FILE", "../drills/s.yaml"));
+                command.current_dir(home.path("here"));
+                home.start_command(command).end()
+            };
+            let message = format!("{}{reason}", file.trim_start_matches("here/"));
+            for command in [
+                "run FILE",
+                "explore FILE",
+                "serve --scenario FILE -- true",
+                r#"inject --scenario FILE {"pause":{"nodes":"n1"}}"#,
+                "schedule FILE --as cron --cron @daily",
+            ] {
+                run(command).expect(2, &[&message]);
+            }
+            run("plan FILE --config /dev/null").expect(0, &[]);
+            run("halt --machine --reason incident").expect(0, &[]);
+        }
+    }
+}
+
+#[test]
+fn empty_windows_are_refused() {
+    let home = Home::new();
+    home.write("s.yaml", SHORT);
+    for (windows, place) in [
+        ("windows: []", "1:1"),
+        ("windows: [{days: mon}, {}]", "1:24"),
+        ("windows:\n  - days:\n    from: '09:00'", "2:5"),
+    ] {
+        home.write("rules.yaml", windows);
+        let message = format!("rules.yaml:{place}: an empty value in `windows`");
+        home.run("run s.yaml --config rules.yaml").expect(2, &[&message]);
+    }
+    for windows in [
+        "windows:\n#  - days: mon",
+        "windows: [{days: []}]",
+        "windows: [{days: ''}]",
+        "windows:\n  -\n",
+    ] {
+        home.write("firedrill.yaml", windows);
+        home.run("run s.yaml").expect(2, &["firedrill.yaml:"]);
+    }
+    home.write("firedrill.yaml", "blackouts: []");
+    home.run("plan s.yaml").expect(0, &[]);
 }

@@ -80,9 +80,25 @@ fn prune_deletes_only_old_runs_that_are_restored() {
     let remaining = || runs.iter().map(|run| home.path(run).exists()).collect::<Vec<_>>();
     assert_eq!(remaining(), [true, true, false, false, true, true]);
     home.run("prune --older-than 90d")
-        .expect(0, &["deleted 2 of 6 runs", "kept reports/incident: its folder was renamed"]);
-    assert_eq!(remaining(), [true, true, false, false, false, false]);
+        .expect(0, &["deleted 1 of 6 runs", "kept reports/incident: its folder was renamed"]);
+    assert_eq!(remaining(), [true, true, false, false, false, true]);
     assert!(home.path("reports/notes").exists() && home.path("reports/link/report.json").exists());
+}
+
+#[test]
+fn prune_names_its_date_and_keeps_the_latest_run_and_pass() {
+    let home = Home::new();
+    let runs: Vec<String> = (1..=4).map(|day| write_run(&home, "reports", day, 1.0)).collect();
+    for result in runs[2..].iter().map(|run| format!("{run}/report.json")) {
+        home.write(&result, &home.read(&result).replace("\"pass\"", "\"fail\""));
+    }
+    let (started_at, age) = (jiff::Timestamp::now(), std::time::Duration::from_secs(180));
+    let output = home.run("prune --older-than 3m").expect(0, &["latest run", "latest pass"]);
+    let date = output.err.lines().next().unwrap().strip_prefix("keeping the runs since ").unwrap();
+    let format = |time: jiff::Timestamp| (time - age).strftime("%Y-%m-%d %H:%M UTC").to_string();
+    assert!((format(started_at)..=format(jiff::Timestamp::now())).contains(&date.to_string()));
+    home.run("prune --keep 0").expect(0, &["deleted 0 of 2 runs"]);
+    assert!(home.path(&runs[1]).exists() && home.path(&runs[3]).exists());
 }
 
 #[test]

@@ -199,7 +199,7 @@ fn reports_are_written_after_the_runner_is_killed() {
             "{page}"
         );
         home.assert_nothing_left();
-        home.run("prune --keep 0").expect(0, &["deleted 1 of 1 run"]);
+        home.run("prune --keep 0").expect(0, &["it is the latest run"]);
     }
 }
 

@@ -75,10 +75,11 @@ fn serve_heals_when_its_command_is_killed() {
         return;
     }
     let nodes = Nodes::running("");
-    let mut server = nodes
+    nodes.home.write("wait.sh", "env >env; exec sleep 1234");
+    let server = nodes
         .home
-        .start(&format!("serve --project {} -- sleep 1234", nodes.project.as_ref().unwrap()));
-    Api::of(&mut server, "control").call("PUT /faults/cut", "partition: {isolate: n2}", 200);
+        .start(&format!("serve --project {} -- sh wait.sh", nodes.project.as_ref().unwrap()));
+    Api::of_command(&nodes.home).call("PUT /faults/cut", "partition: {isolate: n2}", 200);
     assert!(nodes.snapshot("n2").contains("drop"));
     let command =
         nodes.home.processes().into_iter().find(|(_, command)| command.starts_with("sleep 1234"));

@@ -73,6 +73,9 @@ fn halt_stops_the_drill_of_a_cronjob() {
             ensure(log.contains(text), || log)
         });
     };
+    // Kubernetes gives this name to the Job of 2026-01-01, so its pod is late.
+    start("firedrill-pods-29453760");
+    wait_for_log("firedrill-pods-29453760", "not run: the pod started");
     start("first");
     wait_for_log("first", "fault 1: injected");
     switch("status").expect(0, &["running: pods"]);

@@ -176,7 +176,9 @@ fn heal_does_not_uncordon_for_a_drill_that_may_still_run_elsewhere() {
     let scenario = firedrill_testkit::SHORT
         .replace("target: {local: {zones: {dc1: 1, dc2: 1, dc3: 1}}}", target)
         .replace("client: store", "client: etcd");
-    home.write("s.yaml", &scenario);
+    // The cleanup does not need the configuration, not even for a probe that the scenario names.
+    home.write("s.yaml", &format!("{scenario}preflight: [{{probe: configured}}]\n"));
+    std::os::unix::fs::symlink("gone", home.path("firedrill.yaml")).unwrap();
     let heal = |arguments: &str| heal(&home, &format!("{arguments} --cluster-of s.yaml"));
     heal("").expect(
         4,

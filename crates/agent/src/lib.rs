@@ -6,6 +6,7 @@
 //! | [`process`] | starts, finds and signals the processes of local nodes |
 //! | [`proxy`] | injects faults into the links between local nodes, in user space |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
+//! | [`mysql`] | ends port checks so that MySQL does not block their address |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
@@ -24,6 +25,7 @@ pub mod control;
 pub mod conversation;
 mod error;
 pub mod folders;
+pub mod mysql;
 #[cfg(feature = "agents")]
 pub mod network;
 #[cfg(feature = "agents")]

@@ -17,6 +17,7 @@ use super::member::{Context, Member, NodeState, POLL_INTERVAL};
 use super::running::RunningTarget;
 use crate::error::{NodeError, NotReady};
 use firedrill_agent::control::Agent;
+use firedrill_agent::mysql;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::inventory::Endpoints;
@@ -192,8 +193,9 @@ pub(super) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16
         return PortState::Closed(internal);
     }
     let Some(outside) = observed.endpoint(port) else { return PortState::Open(internal) };
-    match timeout(CONNECT_TIMEOUT, TcpStream::connect(&outside)).await {
-        Ok(Ok(_)) => PortState::Open(outside),
-        _ => PortState::Closed(outside),
+    let attempt = timeout(CONNECT_TIMEOUT, TcpStream::connect(&outside)).await;
+    match mysql::is_accepted(attempt, port).await {
+        true => PortState::Open(outside),
+        false => PortState::Closed(outside),
     }
 }

@@ -25,6 +25,7 @@ use super::engine;
 use super::ports::Ports;
 use crate::error::{Error, NodeError};
 use firedrill_agent::control::Agent;
+use firedrill_agent::mysql;
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 
@@ -203,16 +204,18 @@ async fn sources(agent: &Agent, endpoint: &str, port: u16) -> Option<BTreeSet<Ip
         }
     };
     let before = callers().await?;
-    let _open = timeout(CONNECT_TIMEOUT, TcpStream::connect(endpoint)).await.ok()?.ok()?;
+    let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(endpoint)).await.ok()?.ok()?;
+    let mut new = BTreeSet::new();
     for _ in 0..POLLS_MAX {
-        let after = callers().await?;
-        let new: BTreeSet<IpAddr> = after.difference(&before).map(SocketAddr::ip).collect();
+        let Some(after) = callers().await else { break };
+        new.extend(after.difference(&before).map(SocketAddr::ip));
         if !new.is_empty() {
-            return Some(new);
+            break;
         }
         sleep(POLL_INTERVAL).await;
     }
-    None
+    mysql::close_check(stream, port).await;
+    Some(new).filter(|new| !new.is_empty())
 }
 
 #[cfg(test)]

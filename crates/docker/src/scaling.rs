@@ -14,6 +14,7 @@ use crate::discover::{self, ContainerState, DiscoveredNode, Zones};
 use crate::member::Member;
 use crate::ready::{PortState, accepted};
 use crate::running::RunningTarget;
+use firedrill_agent::mysql;
 use firedrill_check::history::NodeEventKind;
 use firedrill_check::history::scaling::{ALL_NODES, GroupSize};
 use firedrill_check::inventory::{Backend, NodeId};
@@ -159,12 +160,16 @@ impl RunningTarget {
 
     /// Whether the ready port of an added container is closed now.
     async fn refuses(&self, like: &Member, state: &ContainerState) -> bool {
-        let Some(address) = like.ready_port(&self.context).and_then(|port| state.endpoint(port))
-        else {
-            return false;
-        };
-        let connected = timeout(REFUSAL_LIMIT, TcpStream::connect(address)).await;
-        matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+        let Some(port) = like.ready_port(&self.context) else { return false };
+        let Some(address) = state.endpoint(port) else { return false };
+        match timeout(REFUSAL_LIMIT, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => {
+                mysql::close_check(stream, port).await;
+                false
+            }
+            Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
+            Err(_) => false,
+        }
     }
 
     /// Whether the ready port of an added container has accepted a connection from the agent of a node.

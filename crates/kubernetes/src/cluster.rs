@@ -13,6 +13,7 @@ use kube::runtime::utils::Backoff;
 use kube::{Api, Client, Config};
 
 use super::error::{ConnectError, SetupError};
+use super::kubeconfig::named_context;
 use super::login;
 use super::objects::{
     Deployment, EndpointSlice, Event, Ingress, Node, Pod, SelfSubjectAccessReview, Service,
@@ -24,7 +25,7 @@ pub use firedrill_target::restore_kubernetes::Which;
 
 /// Identifies the same cluster for another process or a later time, when the environment variable or the file's
 /// current context may have changed.
-pub(super) fn pinned(which: &Which) -> Which {
+pub fn pinned(which: &Which) -> Which {
     let from_environment = std::env::var_os("KUBECONFIG").map(PathBuf::from);
     let single_file = from_environment.filter(|path| !path.to_string_lossy().contains(':'));
     let path = which.kubeconfig.clone().or(single_file);
@@ -34,7 +35,7 @@ pub(super) fn pinned(which: &Which) -> Which {
         None => Kubeconfig::read(),
     };
     let current = config.ok().and_then(|config| config.current_context);
-    let context = which.context.clone().or(current);
+    let context = named_context(which).or(current);
     Which { kubeconfig: path, context, namespace: which.namespace.clone() }
 }
 
@@ -123,7 +124,7 @@ impl Cluster {
 
 /// Connects to a cluster, and checks that its API server responds.
 pub(super) async fn connect(which: &Which) -> Result<Cluster, SetupError> {
-    let options = KubeConfigOptions { context: which.context.clone(), ..Default::default() };
+    let options = KubeConfigOptions { context: named_context(which), ..Default::default() };
     let mut config = match &which.kubeconfig {
         Some(path) => from_file(path, &options)
             .await
@@ -131,7 +132,7 @@ pub(super) async fn connect(which: &Which) -> Result<Cluster, SetupError> {
         None => match Config::from_kubeconfig(&options).await {
             Ok(config) => config,
             // Do not replace a cluster that the user has named.
-            Err(error) if which.context.is_some() || std::env::var_os("KUBECONFIG").is_some() => {
+            Err(error) if options.context.is_some() || std::env::var_os("KUBECONFIG").is_some() => {
                 return Err(ConnectError::Selection(error).into());
             }
             // Without a kubeconfig file, firedrill may run in a pod.

@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::objects::Pod;
 use super::pod::PodState;
+use firedrill_agent::mysql;
 use firedrill_check::inventory::Endpoints;
 use firedrill_core::runtime;
 
@@ -281,14 +282,13 @@ pub(super) async fn accepts(pods: &Api<Pod>, pod: &str, port: u16) -> bool {
 /// Whether any of these addresses responds from here. A refused connection counts as a response, and so does an empty
 /// list.
 pub(super) async fn any_responds(addresses: &[SocketAddr]) -> bool {
-    let attempts =
-        addresses.iter().map(|address| timeout(CONNECT_TIMEOUT, TcpStream::connect(*address)));
-    let responded =
-        futures::future::join_all(attempts).await.into_iter().any(|result| match result {
-            Ok(Ok(_)) => true,
+    let attempts = addresses.iter().map(|address| async move {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(*address)).await {
             Ok(Err(e)) => e.kind() == std::io::ErrorKind::ConnectionRefused,
-            Err(_) => false,
-        });
+            attempt => mysql::is_accepted(attempt, address.port()).await,
+        }
+    });
+    let responded = futures::future::join_all(attempts).await.contains(&true);
     responded || addresses.is_empty()
 }
 

@@ -5,6 +5,15 @@ use kube::config::{AuthInfo, Cluster, Kubeconfig};
 
 use firedrill_target::restore_kubernetes::Which;
 
+/// The variable that replaces the current context of the environment's kubeconfig file.
+pub const CONTEXT_VARIABLE: &str = "FIREDRILL_KUBE_CONTEXT";
+
+/// The context to use instead of the current one.
+pub(super) fn named_context(which: &Which) -> Option<String> {
+    let variable = std::env::var(CONTEXT_VARIABLE).ok();
+    which.context.clone().or(variable.filter(|name| !name.is_empty() && which.kubeconfig.is_none()))
+}
+
 /// The parts of a kubeconfig file that one context uses.
 struct SelectedContext {
     context: String,
@@ -44,7 +53,7 @@ fn selection(which: &Which) -> Option<SelectedContext> {
         None => Kubeconfig::read(),
     };
     // Connecting reports an unreadable file.
-    select_context(read.ok()?, which.context.as_deref())
+    select_context(read.ok()?, named_context(which).as_deref())
 }
 
 /// The program that obtains the credentials for this cluster, with its arguments, if there is one.

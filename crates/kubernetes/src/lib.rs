@@ -102,7 +102,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use admission::AgentImage;
-pub use cluster::Which;
+pub use cluster::{Which, pinned};
 pub use components::components;
 pub use controller::Kind;
 pub use entry_point::EntryPoint;
@@ -112,9 +112,12 @@ pub use heartbeat::{MONITOR_LEASE, is_api_server_up};
 pub use job::claims::{Claim, ClaimReader, claims};
 pub use job::generators::GeneratorPods;
 pub use job::{JOB_RETENTION, Job};
-pub use kubeconfig::{describe_cluster, login_program};
+pub use kubeconfig::{CONTEXT_VARIABLE, describe_cluster, login_program};
 pub use machines::{CommandPair, Commands};
-pub use manifest::{CONFIG_PATH, DrillManifest, SCENARIO_PATH, SecretKey, cron_job, rbac};
+pub use manifest::{
+    CONFIG_PATH, DrillManifest, JOB_NAME, JOB_TIME_ZONE, SCENARIO_PATH, START_DEADLINE, SecretKey,
+    cron_job, rbac,
+};
 pub use permissions::Permission;
 pub use pod_resources::PodResources;
 pub use ports::{PortNumbers, Ports};

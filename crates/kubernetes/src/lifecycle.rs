@@ -13,6 +13,7 @@ use super::member::{Member, NodeState, SETTLE_TIMEOUT};
 use super::objects::{Event, Pod};
 use super::pod::PodState;
 use super::{Options, forward};
+use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_check::history::NodeEventKind;
 use firedrill_core::condition::Life;
@@ -165,9 +166,8 @@ impl Member {
         if let (true, Some(port)) = (context.options.forwarded, port) {
             return forward::accepts(&context.pods, &current.pod, port).await;
         }
-        let Some(address) = port.and_then(|port| Member::endpoint(current, port)) else {
-            return current.ready;
-        };
-        matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+        let Some(port) = port else { return current.ready };
+        let Some(address) = Member::endpoint(current, port) else { return current.ready };
+        mysql::is_accepted(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, port).await
     }
 }

@@ -5,8 +5,10 @@
 //! the journals of the drill's pod. Rejected: cleanup by the next drill, which may be a day away.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::permissions::{Permission, cluster_role, quoted, roles, scalar};
+use super::pod::JOB_LABEL;
 use super::pod_resources::PodResources;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::{Taint, TaintEffect};
@@ -16,6 +18,12 @@ use firedrill_core::secret::Secret;
 pub const SCENARIO_PATH: &str = "/scenario/scenario.yaml";
 /// The path of the configuration file in a drill's pod.
 pub const CONFIG_PATH: &str = "/scenario/firedrill.yaml";
+/// The variable with the name of the Job, in the pod of a CronJob. The name ends with the scheduled time.
+pub const JOB_NAME: &str = "FIREDRILL_JOB_NAME";
+/// The variable with the time zone of a CronJob, if its schedule names hours.
+pub const JOB_TIME_ZONE: &str = "FIREDRILL_JOB_TIMEZONE";
+/// How late the drill of a CronJob may start.
+pub const START_DEADLINE: Duration = Duration::from_secs(300);
 
 /// The security context of a drill's containers, without any privileges.
 const RESTRICTED: &str = "{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, \
@@ -28,7 +36,7 @@ pub struct DrillManifest {
     pub name: String,
     /// The namespace of the nodes and of the drill.
     pub namespace: String,
-    /// The schedule in cron syntax.
+    /// The schedule in cron syntax. Empty for a single Job.
     pub schedule: String,
     /// The time zone of the schedule. `None`: that of the cluster.
     pub time_zone: Option<String>,
@@ -116,6 +124,14 @@ pub fn cron_job(drill: &DrillManifest) -> String {
         let key = quoted(&key.name);
         format!("{{name: {key}, valueFrom: {{secretKeyRef: {{name: {name}, key: {key}}}}}}}")
     }));
+    // Variables instead of options, because the image may have an earlier release.
+    if !schedule.is_empty() {
+        let field = quoted(&format!("metadata.labels['{JOB_LABEL}']"));
+        env.push(format!("{{name: {JOB_NAME}, valueFrom: {{fieldRef: {{fieldPath: {field}}}}}}}"));
+        let is_hourly = schedule == "@hourly" || schedule.split_whitespace().nth(1) == Some("*");
+        let zone = drill.time_zone.as_deref().filter(|_| !is_hourly).map(quoted);
+        env.extend(zone.map(|zone| format!("{{name: {JOB_TIME_ZONE}, value: {zone}}}")));
+    }
     let files = drill.files.iter().map(|(name, text)| format!("  {name}: {}\n", quoted(text)));
     let evicting = drill.taints.iter().filter(|taint| taint.effect == TaintEffect::NoExecute);
     let tolerations = evicting.map(|Taint { key, value, .. }| {
@@ -134,7 +150,7 @@ metadata: {{name: {name}, namespace: {namespace}}}
 spec:
   schedule: {schedule}
 {time_zone}  concurrencyPolicy: Forbid
-  startingDeadlineSeconds: 300
+  startingDeadlineSeconds: {deadline}
   jobTemplate:
     spec:
       backoffLimit: 0
@@ -188,6 +204,7 @@ spec:
             .as_ref()
             .map(|zone| format!("  timeZone: {}\n", quoted(zone)))
             .unwrap_or_default(),
+        deadline = START_DEADLINE.as_secs(),
         image = quoted(image),
         command = command.join(", "),
         env = env.join(", "),
@@ -303,6 +320,20 @@ mod tests {
             &objects(&text)[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
         let source = serde_json::json!({"name": "firedrill-x", "key": "REDIS_PASSWORD"});
         assert_eq!(container["env"][1]["valueFrom"]["secretKeyRef"], source);
+    }
+
+    #[test]
+    fn only_pods_of_a_schedule_learn_their_time() {
+        let variables = |schedule: &str| -> Vec<serde_json::Value> {
+            let (schedule, time_zone) = (schedule.into(), Some("Europe/Berlin".into()));
+            let text = cron_job(&DrillManifest { schedule, time_zone, ..drill("name: x\n") });
+            let pod = &objects(&text)[1]["spec"]["jobTemplate"]["spec"]["template"]["spec"];
+            let all = pod["containers"][0]["env"].as_array().unwrap();
+            all[1..].iter().map(|variable| variable["name"].clone()).collect()
+        };
+        assert_eq!(variables("30 2 * * *"), [JOB_NAME, JOB_TIME_ZONE]);
+        assert_eq!(variables("30 * * * *"), [JOB_NAME]);
+        assert!(variables("").is_empty());
     }
 
     #[test]

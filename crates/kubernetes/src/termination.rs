@@ -22,6 +22,7 @@ use super::pod::PodState;
 use super::resource_faults::PROCESS_CAPABILITIES;
 use super::running_target::RunningTarget;
 use firedrill_agent::control::ProcessAgent;
+use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_target::TargetError;
 
@@ -224,9 +225,10 @@ impl Member {
         for address in addresses {
             // Another pod may have this address by now.
             let is_old = || !self.current.borrow().addresses.contains(&address.ip());
+            let connect = || timeout(CONNECT_TIMEOUT, TcpStream::connect(address));
             while Instant::now() < deadline
                 && is_old()
-                && matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+                && mysql::is_accepted(connect().await, address.port()).await
             {
                 sleep(POLL_INTERVAL / 5).await;
             }

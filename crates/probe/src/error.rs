@@ -88,6 +88,11 @@ pub(crate) enum TlsFlaw {
     Certificate(String),
     #[error("refuses the handshake: {0}; does the probe need `cert` and `key`?")]
     Handshake(String),
+    #[error(
+        "is not asked again, because MySQL would block this address after more broken handshakes; \
+         the probe needs `protocol: mysql`, and a client `mysql` that can log in"
+    )]
+    HandshakeLimit,
     #[error("has no address at this port")]
     NoAddress,
     #[error("does not answer in time")]

@@ -1,9 +1,12 @@
 //! Finds the configuration file: the one of `--config`, or `firedrill.yaml` in the current folder.
+//!
+//! Invariant: a file that exists but cannot be read is an error, because it may have rules that forbid the drill.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
-use crate::error::{ConfigError, UnreadRules};
+use crate::error::{Cause, ConfigError, UnknownRules, UnreadRules};
 use crate::folder::CONFIG_FILE;
 use firedrill_check::history::encoding;
 use firedrill_scenario::ConfigFile;
@@ -19,29 +22,62 @@ pub(crate) fn find(
     }
 }
 
-/// Fails if a configuration in or above the current folder or that of the scenario has rules that nothing would read.
+/// Fails if a configuration in or above the current folder or that of the scenario may have rules that nothing would
+/// read.
 pub(crate) fn check_unread(scenario: &Path) -> Result<(), ConfigError> {
-    if in_folder(Path::new(""), scenario)?.is_some_and(|config| config.has_rules()) {
+    // Parsing reports a syntax error in this one.
+    let own = in_folder(Path::new(""), scenario)?;
+    if own.is_some_and(|config| config.has_rules() || config.syntax_error().is_some()) {
         return Ok(());
     }
     let starts = [scenario, Path::new(".")].map(fs::canonicalize);
     let folders = starts.iter().flatten().flat_map(|path| path.ancestors());
     let files = folders.flat_map(|folder| [CONFIG_FILE, "firedrill.yml"].map(|n| folder.join(n)));
-    let unread = files.filter_map(|path| read(&path).ok()).find(ConfigFile::has_rules);
-    unread.map_or(Ok(()), |ConfigFile { name, .. }| {
-        Err(ConfigError { name, source: UnreadRules.into(), is_named: false })
-    })
+    // A folder above that the user may not enter does not show whether it has a file.
+    for path in files.filter(|path| path.symlink_metadata().is_ok()) {
+        let Some(config) = read_if_present(&path, scenario)? else { continue };
+        if let Some((place, message)) = config.syntax_error() {
+            let name = format!("{}:{}:{}", config.name, place.line, place.column);
+            return Err(unknown_rules(name, message));
+        } else if config.has_rules() {
+            let (name, source) = (config.name, UnreadRules.into());
+            return Err(ConfigError { name, source, is_named: false });
+        }
+    }
+    Ok(())
 }
 
 /// Reads the configuration in a folder, if there is one.
 pub(crate) fn in_folder(folder: &Path, scenario: &Path) -> Result<Option<ConfigFile>, ConfigError> {
-    let path = folder.join(CONFIG_FILE);
-    let canonical = fs::canonicalize(&path).ok();
-    if !path.is_file() || canonical == fs::canonicalize(scenario).ok() {
-        return Ok(None);
-    }
-    // A scenario may have this name, too.
-    Ok(Some(read(&path)?).filter(|config| !config.is_scenario()))
+    read_if_present(&folder.join(CONFIG_FILE), scenario)
+}
+
+/// `None`: nothing has this name, or a scenario has it.
+fn read_if_present(path: &Path, scenario: &Path) -> Result<Option<ConfigFile>, ConfigError> {
+    let cause: Cause = match (fs::canonicalize(path), fs::read_link(path)) {
+        (Ok(file), _) if fs::canonicalize(scenario).is_ok_and(|own| own == file) => {
+            return Ok(None);
+        }
+        // Reading a pipe would block.
+        (Ok(file), _) if !file.is_file() => "not a regular file".into(),
+        (Err(error), Ok(target)) => format!("link to {}: {error}", target.display()).into(),
+        // Without access to the folders above, the relative path may still work.
+        _ => match read(path) {
+            Ok(config) => return Ok(Some(config).filter(|config| !config.is_scenario())),
+            Err(_) if is_missing(path) => return Ok(None),
+            Err(error) => error.source,
+        },
+    };
+    Err(unknown_rules(path.display().to_string(), cause))
+}
+
+fn is_missing(path: &Path) -> bool {
+    let kind = path.symlink_metadata().map_err(|error| error.kind());
+    matches!(kind, Err(ErrorKind::NotFound | ErrorKind::NotADirectory))
+}
+
+fn unknown_rules(name: String, cause: impl Into<Cause>) -> ConfigError {
+    ConfigError { name, source: UnknownRules(cause.into()).into(), is_named: false }
 }
 
 /// Whether this file is a configuration, to tell it from the scenarios in the same folder.

@@ -349,6 +349,14 @@ pub struct ConfigError {
 )]
 pub(crate) struct UnreadRules;
 
+/// Why it is unknown whether a configuration can refuse drills.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{0}; it may have windows, blackouts or preflight, so repair or remove it, or name another \
+     file with --config"
+)]
+pub(crate) struct UnknownRules(pub Cause);
+
 const CONFIG_HINT: &str = "; --config expects a file with `probes` and `notify` for many scenarios";
 
 /// Why a secret cannot be read.

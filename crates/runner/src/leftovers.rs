@@ -40,7 +40,6 @@ pub(crate) enum Leftover {
 struct Job {
     run: String,
     file: PathBuf,
-    config: Option<PathBuf>,
     target: String,
     leftover: Leftover,
 }
@@ -48,11 +47,9 @@ struct Job {
 impl Leftover {
     /// Writes it to the run's folder under this name, and returns the entry for the journal.
     pub fn save(self, name: &str, prepared: &Prepared, paths: &RunPaths) -> std::io::Result<Undo> {
-        let (file, config) = (prepared.file.clone().into(), prepared.config().map(PathBuf::from));
         let job = Job {
             run: paths.run.clone(),
-            file,
-            config,
+            file: prepared.file.clone().into(),
             target: prepared.plan.target.clone(),
             leftover: self,
         };
@@ -72,8 +69,7 @@ impl Job {
         let read = |path: &Path| -> Result<Scenario, Cause> {
             let (source, set) =
                 (firedrill_check::history::encoding::read(path)?, folder::overrides(run));
-            let mut scenario =
-                prepare::parse_scenario(&self.file, &source, self.config.as_deref(), &set)?;
+            let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
             let kinds = scenario.targets.iter().map(|target| target.kind());
             if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {
                 let _ = scenario.retarget(kind); // it has this target

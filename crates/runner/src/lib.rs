@@ -66,7 +66,7 @@ pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};
 pub use firedrill_target::provider::Prepared;
-pub use prepare::{Overrides, check_unread_rules, read_scenario, scenario_files};
+pub use prepare::{Overrides, check_unread_rules, read_for_cleanup, read_scenario, scenario_files};
 pub use providers::Providers;
 pub use run::{RunOptions, missing_program, not_run};
 

@@ -156,7 +156,8 @@ fn accept(
     Ok(prepared)
 }
 
-/// Fails if a drill of this scenario would ignore the rules of a misplaced configuration. Healing must not call this.
+/// Fails if a drill of this scenario would ignore the rules of a misplaced or unreadable configuration.
+/// Healing must not call this.
 pub fn check_unread_rules(file: &Path, config: Option<&Path>) -> Result<(), InvalidScenario> {
     match config {
         Some(_) => Ok(()),
@@ -231,11 +232,30 @@ pub fn read_scenario(
     config: Option<&Path>,
     set: &[(String, String)],
 ) -> Result<Scenario, InvalidScenario> {
-    let unreadable = |e| InvalidScenario::new(file, format!("{}: {e}", file.display()));
-    parse_scenario(file, &encoding::read(file).map_err(unreadable)?, config, set)
+    parse_scenario(file, &read_source(file)?, config, set)
 }
 
-pub(crate) fn parse_scenario(
+/// Reads a scenario to clean up after its drill, without the configuration.
+pub fn read_for_cleanup(file: &Path) -> Result<Scenario, InvalidScenario> {
+    parse_for_cleanup(file, &read_source(file)?, &[])
+}
+
+fn read_source(file: &Path) -> Result<String, InvalidScenario> {
+    encoding::read(file).map_err(|e| InvalidScenario::new(file, format!("{}: {e}", file.display())))
+}
+
+pub(crate) fn parse_for_cleanup(
+    file: &Path,
+    source: &str,
+    set: &[(String, String)],
+) -> Result<Scenario, InvalidScenario> {
+    let mut scenario = Scenario::for_cleanup(&file.display().to_string(), source, set)
+        .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    find_certificates(&mut scenario, file);
+    Ok(scenario)
+}
+
+fn parse_scenario(
     file: &Path,
     source: &str,
     config: Option<&Path>,
@@ -259,6 +279,9 @@ pub(crate) fn parse_scenario(
     let mut scenario =
         Scenario::configured(&file.display().to_string(), source, config.as_ref(), set)
             .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    if let Some(Err(error)) = config.map(|config| config.check_windows(&scenario.sources)) {
+        return Err(InvalidScenario::from_diagnostics(file, &[error]));
+    }
     if let Some((path, _)) =
         set.iter().find(|(path, value)| changes_preflight(&scenario, path, value))
     {

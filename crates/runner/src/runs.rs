@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -19,8 +18,8 @@ use crate::judge::CheckOptions;
 use crate::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_check::check::Code;
 use firedrill_check::history::run::find_history;
-use firedrill_report::Link;
 use firedrill_report::runs::{RunSummary, by_scenario};
+use firedrill_report::{Link, Status};
 
 const INDEX_FILE: &str = ".history-index.json";
 /// How many earlier runs of a scenario are searched for links.
@@ -126,8 +125,8 @@ pub(crate) fn recent_links(out: &Path, scenario: &str) -> Vec<Link> {
 pub struct Retention {
     /// It is not among this many latest runs of its scenario and target.
     pub keep: Option<usize>,
-    /// It started longer ago than this.
-    pub older_than: Option<Duration>,
+    /// It started before this time.
+    pub before: Option<Timestamp>,
 }
 
 /// Why a run stays although it is old.
@@ -141,28 +140,33 @@ pub enum Protection {
     NotOwn,
     /// Its folder was renamed.
     Renamed,
+    /// It is the latest run of its scenario and target.
+    LatestRun,
+    /// It is the latest run of its scenario and target that passed.
+    LatestPass,
 }
 
 /// The folders of the old runs, each with the reason why it must stay, if there is one. `runs` are in order.
-pub fn expired(
-    runs: &[RunSummary],
-    retention: Retention,
-    now: Timestamp,
-) -> Vec<(PathBuf, Option<Protection>)> {
-    let is_old = |run: &&&RunSummary| {
-        let age = Duration::try_from(now.duration_since(run.started_at())).unwrap_or_default();
-        retention.older_than.is_none_or(|limit| age > limit)
-    };
+pub fn expired(runs: &[RunSummary], retention: Retention) -> Vec<(PathBuf, Option<Protection>)> {
+    let is_old = |run: &&&RunSummary| retention.before.is_none_or(|time| run.started_at() < time);
     let mut all = vec![];
     for mut runs in by_scenario(runs) {
         // Neither a drill in progress nor a copy takes the place of a result.
         let counts = |run: &RunSummary| !run.unfinished && has_own_name(run);
         let finished = runs.iter().enumerate().filter(|(_, run)| counts(run)).map(|(at, _)| at);
         let oldest_kept = finished.rev().take(retention.keep.unwrap_or(0)).last();
+        // A run whose start is unknown is sorted last, but may be old.
+        let is_dated = |run: &RunSummary| run.started_at() != Timestamp::MAX;
+        let results = || runs.iter().copied().rev().filter(|run| counts(run) && is_dated(run));
+        let latest = [
+            (results().next(), Protection::LatestRun),
+            (results().find(|run| run.verdict == Status::Pass), Protection::LatestPass),
+        ];
         runs.truncate(oldest_kept.unwrap_or(usize::MAX));
-        all.extend(
-            runs.iter().filter(is_old).map(|run| (run.folder.clone().into(), protection(run))),
-        );
+        all.extend(runs.iter().filter(is_old).map(|run| {
+            let found = latest.iter().find(|(other, _)| other.is_some_and(|o| o.run == run.run));
+            (run.folder.clone().into(), protection(run).or(found.map(|(_, reason)| *reason)))
+        }));
     }
     all
 }

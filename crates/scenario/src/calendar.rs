@@ -207,7 +207,7 @@ impl Calendar {
     }
 
     /// The disjoint open times from yesterday on, in order.
-    fn open_times(&self, now: Timestamp) -> Vec<(Timestamp, Timestamp)> {
+    pub fn open_times(&self, now: Timestamp) -> Vec<(Timestamp, Timestamp)> {
         let first = TimeZone::UTC.to_datetime(now).date().saturating_sub(2.days());
         let days = || first.series(1.day()).take(HORIZON_DAYS);
         let mut open: Vec<_> =

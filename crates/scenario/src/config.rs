@@ -14,10 +14,10 @@ use super::probes::ProbeSpec;
 use super::redact::{self, Redactions};
 use super::steering::Preflight;
 use super::tls::TlsOptions;
-use super::tree::{self, Ids, Node, SyntaxError, Value};
+use super::tree::{self, Entry, Ids, Node, SyntaxError, Value};
 use super::{ClientSpec, LeaderQuery, Scenario, lookalikes, outline, recover};
 use crate::error::RuleError;
-use crate::fault::At;
+use crate::fault::{At, Place};
 
 /// Probes, receivers and rules for many scenarios.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -50,8 +50,7 @@ pub(super) struct Parsed {
 impl ConfigFile {
     /// Parses the file. `None`: it has only comments.
     pub(super) fn parse(&self, ids: &mut Ids) -> Option<Parsed> {
-        let is_blank = |line: &str| line.is_empty() || line.starts_with('#') || line == "---";
-        if lines(&self.text).all(|line| is_blank(line.trim())) {
+        if self.is_blank() {
             return None;
         }
         let root = tree::read(&self.text, CONFIG, ids);
@@ -72,13 +71,50 @@ impl ConfigFile {
         !self.is_scenario() && ["windows", "blackouts", "preflight"].iter().any(|key| self.has(key))
     }
 
+    /// The position and the message of its first error, if it is not valid YAML.
+    pub fn syntax_error(&self) -> Option<(Place, String)> {
+        let error = self.tree().err().filter(|_| !self.is_blank())?;
+        Some((error.place, error.kind.to_string()))
+    }
+
+    /// Fails if `windows` or a part of it is empty: that looks like "never", but decodes as "always". Parsing accepts
+    /// it, because recorded runs have such copies. `sources` are those of a scenario with this configuration.
+    pub fn check_windows(&self, sources: &Sources) -> Result<(), Diagnostic> {
+        let empty = self.entry("windows").and_then(|entry| find_empty(&entry.value, entry.place));
+        let error = RuleError::EmptyWindow;
+        empty.map_or(Ok(()), |place| Err(sources.diagnose(place, error.to_string(), error.help())))
+    }
+
+    fn is_blank(&self) -> bool {
+        let is_blank = |line: &str| line.is_empty() || line.starts_with('#') || line == "---";
+        lines(&self.text).all(|line| is_blank(line.trim()))
+    }
+
+    fn tree(&self) -> Result<Node, SyntaxError> {
+        tree::read(&self.text, CONFIG, &mut Ids::default())
+    }
+
+    fn entry(&self, key: &str) -> Option<Entry> {
+        let Value::Map(entries) = self.tree().ok()?.value else { return None };
+        entries.into_iter().find(|entry| entry.key.eq_ignore_ascii_case(key))
+    }
+
     fn has(&self, key: &str) -> bool {
-        let Ok(Node { value: Value::Map(entries), .. }) =
-            tree::read(&self.text, CONFIG, &mut Ids::default())
-        else {
-            return false;
-        };
-        entries.iter().any(|entry| entry.key == key)
+        self.entry(key).is_some()
+    }
+}
+
+/// The position of the first null, empty list or empty mapping in a node that is at `place`.
+fn find_empty(node: &Node, place: Place) -> Option<Place> {
+    match &node.value {
+        Value::Scalar { .. } => node.is_null().then_some(place),
+        Value::List(items) if !items.is_empty() => {
+            items.iter().find_map(|item| find_empty(item, item.place))
+        }
+        Value::Map(entries) if !entries.is_empty() => {
+            entries.iter().find_map(|entry| find_empty(&entry.value, entry.place))
+        }
+        _ => Some(place),
     }
 }
 

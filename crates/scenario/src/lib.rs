@@ -264,6 +264,29 @@ impl Scenario {
         config: Option<&ConfigFile>,
         overrides: &[(String, String)],
     ) -> Result<Scenario, Vec<Diagnostic>> {
+        let scenario = Scenario::decode(file, source, config, overrides, &[])?;
+        let errors = validate::validate(&scenario);
+        if errors.is_empty() { Ok(scenario) } else { Err(errors) }
+    }
+
+    /// Reads a scenario to clean up after its drill, which must work whatever has become of the configuration file. It
+    /// has no probes, receivers and `preflight`. It is not validated, because its checks may name such probes.
+    pub fn for_cleanup(
+        file: &str,
+        source: &str,
+        overrides: &[(String, String)],
+    ) -> Result<Scenario, Vec<Diagnostic>> {
+        Scenario::decode(file, source, None, overrides, &["probes", "notify", "preflight"])
+    }
+
+    /// `omitted`: the fields to leave out, with their overrides.
+    fn decode(
+        file: &str,
+        source: &str,
+        config: Option<&ConfigFile>,
+        overrides: &[(String, String)],
+        omitted: &[&str],
+    ) -> Result<Scenario, Vec<Diagnostic>> {
         // The words in the files' names appear in reports, so they must not be redacted.
         let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
         let name_parts = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
@@ -284,7 +307,14 @@ impl Scenario {
         let configured = config.map(|config| config.join(&mut root, &mut sources)).transpose();
         let (calendar, mut input_errors) =
             configured.map_or_else(|errors| (None, errors), |ok| (ok, vec![]));
-        for (path, value) in overrides {
+        let is_kept = |path: &str| {
+            let key = path.split(['.', '[']).next().unwrap_or_default().trim();
+            !omitted.iter().any(|field| field.eq_ignore_ascii_case(key))
+        };
+        if let tree::Value::Map(entries) = &mut root.value {
+            entries.retain(|entry| is_kept(&entry.key));
+        }
+        for (path, value) in overrides.iter().filter(|(path, _)| is_kept(path)) {
             if let Err(diagnostic) =
                 overrides::apply(&mut root, path, value, &mut sources, &mut ids)
             {
@@ -299,8 +329,7 @@ impl Scenario {
                 let checks = scenario.checks.iter_mut().zip(scopes);
                 checks.for_each(|(check, scope)| check.value.set_scope(scope));
                 config::rebase(&mut scenario);
-                let errors = validate::validate(&scenario);
-                if errors.is_empty() { Ok(scenario) } else { Err(errors) }
+                Ok(scenario)
             }
             Ok(_) => Err(input_errors),
             Err(mut errors) => {

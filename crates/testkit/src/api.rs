@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{RunningProcess, WAIT_TIMEOUT, eventually};
+use super::{Home, RunningProcess, WAIT_TIMEOUT, eventually};
 
 /// One of the links that a drill prints.
 #[derive(Debug, Clone)]
@@ -22,6 +22,19 @@ impl Api {
         let line = text.lines().find(|line| line.starts_with(name)).unwrap();
         let (host, token) = line.split_once("http://").unwrap().1.split_once("/#").unwrap();
         Api { host: host.into(), token: token.trim().into() }
+    }
+
+    /// Waits until the command of `serve` has run `env >env` in this home.
+    pub fn of_command(home: &Home) -> Api {
+        let value = |name: &str| {
+            let text = std::fs::read_to_string(home.path("env")).ok()?;
+            text.lines().find_map(|line| line.strip_prefix(name)).map(String::from)
+        };
+        let read = || value("FIREDRILL_URL=http://").zip(value("FIREDRILL_TOKEN="));
+        eventually("the command runs", || read().map(drop).ok_or_else(String::new));
+        let (host, token) = read().unwrap();
+        std::fs::remove_file(home.path("env")).unwrap();
+        Api { host, token }
     }
 
     pub fn link(&self) -> String {

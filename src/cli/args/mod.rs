@@ -190,6 +190,9 @@ pub struct CronJobArgs {
     /// Run the drill on this cron schedule
     #[arg(long, value_name = "CRON", default_value = "0 3 * * *", value_parser = schedule)]
     pub schedule: String,
+    /// Read the schedule in this time zone, such as Europe/Berlin [default: that of the cluster]
+    #[arg(long, value_name = "NAME", value_parser = steering::time_zone)]
+    pub timezone: Option<jiff::tz::TimeZone>,
     /// Store the records on this PersistentVolumeClaim [default: delete them with the drill's pod]
     #[arg(long, value_name = "NAME")]
     pub claim: Option<String>,

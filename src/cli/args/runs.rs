@@ -108,7 +108,7 @@ pub struct PruneArgs {
     /// Keep the latest N runs of each scenario and target
     #[arg(long, value_name = "N", group = "rule")]
     pub keep: Option<usize>,
-    /// Delete only runs that began longer ago than this, such as 90d
+    /// Delete only runs that began longer ago than this, such as 90d; 3m is three minutes
     #[arg(long, value_name = "DURATION", group = "rule", value_parser = duration)]
     pub older_than: Option<Duration>,
     /// Print the runs, and delete nothing

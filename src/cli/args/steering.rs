@@ -50,7 +50,7 @@ fn reason(text: &str) -> Result<String, String> {
     }
 }
 
-fn time_zone(name: &str) -> Result<TimeZone, &'static str> {
+pub(super) fn time_zone(name: &str) -> Result<TimeZone, &'static str> {
     TimeZone::get(name)
         .map_err(|_| "expected the name of a time zone, such as Europe/Berlin or UTC")
 }
@@ -245,7 +245,7 @@ pub struct ScheduleArgs {
     /// For kubernetes: store the runs on this PersistentVolumeClaim
     #[arg(long, value_name = "NAME")]
     pub claim: Option<String>,
-    /// For kubernetes: run the login program of a kubeconfig file that the scenario names
+    /// Run the login program of a kubeconfig file that the scenario names, also when the job heals
     #[arg(long)]
     pub allow_commands: bool,
 }

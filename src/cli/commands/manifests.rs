@@ -56,7 +56,9 @@ pub fn scheduled(
         drill.claim.clone_from(&args.claim);
         // The jobs start together, and take turns with their nodes.
         drill.arguments.extend((files.len() > 1).then(|| "--wait=1h".into()));
-        documents.extend([rbac(&prepared, spec, survey), kubernetes::cron_job(&drill)]);
+        let cluster = kubernetes::describe_cluster(&provider::which(spec, file));
+        let remark = format!("# Apply this to {}.\n", cluster.replace(char::is_control, " "));
+        documents.extend([remark + &rbac(&prepared, spec, survey), kubernetes::cron_job(&drill)]);
     }
     if args.claim.is_none() {
         tracing::warn!("{NO_CLAIM}");
@@ -87,6 +89,7 @@ fn cron_job(
 ) -> Result<String, CliError> {
     let mut drill = drill_in_cluster(prepared, spec, job.image.as_ref(), &job.drill.variation)?;
     drill.schedule.clone_from(&job.schedule);
+    drill.time_zone = job.timezone.as_ref().map(|zone| zone.iana_name().unwrap_or("UTC").into());
     if job.claim.is_none() {
         tracing::warn!("{NO_CLAIM}");
     }

@@ -13,10 +13,14 @@ use firedrill_runner::runs::{self, Protection, Retention};
 /// Deletes the expired runs that nothing protects. An error with one does not stop the others.
 pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
     let all = history::of_scenario(history::list(&args.runs.out)?, args.scenario.as_deref())?;
-    let retention = Retention { keep: args.keep, older_than: args.older_than };
+    let before =
+        args.older_than.map(|age| Timestamp::now().checked_sub(age).unwrap_or(Timestamp::MIN));
+    if let Some(time) = before {
+        terminal::say(&format!("keeping the runs since {}", time.strftime("%Y-%m-%d %H:%M UTC")));
+    }
     let verb = if args.dry_run { "would delete" } else { "deleted" };
     let (mut deleted, mut exit) = (0, Exit::Pass);
-    for (folder, protection) in runs::expired(&all, retention, Timestamp::now()) {
+    for (folder, protection) in runs::expired(&all, Retention { keep: args.keep, before }) {
         let name = plain(&folder.display().to_string());
         if let Some(protection) = protection {
             let reason = match protection {
@@ -24,6 +28,8 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
                 Protection::NotRestored => "it has something left to heal; see `firedrill heal`",
                 Protection::Renamed => "its folder was renamed",
                 Protection::NotOwn => "it is a link, or contains another run",
+                Protection::LatestRun => "it is the latest run of its scenario",
+                Protection::LatestPass => "it is the latest pass of its scenario",
             };
             terminal::say(&format!("kept {name}: {reason}"));
             continue;

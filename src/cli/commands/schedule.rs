@@ -1,19 +1,22 @@
 //! `firedrill schedule` prints a job for a scheduler, and `firedrill due` keeps that job from starting late.
 
+mod environment;
+mod windows;
+
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
+use self::environment::{Environment, text};
 use crate::cli::args::Verbosity;
 use crate::cli::args::steering::{DueArgs, ScheduleArgs, Scheduler, Times};
 use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
-use firedrill_core::secret::{Reference, Secret};
 use firedrill_report::shell_quote;
 use firedrill_runner::{check_unread_rules, read_scenario, scenario_files};
-use firedrill_scenario::{After, Scenario, When};
+use firedrill_scenario::{After, Scenario, Target, When};
 
 /// The name and the text of a file.
 pub type File = (String, String);
@@ -54,15 +57,17 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
         }
         scenarios.push(scenario);
     }
-    let job = Job::new(args, scenarios)?;
+    for warning in windows::warnings(args, &scenarios, jiff::Timestamp::now()) {
+        tracing::warn!("{warning}");
+    }
     let files = match args.scheduler {
-        Scheduler::Systemd => job.systemd(),
-        Scheduler::Cron => job.cron(),
-        Scheduler::Github => job.github()?,
+        Scheduler::Systemd => Job::new(args, &files, scenarios)?.systemd(),
+        Scheduler::Cron => Job::new(args, &files, scenarios)?.cron(),
+        Scheduler::Github => Job::new(args, &files, scenarios)?.github()?,
         #[cfg(feature = "kubernetes")]
         Scheduler::Kubernetes => {
             match super::manifests::scheduled(args, &files, zone(&args.times))? {
-                Some(text) => vec![(format!("{}.yaml", job.name), text)],
+                Some(text) => vec![(format!("{}.yaml", job_name(&scenarios)), text)],
                 None => return Ok(Exit::Invalid),
             }
         }
@@ -100,35 +105,61 @@ struct Job<'a> {
     binary: String,
     /// The arguments of firedrill.
     run: Vec<String>,
-    /// The environment variables with secrets.
-    variables: BTreeSet<String>,
+    /// The arguments of the commands that heal all its targets.
+    heals: BTreeSet<Vec<String>>,
+    environment: Environment,
 }
 
 impl Job<'_> {
-    fn new(args: &ScheduleArgs, mut scenarios: Vec<Scenario>) -> Result<Job<'_>, CliError> {
-        let text = |path: &Path| {
-            let text = path.to_str().filter(|text| !text.contains(char::is_control));
-            let text =
-                text.ok_or(UsageError::Expected("paths in UTF-8, without control characters"))?;
-            Ok::<_, CliError>(if text.starts_with('-') { format!("./{text}") } else { text.into() })
-        };
+    fn new<'a>(
+        args: &'a ScheduleArgs,
+        files: &[PathBuf],
+        mut scenarios: Vec<Scenario>,
+    ) -> Result<Job<'a>, CliError> {
         let mut run = vec!["run".to_string()];
-        run.extend(args.scenarios.iter().map(|path| text(path)).collect::<Result<Vec<_>, _>>()?);
+        for path in &args.scenarios {
+            run.push(path_argument(path)?);
+        }
         run.push("--yes".into());
-        run.extend(
-            args.config.as_deref().map(text).transpose()?.map(|file| format!("--config={file}")),
-        );
-        let more = if scenarios.len() > 1 {
-            format!("-and-{}-more", scenarios.len() - 1)
-        } else {
-            String::new()
-        };
-        let name =
-            format!("firedrill-{}{more}", scenarios.first().map_or("", |scenario| &scenario.name));
-        let secrets = scenarios.iter_mut().flat_map(|scenario| scenario.secrets());
-        let variables = secrets.filter_map(|secret| variable(secret.secret)).collect();
-        let folder = text(&std::env::current_dir().map_err(CliError::failed)?)?;
-        Ok(Job { args, name, folder, binary: text(&current_binary())?, run, variables })
+        // A job that names its rules fails without them, instead of drilling at any time.
+        let found = scenarios.iter().filter_map(|scenario| scenario.sources.config());
+        let rules = found.filter(|config| config.has_rules()).map(|config| config.name.into());
+        let config = args.config.clone().into_iter().chain(rules).next();
+        let config = config.as_deref().map(path_argument).transpose()?;
+        let config = config.map(|file| format!("--config={file}"));
+        run.extend(config.clone());
+        let mut heals = BTreeSet::new();
+        for (file, scenario) in files.iter().zip(&scenarios) {
+            let mut heal = vec!["heal".to_string(), "--machine".into()];
+            match &scenario.target.value {
+                Target::Local(_) => {}
+                Target::Docker(spec) => heal.push(match &spec.engine {
+                    Some(address) => format!("--engine={}", text("`engine`", address)?),
+                    None => "--engine".into(),
+                }),
+                Target::Kubernetes(spec) if spec.kubeconfig.is_some() => {
+                    heal.push(format!("--cluster-of={}", path_argument(file)?));
+                    heal.extend(config.clone());
+                    heal.extend(args.allow_commands.then(|| "--allow-commands".into()));
+                }
+                Target::Kubernetes(spec) => {
+                    heal.push(format!("--namespace={}", text("`namespace`", &spec.namespace)?));
+                    if let Some(context) = &spec.context {
+                        heal.push(format!("--context={}", text("`context`", context)?));
+                    }
+                }
+            }
+            heals.insert(heal);
+        }
+        Ok(Job {
+            args,
+            name: job_name(&scenarios),
+            folder: path_argument(&std::env::current_dir().map_err(CliError::failed)?)?,
+            binary: path_argument(&current_binary())?,
+            run,
+            heals,
+            environment: Environment::capture(args, &mut scenarios)?,
+        })
     }
 
     fn due(&self, within: &str) -> Vec<String> {
@@ -139,7 +170,7 @@ impl Job<'_> {
     }
 
     fn secrets_remark(&self, place: &str) -> String {
-        let names = Vec::from_iter(self.variables.iter().map(String::as_str)).join(", ");
+        let names = Vec::from_iter(self.environment.secrets.iter().map(String::as_str)).join(", ");
         if names.is_empty() { names } else { format!("# Set {names} {place}.\n") }
     }
 
@@ -155,14 +186,22 @@ impl Job<'_> {
         let (due, run, folder) =
             (command(&self.due("10m")), command(&self.run), folder.replace('%', "%%"));
         let secrets = self.secrets_remark("in a file, and name it with EnvironmentFile=");
+        let settings = self.environment.values.iter().map(|(name, value)| {
+            format!("Environment={}\n", json!(format!("{name}={value}").replace('%', "%%")))
+        });
+        let heals = self.heals.iter().map(|heal| format!("ExecStopPost=-{}\n", command(heal)));
+        let (settings, heals): (String, String) = (settings.collect(), heals.collect());
         let service = format!(
-            "[Unit]\nDescription=Failover drills\n\n[Service]\nType=oneshot\n\
-             WorkingDirectory={folder}\n{secrets}\
+            "[Unit]\nDescription=Failover drills\n\
+             # At a shutdown, the drill heals before these stop.\n\
+             After=network.target docker.service podman.socket\n\n\
+             [Service]\nType=oneshot\nWorkingDirectory={folder}\n{settings}{secrets}\
              # A timer also fires after a suspend. A missed drill is not made up.\n\
              ExecCondition={due}\n\
              ExecStart={run}\n\
              # The runner heals on SIGTERM. If it dies, its watchdog must live to heal.\n\
-             KillMode=process\nTimeoutStopSec=10min\n"
+             KillMode=process\nTimeoutStopSec=10min\n\
+             # If both were killed:\n{heals}"
         );
         let times = &self.args.times;
         let events = times
@@ -182,8 +221,14 @@ impl Job<'_> {
     fn cron(&self) -> Vec<File> {
         let (times, secrets) = (&self.args.times, self.secrets_remark("above this line"));
         let (due, run) = (shell(&self.binary, &self.due("1m")), shell(&self.binary, &self.run));
-        let command = format!("{due} --quiet && cd {} && {run}", shell_quote(&self.folder))
-            .replace('%', "\\%");
+        let settings = self.environment.values.iter();
+        let settings: String =
+            settings.map(|(name, value)| format!("{name}={} ", shell_quote(value))).collect();
+        // For cron, a backslash escapes `%` or another backslash. Empty quotes after it prevent that.
+        let command =
+            format!("{due} --quiet && cd {} && {settings}{run}", shell_quote(&self.folder))
+                .replace('\\', "\\''")
+                .replace('%', "\\%");
         let (minutes, cron, zone) = (times.cron.minutes_in_any_zone(), &times.cron, zone(times));
         let text = format!(
             "# {cron} in {zone}. Not every cron knows time zones, so `due` decides.\n\
@@ -194,24 +239,35 @@ impl Job<'_> {
 
     fn github(&self) -> Result<Vec<File>, CliError> {
         let paths = self.args.scenarios.iter().chain(&self.args.config);
-        if paths.clone().any(|path| path.is_absolute() || path.starts_with(".."))
-            || self.run.iter().any(|word| word.contains("${{"))
+        if paths.clone().any(|path| path.is_absolute() || path.starts_with("..")) {
+            return Err(UsageError::Expected("paths relative to the root of the repository").into());
+        }
+        let Environment { values, secrets } = &self.environment;
+        let words = self.heals.iter().flatten().chain(&self.run).map(|word| ("an argument", word));
+        let mut texts = words.chain(values.iter().map(|(name, value)| (*name, value)));
+        if let Some((name, _)) = texts.find(|(_, text)| text.contains("${{")) {
+            return Err(UsageError::NotInJob { name, defect: "`${{`" }.into());
+        } else if secrets
+            .iter()
+            .any(|name| name.contains(|c: char| !c.is_alphanumeric() && c != '_'))
         {
-            return Err(UsageError::Expected(
-                "paths relative to the root of the repository, without `${{`",
-            )
-            .into());
+            return Err(UsageError::Expected("variables named with letters, digits and _").into());
         }
         let (name, times) = (&self.name, &self.args.times);
         let (cron, zone) = (&times.cron, zone(times));
-        let [due, run] = [&self.due("1h"), &self.run].map(|words| json!(shell("firedrill", words)));
-        let variables = self
-            .variables
-            .iter()
-            .map(|name| format!("          {name}: ${{{{ secrets.{name} }}}}\n"));
-        let variables: String = variables.collect();
+        let due = json!(shell("firedrill", &self.due("1h")));
+        let values = values.iter().map(|(name, value)| format!("{name}: {}", json!(value)));
+        let secrets = secrets.iter().map(|name| format!("{name}: ${{{{ secrets.{name} }}}}"));
+        let variables: String =
+            values.chain(secrets).map(|line| format!("          {line}\n")).collect();
         let environment =
             if variables.is_empty() { variables } else { format!("        env:\n{variables}") };
+        let step = |words: &[String]| {
+            format!("run: {}\n{environment}", json!(format!("exec {}", shell("firedrill", words))))
+        };
+        let run = step(&self.run);
+        let heal = |words| format!("      - if: always()\n        {}", step(words));
+        let heals: String = self.heals.iter().map(|words| heal(words)).collect();
         let text = format!(
             "name: {name}
 on:
@@ -224,15 +280,15 @@ permissions:
 concurrency: {name}
 jobs:
   drill:
-    # The runner needs firedrill in its PATH, and access to the target.
+    # The runner needs firedrill in its PATH, access to the target, and the paths in env.
     runs-on: self-hosted
     steps:
       - uses: actions/checkout@v5
       - name: Do not make up a missed drill
         if: github.event_name == 'schedule'
         run: {due}
-      - run: {run}
-{environment}      - if: always()
+      # A cancellation signals only the step's shell, so firedrill replaces it.
+      - {run}{heals}      - if: always()
         uses: actions/upload-artifact@v5
         with:
           name: reports
@@ -248,9 +304,14 @@ fn shell(program: &str, words: &[String]) -> String {
     Vec::from_iter(words.map(shell_quote)).join(" ")
 }
 
-fn variable(secret: &Secret) -> Option<String> {
-    match secret.reference()? {
-        Reference::Env(name) => Some(name.clone()),
-        _ => None,
+fn job_name(scenarios: &[Scenario]) -> String {
+    match scenarios {
+        [] => "firedrill".into(),
+        [only] => format!("firedrill-{}", only.name),
+        [first, others @ ..] => format!("firedrill-{}-and-{}-more", first.name, others.len()),
     }
+}
+
+fn path_argument(path: &Path) -> Result<String, UsageError> {
+    text("a path", path).map(|text| if text.starts_with('-') { format!("./{text}") } else { text })
 }

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Component, Path, PathBuf};
 
 use crate::cli::args::Verbosity;
 use crate::cli::exit::Exit;
@@ -12,6 +13,14 @@ use firedrill_report::text::Detail;
 use firedrill_report::{self as report, RunReport};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::{InvalidScenario, metrics};
+
+/// How many symbolic links Linux follows in one path.
+const LINKS_MAX: u32 = 40;
+
+/// One report would replace another.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} and {1} are the same file; give each report its own")]
+struct SameFile(String, String);
 
 /// The requested report files.
 #[derive(Debug, Clone)]
@@ -32,6 +41,27 @@ impl Outputs {
         Outputs { metrics, ..self }
     }
 
+    /// Fails if two options name the same file, other than `/dev/null`.
+    pub fn check_distinct(&self) -> Result<(), CliError> {
+        let all = [("--junit", &self.junit), ("--json", &self.json), ("--metrics", &self.metrics)];
+        let inode = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+        let mut earlier: Vec<(String, PathBuf)> = vec![];
+        for (option, path) in all {
+            let Some(path) = path else { continue };
+            let name = format!("{option} {}", path.display());
+            let file = resolve(&std::path::absolute(path).unwrap_or_default(), &mut 0);
+            let is_same = |other: &Path| {
+                other == file || inode(other).is_some() && inode(other) == inode(&file)
+            };
+            if let Some((other, _)) = earlier.iter().find(|(_, other)| is_same(other)) {
+                return Err(CliError::invalid(SameFile(other.clone(), name)));
+            } else if file != Path::new("/dev/null") {
+                earlier.push((name, file));
+            }
+        }
+        Ok(())
+    }
+
     /// Replaces each file atomically, so that a reader never sees a partial file. If one fails, the other is still
     /// written.
     pub fn write(&self, runs: &[RunReport], exit: Exit) -> Result<(), CliError> {
@@ -46,6 +76,22 @@ impl Outputs {
         let metrics = metrics::update(self.metrics.as_deref(), runs).map_err(CliError::from);
         junit.and(json).and(metrics)
     }
+}
+
+/// Like [`fs::canonicalize`] for an absolute path, but the file, its folders and the targets of links need not exist.
+fn resolve(path: &Path, links: &mut u32) -> PathBuf {
+    let mut resolved = PathBuf::new();
+    for part in path.components() {
+        match part {
+            Component::ParentDir => _ = resolved.pop(),
+            part => resolved.push(part),
+        }
+        if let Some(target) = fs::read_link(&resolved).ok().filter(|_| *links < LINKS_MAX) {
+            *links += 1;
+            resolved = resolve(&resolved.with_file_name(target), links);
+        }
+    }
+    resolved
 }
 
 /// Prints the errors of a scenario.

@@ -40,7 +40,12 @@ pub fn say(line: &str) {
 
 /// Whether a user can answer a question: standard input and standard error are terminals, and this is not a CI job.
 pub(crate) fn is_attended() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal() && !is_set("CI")
+    io::stdin().is_terminal() && io::stderr().is_terminal() && !in_ci()
+}
+
+/// Whether this is a CI job, whose output goes to a log.
+pub(crate) fn in_ci() -> bool {
+    is_set("CI")
 }
 
 /// Asks a question on standard error. Only `y` and `yes` mean yes; the end of the input means no.
@@ -131,7 +136,7 @@ pub fn show(verbosity: Verbosity) -> Show {
         terminals: io::stdout().is_terminal()
             && io::stderr().is_terminal()
             && io::stdin().is_terminal(),
-        ci: is_set("CI"),
+        ci: in_ci(),
         dumb: std::env::var_os("TERM").is_none_or(|term| term == "dumb"),
     })
 }

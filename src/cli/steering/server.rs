@@ -105,10 +105,11 @@ impl Server {
         &self.shared.access.control_token
     }
 
-    /// Both links, for the terminal.
-    pub fn links(&self) -> String {
-        let (url, watch) = (self.url(), &self.shared.access.watch_token);
-        format!("watch    {url}/#{watch}\ncontrol  {url}/#{}", self.control_token())
+    /// The links, for the terminal.
+    pub fn links(&self, with_control: bool) -> String {
+        let url = self.url();
+        let control = with_control.then(|| format!("\ncontrol  {url}/#{}", self.control_token()));
+        format!("watch    {url}/#{}{}", self.shared.access.watch_token, control.unwrap_or_default())
     }
 
     /// Gives this page to the browsers, completes the answers in progress, and stops.

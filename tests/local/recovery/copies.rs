@@ -74,8 +74,9 @@ fn killed_runner_leaves_no_copy() {
     );
     let mut drill = early(&home, &copy);
     drill.wait_for("restore: sleep");
-    // A misplaced configuration stops new drills, but not the cleanup.
+    // A misplaced or broken configuration stops new drills, but not the cleanup.
     home.write("firedrill.yml", "windows: [{days: mon}]");
+    home.write("firedrill.yaml", "windows: [");
     drill.signal(Signal::KILL);
     eventually("the watchdog runs the cleanup", || exists(&home.path("cleaned")));
     home.assert_nothing_left();

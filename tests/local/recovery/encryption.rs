@@ -124,6 +124,50 @@ fn mariadb_must_require_tls() {
     }
 }
 
+/// The server blocks an address after too many broken handshakes without a login between them. It exempts 127.0.0.1,
+/// so the test counts them in its logs.
+#[test]
+fn probes_do_not_make_mariadb_block_their_address() {
+    let Some(home) = home("mariadbd") else { return };
+    certificates::make(&home.path(""));
+    let options = "--ssl-cert=\"$PWD/server.pem\" --ssl-key=\"$PWD/server.key\" --log-error=\"$PWD/error.log\" \
+                   --general-log --general-log-file=\"$PWD/general.log\"";
+    let port = firedrill_testkit::ports::several(1)[0];
+    let script = home.read("scenarios/mariadb/server");
+    home.write(
+        "server",
+        &script.replace(
+            "--sync-binlog=1",
+            &format!("{options} --bind-address=\"$host\",127.0.0.1 --extra-port={port} --extra-max-connections=100"),
+        ),
+    );
+    let target = "name: tls\nduration: 4s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, \
+                  command: [sh, server, '1', '{listen.client.host}', '{listen.client.port}', '{data}', none]}}";
+    let client = "workload: {client: {mysql: {user: drill, password: drill-password}}, model: set, rate: 10/s}";
+    let tls = "tls: {protocol: mysql, plaintext: allowed, timeout: 10s}";
+    for (probe, client, code) in [
+        (format!("tcp: {{address: '127.0.0.1:{port}'}}"), "", 0),
+        (tls.into(), "", 0),
+        (tls.into(), client, 0),
+        (tls.replace("mysql", "direct"), "", 1),
+    ] {
+        let probes = format!(
+            "probes: [{{name: p, every: 100ms, {probe}}}]\nchecks: [{{probe: {{name: p}}}}]"
+        );
+        home.write("s.yaml", &format!("{target}\n{client}\n{probes}\n"));
+        run(&home, "s.yaml", &[]).expect(code, &[]);
+        let [broken, logins] =
+            [("error.log", "user: 'unauthenticated'"), ("general.log", "Connect\tdrill@")].map(
+                |(log, text)| {
+                    let count = home.read(log).matches(text).count();
+                    std::fs::remove_file(home.path(log)).unwrap();
+                    count
+                },
+            );
+        assert!(broken <= 25 + 2 * logins, "{probe}: {broken} broken handshakes, {logins} logins");
+    }
+}
+
 mod long {
     use super::*;
 

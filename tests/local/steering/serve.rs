@@ -87,22 +87,26 @@ fn exit_code_is_that_of_the_command() {
     home.run("serve --scenario s.yaml -- sh exit.sh").expect(7, &[]);
     home.run("serve --scenario s.yaml -- no-such-program")
         .expect(2, &["cannot run no-such-program"]);
-    home.write("wait.sh", "touch started; exec sleep 1234");
+    home.write("wait.sh", "env >env; touch started; exec sleep 1234");
     let start = || {
-        let mut server = home.start("serve --scenario s.yaml -- sh wait.sh");
-        Api::of(&mut server, "control").call("PUT /faults/a", "pause: {nodes: n1}", 200);
+        let server = home.start("serve -vv --scenario s.yaml -- sh wait.sh");
+        let api = Api::of_command(&home);
+        api.call("PUT /faults/a", "pause: {nodes: n1}", 200);
         eventually("the command runs", || exists(&home.path("started")));
         std::fs::remove_file(home.path("started")).unwrap();
-        server
+        (server, api.token)
     };
-    let server = start();
+    let (server, token) = start();
     kill_process(home.process("sleep 1234"), Signal::KILL).unwrap();
-    server.end().expect(137, &["restored"]);
+    let output = server.end().expect(137, &["restored", "watch    http://"]);
+    assert!(!output.out.contains(&token) && !output.err.contains(&token));
+    let search = Command::new("grep").args(["-rq", &token]).arg(home.path("reports")).status();
+    assert_eq!(search.unwrap().code(), Some(1), "a run's folder has the token");
     home.assert_nothing_left();
-    start().signal(Signal::KILL);
+    start().0.signal(Signal::KILL);
     home.assert_nothing_left();
-    home.write("wait.sh", "sleep 1234 & touch started; wait");
-    let server = start();
+    home.write("wait.sh", "sleep 1234 & env >env; touch started; wait");
+    let (server, _) = start();
     home.run("halt --machine --reason incident").expect(0, &[]);
     server.end().expect(3, &["incident"]);
     home.assert_nothing_left();

@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::protocol::Connect;
+use crate::mysql;
 use firedrill_core::runtime;
 
 /// Delay before the next `accept` after an error.
@@ -34,12 +35,17 @@ pub(super) async fn accept_all() -> io::Result<u16> {
 /// Connects to an address. Returns the outcome and the duration in nanoseconds.
 pub async fn connect(to: SocketAddr, wait: Duration) -> (Connect, u64) {
     let started_at = Instant::now();
-    let how = match timeout(wait, TcpStream::connect(to)).await {
-        Ok(Ok(_)) => Connect::Accepted,
+    let attempt = timeout(wait, TcpStream::connect(to)).await;
+    let took = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
+    let how = match attempt {
+        Ok(Ok(stream)) => {
+            mysql::close_check(stream, to.port()).await;
+            Connect::Accepted
+        }
         Ok(Err(cause)) if is_refusal(cause.kind()) => Connect::Refused,
         Ok(Err(_)) | Err(_) => Connect::Silent,
     };
-    (how, u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX))
+    (how, took)
 }
 
 /// Returns true if the peer, or a firewall on its behalf, refused the connection. An unreachable network is not a

@@ -58,11 +58,10 @@ pub fn postgres_login(user: &str, database: &str, replicates: bool) -> Vec<u8> {
     [&(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat()
 }
 
-/// The answer to MySQL's greeting that asks for TLS. `None`: the greeting offers none.
-pub fn mysql_request(greeting: &[u8]) -> Option<Vec<u8>> {
-    let version_end = 5 + greeting.get(5..)?.iter().position(|byte| *byte == 0)?;
-    let has_tls = greeting.get(version_end + 15)? & 0x08 != 0;
-    has_tls.then(|| [&[32, 0, 0, 1, 0x01, 0x8a, 0x08, 0, 0, 0, 0, 1, 45][..], &[0; 23]].concat())
+/// Whether MySQL's greeting offers TLS.
+pub fn mysql_offers_tls(greeting: &[u8]) -> bool {
+    let version_length = greeting.iter().skip(5).take_while(|byte| **byte != 0).count();
+    greeting.get(version_length + 20).is_some_and(|capabilities| capabilities & 0x08 != 0)
 }
 
 /// Splits DER into the content of its first value, and the rest.

@@ -27,12 +27,12 @@ fn login(client: MysqlClient) -> Login {
     Login { user, password, database, sslmode, tls: tls.map(Into::into).unwrap_or_default() }
 }
 
-/// Tries the client's login without TLS.
-pub(super) fn plaintext_login(client: MysqlClient) -> firedrill_probe::tls::Login {
-    Box::new(move |address| {
+/// The client's login, for the probe `tls`.
+pub(super) fn probe_login(client: MysqlClient) -> firedrill_probe::tls::Login {
+    Box::new(move |address, tries_plaintext| {
         let login = login(client.clone());
         let accepts = async move {
-            firedrill_workload::client::mysql::accepts_plaintext(login, &address).await
+            firedrill_workload::client::mysql::log_in(login, &address, tries_plaintext).await
         };
         Box::pin(async { accepts.await.map_err(|error| error.to_string()) })
     })

@@ -92,10 +92,7 @@ fn probe(
         return Ok(Some(Arc::new(Program { argv, timeout: source.timeout.0, env })));
     }
     if let Some(source) = &spec.tcp {
-        return Ok(Some(Arc::new(Port {
-            address: source.address.clone(),
-            timeout: source.timeout.0,
-        })));
+        return Ok(Some(Arc::new(Port::new(source.address.clone(), source.timeout.0))));
     }
     over_http(spec)
 }

@@ -31,7 +31,7 @@ pub(super) fn create(
         (TlsProtocol::Postgres, _) => Protocol::Postgres("postgres".into(), "postgres".into()),
         #[cfg(feature = "mysql")]
         (TlsProtocol::Mysql, Some(ClientSpec::Mysql(client))) => {
-            Protocol::Mysql(Some(super::mysql::plaintext_login(client.clone())))
+            Protocol::Mysql(Some(super::mysql::probe_login(client.clone())))
         }
         (TlsProtocol::Mysql, _) => Protocol::Mysql(None),
     };

@@ -24,6 +24,11 @@ pub enum RuleError {
     Rate(RateError),
     #[error("this probe would replace the one that `preflight` in {0} asks; give it another name")]
     ReplacesPreflightProbe(String),
+    #[error(
+        "an empty value in `windows` would restrict nothing; fill it in, or remove it to allow \
+         all times; to allow none, add a blackout"
+    )]
+    EmptyWindow,
     #[error(transparent)]
     Protection(ProtectionError),
     #[error("expected one of {}, found none", list(.0))]

@@ -23,6 +23,8 @@ use limits::LimitExceeded;
 /// Checks all records, prints the results and writes the requested reports. An unreadable record does not stop the
 /// others.
 pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
+    let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
+    outputs.check_distinct()?;
     let is_input = |path: &&mut PathBuf| path.as_os_str() == "-";
     args.records.iter_mut().filter(is_input).for_each(|path| *path = "/dev/stdin".into());
     let (mut reports, mut printed, mut is_invalid) = (vec![], Ok(()), false);
@@ -51,7 +53,7 @@ pub fn check(mut args: CheckArgs, verbosity: Verbosity) -> Result<Exit, CliError
     let exit =
         Exit::merge([Exit::of(&reports)].into_iter().chain(is_invalid.then_some(Exit::Invalid)));
     let diagrams = args.explain.map_or(Ok(()), |folder| diagrams::write_all(&mut reports, &folder));
-    let written = output::Outputs::new(args.junit, args.json).write(&reports, exit);
+    let written = outputs.write(&reports, exit);
     let summary = output::summary(&reports, verbosity);
     Ok(worst(exit, printed.and(diagrams).and(written).and(summary).err()))
 }

@@ -120,6 +120,7 @@ pub fn run(args: &RunArgs, logs: &Logs) -> Result<Exit, CliError> {
                 permit: &args.permit,
                 metrics: None,
                 ui: None,
+                prints_token: false,
                 is_open_ended: false,
                 takes_any_fault: true,
                 generators: None,

@@ -33,6 +33,7 @@ use firedrill_scenario::plan::Plan;
 /// Runs, resumes or merges a search. If it does not start, the report files say why.
 pub fn explore(args: &ExploreArgs, verbosity: Verbosity) -> Result<Exit, CliError> {
     let outputs = Outputs::new(args.junit.clone(), args.json.clone());
+    outputs.check_distinct()?;
     let file = args.scenario.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
     let not_run =
         |reason: &str, exit| outputs.write(&[RunReport::aborted("explore", &file, reason)], exit);

@@ -12,7 +12,7 @@ use crate::cli::{CliError, UsageError};
 use firedrill_kubernetes::provider;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::journal::{self, Runner};
-use firedrill_runner::read_scenario;
+use firedrill_runner::read_for_cleanup;
 use firedrill_scenario::Target;
 use firedrill_target::Refused;
 
@@ -23,7 +23,7 @@ pub fn heal(
     folders: &[PathBuf],
     args: &HealArgs,
 ) -> Result<(usize, Exit), CliError> {
-    let read = read_scenario(scenario, args.config.as_deref(), &[]);
+    let read = read_for_cleanup(scenario);
     let Ok(read) = read.inspect_err(output::print_errors) else { return Ok((0, Exit::Invalid)) };
     let file = scenario.display();
     let Target::Kubernetes(spec) = &read.target.value else {

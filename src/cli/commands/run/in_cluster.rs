@@ -54,6 +54,7 @@ fn run_job(
     verbosity: Verbosity,
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
+    super::outputs(args).check_distinct()?;
     let [file] = &scenario_files(&args.scenarios).map_err(CliError::invalid)?[..] else {
         return Err(UsageError::SeveralScenarios.into());
     };

@@ -27,6 +27,8 @@ pub struct Launch<'a> {
     pub metrics: Option<PathBuf>,
     /// The address of the live page, if there is one.
     pub ui: Option<&'a Address>,
+    /// Whether the control token is printed. It is not if a command gets it in its environment.
+    pub prints_token: bool,
     /// Whether the drill continues until a person finishes it.
     pub is_open_ended: bool,
     /// Whether the API takes faults that the scenario does not list.
@@ -51,7 +53,15 @@ impl Launch<'_> {
             Some(address) => Some(Server::start(address, session.clone()).await?),
             None => None,
         };
-        server.iter().for_each(|server| terminal::say(&server.links()));
+        if let Some(server) = &server {
+            if self.prints_token && terminal::in_ci() {
+                tracing::warn!(
+                    "each reader of this job's log gets the control token; redirect standard \
+                     error to a file, or use `firedrill serve -- COMMAND`"
+                );
+            }
+            terminal::say(&server.links(self.prints_token));
+        }
         let keys = (self.show == Show::Live).then(|| Keys::new(session.clone()));
         commands.steering = match self.is_open_ended {
             true => Steering::OpenEnded,

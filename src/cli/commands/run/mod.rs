@@ -1,6 +1,8 @@
 //! `firedrill run`: reads and plans all scenarios, then runs the drills one after another, and reports all.
 
 pub mod confirm;
+#[cfg(feature = "kubernetes")]
+mod cron_job;
 mod generators;
 #[cfg(feature = "kubernetes")]
 pub mod in_cluster;
@@ -30,11 +32,14 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     if let Some(address) = &args.load.generate_for {
         return generators::serve(&args, address);
     }
-    let runner = crate::cli::runner();
-    let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
-    let outputs = outputs.with_metrics(args.metrics.clone());
+    #[cfg(feature = "kubernetes")]
+    let not_due = cron_job::refusal();
+    #[cfg(not(feature = "kubernetes"))]
+    let not_due: Option<String> = None;
+    let (runner, outputs) = (crate::cli::runner(), outputs(&args));
     // Detect unwritable paths before the long run.
     let usage_error = |e: CliError| not_started::report_error(CliError::invalid(e), &args);
+    outputs.check_distinct().map_err(usage_error)?;
     outputs.write(&[], Exit::Inconclusive).map_err(usage_error)?;
     let (mut drills, invalid) = prepare_all(&runner, &args).map_err(usage_error)?;
     let show = terminal::show(verbosity);
@@ -86,7 +91,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
             output_error = outputs.write(&so_far, Exit::Inconclusive).err();
         }
         let notified = |report| runtime.block_on(notify::not_run(drill, report, &commands));
-        let report = if let Some(reason) = controller.stop_reason() {
+        let report = if let Some(reason) = controller.stop_reason().or(not_due.as_deref()) {
             notified(not_run(drill, &format!("not run: {reason}")))
         } else if is_stopped {
             not_run(drill, "interrupted before the drill started")
@@ -104,6 +109,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                 permit: &args.permit,
                 metrics: args.metrics.clone(),
                 ui: args.ui.as_ref(),
+                prints_token: true,
                 is_open_ended,
                 takes_any_fault: false,
                 generators: generators.clone(),
@@ -126,6 +132,10 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     }
     let summary = output::summary(&done, verbosity);
     Ok(worst(exit(&done), output_error.or(summary.err())))
+}
+
+fn outputs(args: &RunArgs) -> output::Outputs {
+    output::Outputs::new(args.junit.clone(), args.json.clone()).with_metrics(args.metrics.clone())
 }
 
 /// Plans every scenario once per repetition. Also returns the rejected ones.

@@ -45,6 +45,7 @@ pub fn inject(args: InjectArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exi
         until: is_held.then_some("Enter or Ctrl-C"),
         ends_by_signal: is_held,
         listen: None,
+        prints_token: false,
         show: Show::Nothing,
         verbosity,
         logs,

@@ -29,6 +29,7 @@ pub fn serve(args: ServeArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit,
         until: Some(if has_command { "the command ends" } else { "Ctrl-C" }),
         ends_by_signal: !has_command,
         listen: Some(&args.listen),
+        prints_token: !has_command,
         // The terminal belongs to the command.
         show: if verbosity.quiet || has_command && verbosity.verbose == 0 {
             Show::Nothing

@@ -72,6 +72,8 @@ pub(super) struct Drill<'a> {
     pub ends_by_signal: bool,
     /// The address of the API, which takes any fault.
     pub listen: Option<&'a Address>,
+    /// Whether to print the control token of the API.
+    pub prints_token: bool,
     pub show: Show,
     pub verbosity: Verbosity,
     pub logs: &'a Logs,
@@ -85,7 +87,8 @@ impl Drill<'_> {
         subscribers: Vec<Subscriber>,
         companion: impl AsyncFnOnce(&Session, Option<&Server>) -> T,
     ) -> Result<Option<(RunReport, T)>, CliError> {
-        let Drill { args, until, ends_by_signal, listen, show, verbosity, logs } = self;
+        let Drill { args, until, ends_by_signal, listen, prints_token, show, verbosity, logs } =
+            self;
         let Ok(mut drill) = prepare(&file, &overrides, args.yes).inspect_err(output::print_errors)
         else {
             return Ok(None);
@@ -108,6 +111,7 @@ impl Drill<'_> {
             permit: &args.permit,
             metrics: None,
             ui: listen,
+            prints_token,
             is_open_ended: until.is_some(),
             takes_any_fault: listen.is_some(),
             generators: None,

@@ -96,12 +96,16 @@ fn login_failure(error: Error) -> Failure {
     }
 }
 
-/// Whether a server accepts this login without TLS. It refuses only after the login, and in some cases as it refuses a
-/// wrong password. So a refusal counts only if the login works with TLS.
-pub async fn accepts_plaintext(login: Login, address: &str) -> Result<bool, Error> {
+/// Logs in, first without TLS if `tries_plaintext`. Returns whether the server accepted that attempt. It refuses clear
+/// text only after the login, and in some cases as it refuses a wrong password. So a refusal counts only if the login
+/// works with TLS.
+pub async fn log_in(login: Login, address: &str, tries_plaintext: bool) -> Result<bool, Error> {
     let (host, port) =
         crate::client::sql::host_and_port(address).ok_or(SqlError::InvalidAddress)?;
     let access = Access::new(login, false)?;
+    if !tries_plaintext {
+        return access.open(host, port).await.map(|_| false);
+    }
     match access.attempt(host, port, false).await {
         Ok(_) => Ok(true),
         Err(error)

@@ -33,7 +33,7 @@ use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
 use login::Access;
-pub use login::accepts_plaintext;
+pub use login::log_in;
 use members::{Report, Topology};
 use objects::Objects;
 use status::Status;
