@@ -88,7 +88,8 @@ pub enum UsageError {
     #[error("{0}: no image for the drill: give --image, or set `agent_image`")]
     NoImage(String),
     #[error(
-        "no run `{}`: neither a folder of this name nor a run in {} (--out)",
+        "no run `{}`: neither a folder of this name, nor a run in {} (--out), nor a drill that \
+         `firedrill status` lists; for a cluster, add --namespace NAME",
         run.display(),
         out.display()
     )]

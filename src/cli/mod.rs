@@ -82,6 +82,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Completions(args) => completions::completions(args),
         Command::Store(passed) => store::store(passed.args),
         Command::Guard(passed) => guard::guard(passed.args),
+        Command::Reaper { mark } => Ok(guard::reaper(&mark)),
         Command::RemoveLeftovers { file } => watchdog::remove_leftovers(&file),
         Command::Watchdog(passed) => Ok(watchdog::watchdog(passed.args)),
         #[cfg(feature = "agents")]

@@ -219,7 +219,7 @@ fn check_reproduces_the_verdict_of_a_run() {
     home.run("check h.jsonl.zst --scenario strict.yaml").expect(1, &["FAIL  short", "latency"]);
     let unwritable = "check h.jsonl.zst --scenario strict.yaml --junit strict.yaml/j.xml";
     home.run(unwritable).expect(1, &["FAIL  short", "cannot write strict.yaml/j.xml"]);
-    home.run("heal").expect(0, &["nothing to heal"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
 }
 
 #[test]

@@ -189,7 +189,7 @@ fn reports_are_written_after_the_runner_is_killed() {
         let folder = home.run_folder();
         if is_watchdog_killed {
             home.run("prune --keep 0").expect(0, &["something left to heal", "deleted 0"]);
-            home.run("heal").expect(0, &["report.html"]);
+            home.run("heal --machine").expect(0, &["report.html"]);
         }
         eventually("the result is written", || exists(&folder.join("report.json")));
         assert_eq!(result(&folder)["verdict"], "inconclusive");

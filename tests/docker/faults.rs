@@ -26,7 +26,7 @@ fn compose_project_is_started_drilled_and_removed() {
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
     // The output may mention runs of other tests.
-    let (healed, run) = (nodes.home.run("heal").expect(0, &[]), nodes.home.run_folder());
+    let (healed, run) = (nodes.home.run("heal --machine").expect(0, &[]), nodes.home.run_folder());
     let run_name = run.file_name().unwrap().to_string_lossy();
     assert!(!format!("{}{}", healed.out, healed.err).contains(&*run_name), "{}", healed.err);
     let logs = run.join("nodes/n1.log");

@@ -7,6 +7,7 @@
     clippy::print_stdout
 )]
 
+mod cancelled;
 mod compose;
 mod consent;
 mod engine;

@@ -99,7 +99,7 @@ fn existing_volume_and_network_survive_the_heal_after_sigkill() {
         let left = docker(&format!("ps --all --quiet --filter {label}"));
         if left.is_empty() { Ok(()) } else { Err(left) }
     });
-    before.home.run("heal");
+    before.home.run("heal --machine");
     before.assert_kept();
     let volumes = docker(&format!("volume ls --quiet --filter {label}"));
     assert_eq!(volumes, "", "the drill's own volumes are removed");

@@ -54,6 +54,22 @@ fn etcd_is_restored_in_its_volume() {
     assert_restored("etcd");
 }
 
+#[test]
+fn watchdog_removes_the_project_during_a_restore_step() {
+    let Some(home) = home() else { return };
+    let step = "faults.0.inject.disaster.restore=[{run: [sleep, '600'], in: all}]";
+    let mut drill = home.start_command(command(&home, &shipped("redis"), &[step]));
+    drill.wait_for("restore: sleep 600");
+    let run = home.run_folder().file_name().unwrap().display().to_string();
+    eventually("the step runs", || {
+        let names = docker("ps --format {{.Names}}");
+        names.contains(&format!("{run}-restore")).then_some(()).ok_or(names)
+    });
+    drill.signal(Signal::KILL);
+    assert_no_volume(&home);
+    assert!(!docker("network ls").contains(&run));
+}
+
 /// A Redis server with a volume, which belongs to the user.
 struct Server(String);
 

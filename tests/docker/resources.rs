@@ -56,7 +56,7 @@ fn resource_faults_are_confirmed_and_reverted() {
     nodes.home.run_with_retries("run s.yaml -v").expect(0, &output);
     assert_eq!(before, nodes.snapshot("n3"));
     nodes.assert_no_run_containers();
-    nodes.home.run("heal").expect(0, &["nothing to heal"]);
+    nodes.home.run("heal --machine").expect(0, &["nothing to heal"]);
 }
 
 /// The test also reads the limits from the kernel while the faults are active.

@@ -115,10 +115,13 @@ fn heal_contacts_only_the_engine_of_the_run() {
     let id = docker("info --format {{.ID}}");
     assert!(text.contains(&id), "{text}");
     fs::write(&journal, text.replace(&id, "another")).unwrap();
-    single_node.home.run("heal").expect(4, &["engine another", &id, "nothing was changed"]);
+    single_node
+        .home
+        .run("heal --machine")
+        .expect(4, &["engine another", &id, "nothing was changed"]);
     assert!(!runs(&single_node.name));
     fs::write(&journal, text).unwrap();
-    let mut heal = single_node.home.command("heal");
+    let mut heal = single_node.home.command("heal --machine");
     heal.env("DOCKER_HOST", "unix:///nowhere.sock");
     single_node.home.start_command(heal).end().expect(0, &["started", "healed"]);
     assert!(runs(&single_node.name));
@@ -143,9 +146,9 @@ fn killed_container_is_not_restarted_next_to_its_replacement() {
         let old = if renamed { &other } else { name };
         let reason =
             if renamed { "now has the same name" } else { "now writes to the same volume" };
-        single_node.home.run("heal").expect(0, &["left", reason, "healed"]);
+        single_node.home.run("heal --machine").expect(0, &["left", reason, "healed"]);
         assert!(!runs(old));
-        single_node.home.run("heal").expect(0, &["nothing to heal"]);
+        single_node.home.run("heal --machine").expect(0, &["nothing to heal"]);
     }
 }
 
@@ -159,7 +162,10 @@ fn container_stopped_by_a_user_stays_stopped() {
     single_node.abandon_drill(1);
     docker(&format!("start {}", single_node.name));
     docker(&format!("stop --time 0 {}", single_node.name));
-    single_node.home.run("heal").expect(0, &["left", "not because of the drill", "healed"]);
+    single_node
+        .home
+        .run("heal --machine")
+        .expect(0, &["left", "not because of the drill", "healed"]);
     assert!(!runs(&single_node.name));
 }
 
@@ -187,7 +193,7 @@ fn limit_changed_by_a_user_is_kept() {
     fs::remove_dir_all(single_node.home.path("reports")).unwrap();
     single_node.abandon_drill(2);
     docker(&format!("update --cpus 0.8 {}", single_node.name));
-    single_node.home.run("heal").expect(0, &["healed"]);
+    single_node.home.run("heal --machine").expect(0, &["healed"]);
     let now = quota(&single_node.name);
     assert!(now.contains("80000") && now.contains("524288000"), "{now}");
 }

@@ -28,13 +28,11 @@ fn containers_are_steered_and_restored_after_a_kill() {
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
     assert_eq!(nodes.snapshot("n2"), before);
+    let status = nodes.home.run("status --engine").expect(0, &["left: the clients' data"]).out;
+    let process = format!("(process {})", drill.child.id());
     assert!(
-        !nodes
-            .home
-            .run("status --engine")
-            .expect(0, &[])
-            .out
-            .contains(&drill.child.id().to_string())
+        status.lines().all(|line| !line.contains(&process) || line.contains("dead: ")),
+        "{status}"
     );
 }
 

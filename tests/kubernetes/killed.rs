@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, running_agents};
 use firedrill_testkit::parallel::{Coverage, kill_times};
-use firedrill_testkit::{RunningProcess, WAIT_TIMEOUT, wait_up_to};
+use firedrill_testkit::{Home, RunningProcess, WAIT_TIMEOUT, wait_up_to};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rustix::process::Signal;
@@ -162,6 +162,29 @@ fn assert_restored(members: &Members, before: &[String], stays: (bool, bool), wh
     }
 }
 
+/// Cancels the job that drills the entry `number` of [`FAULTS`] at random times, and heals from an empty folder.
+fn cancel_job(number: usize) {
+    let Some(cluster) = lab_cluster() else { return };
+    let (inject, pod_stays, process_stays) = FAULTS[number];
+    let (members, stays) = (cluster.members_with_disks(), (pod_stays, process_stays));
+    scenario(&members, inject, FAULT_MS);
+    let before = snapshot(&members, stays).unwrap();
+    let mut rng = ChaCha8Rng::seed_from_u64(rand::random());
+    for kill_time in kill_times(&mut rng, 100..1500, FAULT_MS, Coverage::Full) {
+        let drill = drill_until(&members, kill_time.0);
+        thread::sleep(Duration::from_millis(kill_time.1));
+        members.home.cancel_job(drill);
+        let next_job = Home::new();
+        let mut heal = next_job.command(&format!("heal --namespace {}", members.namespace));
+        heal.env("KUBECONFIG", members.home.path("drill.kubeconfig"));
+        next_job.start_command(heal).end().expect(0, &[]);
+        assert_eq!(members.kubectl("get leases --output name"), "", "{kill_time:?}");
+        // Only the job's machine can remove its temporary folder.
+        members.home.run("heal --machine").expect(0, &[]);
+        assert_restored(&members, &before, stays, &format!("{inject}, cancelled {kill_time:?}"));
+    }
+}
+
 /// Kills the runner while it drills the entry `number` of [`FAULTS`].
 fn kill_runner(number: usize, coverage: Coverage) {
     let Some(cluster) = lab_cluster() else { return };
@@ -194,7 +217,7 @@ fn kill_runner(number: usize, coverage: Coverage) {
             continue; // killed before the drill began
         }
         if kills_watchdog {
-            let healed = members.command("heal").output().unwrap();
+            let healed = members.command("heal --machine").output().unwrap();
             let stderr = String::from_utf8_lossy(&healed.stderr).to_string();
             assert!(healed.status.success(), "{what}: {stderr}");
         }
@@ -347,4 +370,25 @@ mod long {
     use super::*;
 
     kill_tests!(Coverage::Full);
+
+    mod cancelled {
+        use super::*;
+
+        #[test]
+        fn job_cancelled_during_scale() {
+            cancel_job(5);
+        }
+
+        #[test]
+        fn job_cancelled_during_port_cut_latency_and_pause() {
+            cancel_job(2);
+        }
+
+        mod exclusive {
+            #[test]
+            fn job_cancelled_during_drain_and_taint() {
+                super::cancel_job(0);
+            }
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Tests drills of pods in a real Kubernetes cluster.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+mod cancelled;
 mod chat_api;
 mod clients;
 mod events;

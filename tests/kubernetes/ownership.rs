@@ -86,7 +86,7 @@ mod exclusive {
                 none if none.is_empty() => Ok(()),
                 some => Err(format!("{some:?}")),
             });
-            members.home.start_command(members.as_admin("heal")).end().expect(0, &[]);
+            members.home.start_command(members.as_admin("heal --machine")).end().expect(0, &[]);
             eventually(&format!("{ending}: every object is as it was"), || {
                 let now = objects(&members);
                 let changed: Vec<_> = now.symmetric_difference(&before).collect();

@@ -78,7 +78,7 @@ fn stopped_search_is_no_pass_and_leaves_nothing() {
             state(&home.run_folder()).trials.is_empty()
                 && home.read("junit.xml").contains("<error")
         );
-        home.run("heal").expect(0, &["all runs have ended"]);
+        home.run("heal --machine").expect(0, &["all runs have ended"]);
     }
 }
 
@@ -99,7 +99,7 @@ fn unrestored_trial_blocks_the_search_until_it_is_healed() {
     home.run("explore s.yaml --resume").expect(2, &["first run `firedrill heal"]);
     home.write("repaired", "");
     eventually("the trial is healed", || {
-        let output = home.run("heal");
+        let output = home.run("heal --machine");
         (output.code == Some(0)).then_some(()).ok_or(output.err)
     });
     home.run("explore s.yaml --resume --budget 1s").expect(2, &["raise --budget"]);

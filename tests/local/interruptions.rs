@@ -43,7 +43,7 @@ fn assert_interrupted_by(signal: Signal, expected: &str) {
     let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     assert_eq!(json["runs"][0]["verdict"], "inconclusive", "{json:#}");
     assert_eq!(json["runs"][0]["aborted"], "interrupted", "{json:#}");
-    home.run("heal").expect(0, &["nothing to heal"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn runner_paused_beyond_its_lease_aborts_with_everything_healed() {
     drill.signal(Signal::CONT);
     drill.end().expect(3, &["aborted: the watchdog died"]);
     home.assert_nothing_left();
-    home.run("heal").expect(0, &["nothing to heal"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn heal_reverts_faults_once_after_runner_and_watchdog_were_killed() {
     let run = home.run_folder();
     let heal = format!("heal {}", run.display());
     home.run(&heal).expect(2, &["the drill is still running"]);
-    home.run("heal").expect(0, &["nothing to heal"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
     kill_process(home.process(" watchdog "), Signal::KILL).unwrap();
     drill.signal(Signal::KILL);
     drill.end();
@@ -235,7 +235,7 @@ fn full_disk_ends_the_drill_as_inconclusive_and_healed() {
     let long = with_faults(CUSTOM_FAULT).replace("1500ms", "60s").replace("50/s", "300/s");
     home.write("s.yaml", &long.replace("duration: 3s", "duration: 2m"));
     let output = home.run("run s.yaml --out disk --junit j.xml");
-    let heal = home.run("heal --out disk");
+    let heal = home.run("heal --out disk --machine");
     let unmounted = mount("umount", &[]);
     output.expect(3, &["cannot write the history", "no storage space"]);
     heal.expect(0, &[]);

@@ -1,6 +1,7 @@
 //! Tests drills of local processes, the local target, and the embedded store.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+mod cancelled;
 mod etcd;
 mod explore;
 mod generators;
@@ -9,6 +10,7 @@ mod interruptions;
 mod library;
 mod monitoring;
 mod monitoring_rates;
+mod mounts;
 mod ownership;
 mod probe_access;
 mod probes_only;

@@ -22,7 +22,7 @@ fn assert_torn_down_once(home: &Home) {
     home.assert_nothing_left();
     assert!(!home.path("set-up").exists());
     assert_eq!(home.read("torn-down"), "torn\n");
-    home.run("heal").expect(0, &["nothing to heal"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
     assert_eq!(home.read("torn-down"), "torn\n");
 }
 
@@ -86,7 +86,7 @@ fn heal_runs_the_teardown_after_the_watchdog_was_killed() {
         left => Err(format!("{left:?}")),
     });
     assert!(home.path("set-up").exists() && !home.path("torn-down").exists());
-    home.run("heal").expect(0, &["ran sh -c ", "healed"]);
+    home.run("heal --machine").expect(0, &["ran sh -c ", "healed"]);
     assert_torn_down_once(&home);
 }
 

@@ -89,7 +89,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Checks the file's name and length, its first line, and the width of its lines.
+/// Checks the file's name and length, its first line, the width of its lines, and how it deletes folders.
 fn violations(source: &Source) -> Vec<Violation> {
     let mut found = vec![];
     if !source.text.starts_with("//! ") {
@@ -114,6 +114,9 @@ fn violations(source: &Source) -> Vec<Violation> {
             (false, true) => TEST_COLUMNS_MAX,
             (false, false) => CODE_COLUMNS_MAX,
         };
+        if limit == CODE_COLUMNS_MAX && line.contains("remove_dir_all") {
+            found.push(source.violation(i + 1, "this enters mounts: use `tree::remove`"));
+        }
         let columns = line.chars().count();
         if columns > limit {
             found.push(source.violation(i + 1, format!("{columns} columns, at most {limit}")));
@@ -256,6 +259,12 @@ fn length_width_first_line_and_name_are_checked() {
     assert_reported("src/plan/a.rs", &format!("// {}", "x".repeat(120)), 2, "123 columns");
     assert_reported("src/plan/helpers.rs", "", 1, "`helpers` says nothing");
     assert_reported("tests/common/mod.rs", "", 1, "`common` says nothing");
+}
+
+#[test]
+fn only_tests_may_delete_folders_with_the_standard_library() {
+    assert_reported("src/a.rs", "fs::remove_dir_all(path)", 2, "enters mounts");
+    assert_passes("tests/a.rs", "fs::remove_dir_all(path)");
 }
 
 #[test]

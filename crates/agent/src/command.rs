@@ -16,8 +16,9 @@ use std::time::{Duration, Instant};
 use rustix::fs::FallocateFlags;
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::LaunchError;
 pub use crate::error::CommandError;
-use crate::{LaunchError, process};
+use crate::process::{self, Reaper};
 
 /// Timeout of a heal command.
 pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
@@ -47,8 +48,8 @@ pub struct CommandEnv {
     /// ID of the run. It is set in the command's environment, so that the drill's cleanup also ends processes that
     /// the command started.
     pub run: Option<String>,
-    /// The firedrill binary, which starts the command and kills it when firedrill dies for any reason. Processes that
-    /// the command started survive. `None`: the command outlives firedrill.
+    /// The firedrill binary, which starts the command and kills it when firedrill dies for any reason. Without `run`,
+    /// the processes of an unfinished command end with it. `None`: the command outlives firedrill.
     pub guard: Option<PathBuf>,
 }
 
@@ -121,7 +122,10 @@ fn output_blocking(
     let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(system_error);
     let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
-    env.run.as_ref().map(|run| child.env(process::RUN, run));
+    let reaper = env.guard.as_deref().filter(|_| env.run.is_none()).map(Reaper::start);
+    let reaper = reaper.transpose().map_err(system_error)?;
+    let mark = env.run.as_deref().or(reaper.as_ref().map(Reaper::mark));
+    mark.map(|mark| child.env(process::RUN, mark));
     env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
     let mut child = child.spawn().map_err(system_error)?;
@@ -154,6 +158,7 @@ fn output_blocking(
         }
         pause = (pause * 2).min(Duration::from_millis(50));
     };
+    reaper.into_iter().for_each(Reaper::dismiss);
     match status.success() {
         true => Ok(read_tail(output)),
         false => Err(CommandError::Failed { command, status, tail: output_tail([output, errors]) }),

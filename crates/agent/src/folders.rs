@@ -7,13 +7,28 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::plaintext::{Marks, Scan, leaves_folder};
+use crate::tree;
 
-/// Removes all that is in a folder, without following links, and describes the result. Removes nothing if a link leads
-/// to another folder, because the data there would remain.
+/// Fails if something is mounted at this path.
+pub fn refuse_mount(path: &Path) -> io::Result<()> {
+    match tree::is_mount(path)? {
+        true => Err(io::Error::other(format!(
+            "{} is a mount, and firedrill destroys only data that this run created",
+            path.display()
+        ))),
+        false => Ok(()),
+    }
+}
+
+/// Removes all that is in a folder, and describes the result. Removes nothing if it contains a mount or a link to
+/// another folder, because the data there would remain.
 fn empty(folder: &Path) -> io::Result<String> {
     let (mut paths, mut files, mut bytes) = (vec![folder.to_path_buf()], 0, 0);
     while let Some(path) = paths.pop() {
         let found = fs::symlink_metadata(&path)?;
+        if path != folder {
+            refuse_mount(&path)?;
+        }
         if found.is_dir() {
             paths.extend(fs::read_dir(&path)?.flatten().map(|entry| entry.path()));
         } else if path == folder || leaves_folder(&path, folder) {
@@ -25,13 +40,7 @@ fn empty(folder: &Path) -> io::Result<String> {
             (files, bytes) = (files + 1, bytes + found.len());
         }
     }
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        match entry.file_type()?.is_dir() {
-            true => fs::remove_dir_all(entry.path())?,
-            false => fs::remove_file(entry.path())?,
-        }
-    }
+    tree::remove_contents(folder).map_err(io::Error::other)?;
     match fs::read_dir(folder)?.next().transpose()? {
         Some(entry) => Err(io::Error::other(format!("{} is still there", entry.path().display()))),
         None => Ok(format!("is empty; it had {files} files with {bytes} bytes")),

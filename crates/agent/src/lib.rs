@@ -7,6 +7,7 @@
 //! | [`proxy`] | injects faults into the links between local nodes, in user space |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
 //! | [`mysql`] | ends port checks so that MySQL does not block their address |
+//! | [`tree`] | deletes trees of files, without following links or entering mounts |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
@@ -33,6 +34,7 @@ pub mod node_process;
 pub mod plaintext;
 pub mod process;
 pub mod proxy;
+pub mod tree;
 
 pub use error::{AgentError, KernelOperation, LaunchError, StuckState};
 

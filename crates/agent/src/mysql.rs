@@ -19,7 +19,7 @@ pub const GREETING_TIMEOUT: Duration = Duration::from_millis(250);
 /// How long to wait for a server that is paused or starting. It counts the connections in its queue later.
 pub const RESUME_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The user, an empty password and the plugin. It is no real account, because refusals could lock that.
+/// The user, an empty password and the plugin. It is not a real account, because refusals could lock that.
 const LOGIN: &[u8] = b"firedrill-check\0\0mysql_native_password\0";
 /// The first byte of a request to answer another authentication plugin.
 const SWITCH_PLUGIN: u8 = 0xfe;

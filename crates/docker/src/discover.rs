@@ -20,7 +20,7 @@ use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_check::inventory::NodeId;
 pub(super) use firedrill_target::restore_docker::PROJECT;
-pub(super) use resources::resources;
+pub(super) use resources::{names, resources};
 
 /// Labels that Compose sets on its containers.
 pub(super) const SERVICE: &str = "com.docker.compose.service";

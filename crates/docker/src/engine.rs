@@ -71,11 +71,14 @@ async fn identity(api: &Api) -> Option<String> {
     Some(format!("{id} (data in {})", info.docker_root_dir.unwrap_or_default()))
 }
 
+/// Returns the engine's clock, if the engine reports it.
+pub(super) async fn time(api: &Api) -> Option<jiff::Timestamp> {
+    api.info().await.ok()?.system_time?.parse().ok()
+}
+
 /// Returns the engine's clock in seconds since 1970, or 0 if the engine does not report it.
 pub(super) async fn now(api: &Api) -> i32 {
-    let system_time = api.info().await.ok().and_then(|info| info.system_time);
-    let time = system_time.and_then(|time| time.parse::<jiff::Timestamp>().ok());
-    time.and_then(|time| i32::try_from(time.as_second()).ok()).unwrap_or(0)
+    time(api).await.and_then(|time| i32::try_from(time.as_second()).ok()).unwrap_or(0)
 }
 
 /// Returns a client for the engine at this address. `certificates`: the folder with those for TLS.

@@ -3,13 +3,15 @@
 //! purpose.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use bollard::Docker as Api;
 use bollard::models::{ContainerInspectResponse, MountPoint, RestartPolicyNameEnum as Policy};
-use bollard::query_parameters::ListContainersOptionsBuilder;
+use bollard::query_parameters::{EventsOptionsBuilder, ListContainersOptionsBuilder};
+use futures::StreamExt;
 
 use super::discover::{NUMBER, ONE_OFF, SERVICE};
-use super::engine::{containers, inspect};
+use super::engine::{self, containers, inspect};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 pub(super) use firedrill_target::restore_docker::Left;
@@ -17,6 +19,8 @@ use firedrill_target::restore_docker::PROJECT;
 
 /// Paths that many containers mount without storing data there, such as devices and sockets.
 const NO_DATA: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
+/// How long an engine may take to list its past events.
+const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the current state of a container, or `None` if the container is gone. `crash`: its restart policy will
 /// apply.
@@ -46,6 +50,23 @@ pub(super) async fn restarted(
     let current = inspect(api, container).await?.as_ref().map(started);
     let current = current.filter(|current| current != before);
     Ok(current.map(|started_at| ExternalChange::Restarted { started_at }))
+}
+
+/// Whether a container was unpaused or started after this time of the engine. An engine keeps only its latest events,
+/// so `false` may be wrong.
+pub(super) async fn was_resumed(api: &Api, container: &str, since_ms: Option<i64>) -> bool {
+    let Some((since, now)) = since_ms.zip(engine::time(api).await) else { return false };
+    let is_later = |time: jiff::Timestamp| time.as_millisecond() > since;
+    let start = inspect(api, container).await.ok().flatten().as_ref().map(started);
+    if start.and_then(|time| time.parse().ok()).is_some_and(is_later) {
+        return true;
+    }
+    let filters = HashMap::from([("container", vec![container]), ("event", vec!["unpause"])]);
+    let [since, until] =
+        [since, now.as_millisecond()].map(|ms| format!("{}.{:03}", ms / 1_000, ms % 1_000));
+    let options = EventsOptionsBuilder::default().filters(&filters).since(&since).until(&until);
+    let mut events = std::pin::pin!(api.events(Some(options.build())));
+    matches!(tokio::time::timeout(EVENTS_TIMEOUT, events.next()).await, Ok(Some(Ok(_))))
 }
 
 /// Checks whether another container has replaced a stopped one.

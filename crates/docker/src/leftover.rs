@@ -14,6 +14,9 @@ use firedrill_target::restore_docker::PROJECT;
 /// The name prefix of Compose projects that firedrill creates.
 pub const PROJECT_PREFIX: &str = "firedrill-";
 
+/// The key of the stop switch, and the run label of the container that holds it.
+pub(super) const HALT: &str = "halt";
+
 /// How long a container may take from its creation to its start, in seconds.
 const START_TIMEOUT_SECS: i64 = 60;
 
@@ -28,11 +31,20 @@ pub struct Leftover {
     pub projects: BTreeMap<String, usize>,
 }
 
+/// A valid Compose project name for a run: lower-case letters, digits, `-` and `_`.
+pub fn project_of(run: &str) -> String {
+    let sanitize = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
+    format!(
+        "{PROJECT_PREFIX}{}",
+        run.to_ascii_lowercase().chars().map(sanitize).collect::<String>()
+    )
+}
+
 /// Lists what earlier runs left, and removes helper containers that have ended. Returns `None` if no engine answers.
 /// Blocks.
-pub fn sweep() -> Option<Result<Leftover, Error>> {
+pub fn sweep(engine: Option<&str>) -> Option<Result<Leftover, Error>> {
     let result = api::block_on(async || {
-        let api = engine::connect(None).await.ok()?;
+        let api = engine::connect(engine).await.ok()?;
         Some(sweep_engine(&api).await)
     });
     result.ok().flatten()
@@ -52,14 +64,14 @@ async fn sweep_engine(api: &bollard::Docker) -> Result<Leftover, Error> {
                     || state == S::CREATED
                         && now < container.created.unwrap_or(0) + START_TIMEOUT_SECS
             });
-            if label == RUN_LABEL && running {
+            if label == RUN_LABEL && (running || name == HALT) {
                 active_runs.insert(agent_image::suffix(&name));
             }
             if label == PROJECT {
                 if name.starts_with(PROJECT_PREFIX) {
                     *leftover.projects.entry(name).or_default() += 1;
                 }
-            } else if running {
+            } else if running || name == HALT {
                 *leftover.running.entry(name).or_default() += 1;
             } else {
                 let id = container.id.unwrap_or_default();

@@ -87,6 +87,8 @@ pub(super) struct NodeState {
     /// The state of the container when the run ended it.
     pub left: Option<Left>,
     left_container: String,
+    /// When the run paused the container, by the engine's clock, in milliseconds since 1970.
+    pub paused_at_ms: Option<i64>,
     pub ready: bool,
     /// Whether a command of the user is in effect, which may stop the node or close its port.
     pub has_user_command: bool,

@@ -12,8 +12,8 @@ use crate::address_changes::AddressChanges;
 use crate::state_store::EngineStore;
 use crate::survey::{self, Survey};
 use crate::{
-    self as docker, Compose, Docker, Error, PROJECT_PREFIX, PlannedNode, Selector, Zones,
-    engine_info, groups, supported_faults,
+    self as docker, Compose, Docker, Error, PlannedNode, Selector, Zones, engine_info, groups,
+    project_of, supported_faults,
 };
 use firedrill_agent::control;
 use firedrill_check::inventory::{Inventory, Node, NodeId};
@@ -22,7 +22,7 @@ use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
 use firedrill_target::provider::{
-    Inspection, Platform, Prepared, Provider, Request, RunPaths, display_path, locate,
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
     undefined_port,
 };
 use firedrill_target::state_store::{Scope, StateStore};
@@ -60,6 +60,18 @@ impl Provider for DockerProvider {
         };
         let selector = selector(spec, None, request.run)?;
         Ok(block_on(|| crate::discover::resources(spec.engine.as_deref(), &selector))??)
+    }
+
+    fn selection(&self, request: &Request) -> Result<Option<Selection>, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Ok(None);
+        };
+        if spec.compose.is_some() {
+            return Ok(None);
+        }
+        let selector = selector(spec, None, request.run)?;
+        let names = block_on(|| crate::discover::names(spec.engine.as_deref(), &selector))??;
+        Ok(Some(Selection { scope: Scope::Engine(spec.engine.clone()), names }))
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -210,15 +222,6 @@ fn selector(
         }
         _ => Selector::Project { project: project_of(run), services },
     })
-}
-
-/// A valid Compose project name for a run: lower-case letters, digits, `-` and `_`.
-pub fn project_of(run: &str) -> String {
-    let sanitize = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
-    format!(
-        "{PROJECT_PREFIX}{}",
-        run.to_ascii_lowercase().chars().map(sanitize).collect::<String>()
-    )
 }
 
 fn zones(spec: &scenario::Docker) -> Zones {

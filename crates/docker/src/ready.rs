@@ -89,6 +89,10 @@ impl Member {
                 let (container, code) = (state.observed.name.clone(), state.observed.exit_code);
                 return Err(self.error(NodeError::Exited { container, code }));
             }
+            if is_first_start && state.observed.paused {
+                let container = state.observed.name.clone();
+                return Err(self.error(NodeError::Paused { container }));
+            }
             let healthy = state.observed.running
                 && (!is_first_start || state.observed.healthy != Some(false));
             let check_ready_port = match healthy {

@@ -24,6 +24,7 @@ use super::agent_container::AgentSpec;
 use super::engine::{self, force_remove_options, is_already_done, is_not_found};
 use super::external_changes::Left;
 use super::helper_container::Helper;
+use super::leftover::{PROJECT_PREFIX, project_of};
 use super::resource_agents::Access;
 use super::{agent_image, external_changes};
 use crate::error::{Error, ExternalChange};
@@ -72,20 +73,23 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
             let started = api.start_container(container, None::<StartContainerOptions>).await;
             report_change(started, format!("started {name}"))
         }
-        What::Unpause { container, name } => {
+        What::Unpause { container, name, since_ms } => {
             let is_paused = |(_, paused): (bool, bool)| paused;
             if !wait_for_state(&api, container, PENDING_TIMEOUT, is_paused).await? {
                 return Ok(None);
+            }
+            if external_changes::was_resumed(&api, container, *since_ms).await {
+                return Ok(Some(format!("left {name} unchanged: {}", ExternalChange::Paused)));
             }
             report_change(api.unpause_container(container).await, format!("unpaused {name}"))
         }
         What::Limits { container, name, own: original, set } => {
             restore_limits(&api, container, name, original, set.as_ref()).await
         }
-        What::Devices { container, name, run, image } => {
+        What::Devices { container, name, run, .. } => {
             // A container without a process has no network namespace, and therefore no devices.
             match running_and_paused(&api, container).await? {
-                Some((true, _)) => remove_devices(&api, container, run, image)
+                Some((true, _)) => remove_devices(&api, container, run)
                     .await
                     .map(|output| output.map(|output| format!("{name}: {output}"))),
                 Some((false, _)) | None => Ok(None),
@@ -153,17 +157,9 @@ async fn restore_limits(
 }
 
 /// Removes the devices of an agent from a container's network namespace. Returns the removed devices as text, if any.
-async fn remove_devices(
-    api: &Api,
-    container: &str,
-    run: &str,
-    image: &str,
-) -> Result<Option<String>, Error> {
-    // Usually the image still exists, because it is removed together with the run's helpers, in the last step.
-    let image = match api.inspect_image(image).await {
-        Ok(_) => image.to_string(),
-        Err(_) => agent_image::ensure(api, Path::new(agent_image::SELF), run).await?,
-    };
+async fn remove_devices(api: &Api, container: &str, run: &str) -> Result<Option<String>, Error> {
+    // Never the image that the entry names. This one is removed with the run's helpers, in the last step.
+    let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
     let host = HostConfig {
         network_mode: Some(format!("container:{container}")),
         cap_add: Some(vec!["NET_ADMIN".into()]),
@@ -248,8 +244,20 @@ async fn remove_project(
     project: &str,
     timeout: Duration,
 ) -> Result<Option<String>, Error> {
+    if !project.starts_with(PROJECT_PREFIX) {
+        return Ok(Some(format!("left project {project} unchanged: no drill has created it")));
+    }
     let label = format!("{PROJECT}={project}");
     let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
+    // The helper of a restore step uses the project's network and volumes.
+    let filters = HashMap::from([("label", vec![RUN_LABEL])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let helpers = engine::containers(api, Some(options)).await?.into_iter();
+    let runs = helpers.filter_map(|helper| helper.labels?.remove(RUN_LABEL));
+    for run in runs.filter(|run| project_of(run) == project).collect::<BTreeSet<_>>() {
+        let label = format!("{RUN_LABEL}={run}");
+        removed += remove_labelled(api, &label, Some(HELPER_STOP_SECS), Duration::ZERO).await?;
+    }
     let filters = HashMap::from([("label", vec![label.as_str()])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     let networks = api.list_networks(Some(options)).await?;

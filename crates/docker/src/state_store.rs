@@ -1,22 +1,34 @@
-//! The stop switch and the entries of running drills, as labels of empty named volumes. Of an engine's objects, only
-//! volumes survive `docker system prune`. Labels cannot change, so an entry is replaced by a new volume.
+//! The stop switch and the entries of drills, as labels of empty named volumes. Labels cannot change, so an entry is
+//! replaced by a new volume.
+//!
+//! Pruning spares only what a running container uses. So an idle container holds the volume of the switch. Running
+//! drills write their entries again.
 
 use std::collections::HashMap;
+use std::path::Path;
 
 use bollard::Docker as Api;
 use bollard::errors::Error as ApiError;
-use bollard::models::{Volume, VolumeCreateRequest};
-use bollard::query_parameters::{ListVolumesOptionsBuilder, RemoveVolumeOptions};
+use bollard::models::{
+    ContainerCreateBody, HostConfig, RestartPolicy, RestartPolicyNameEnum, Volume,
+    VolumeCreateRequest,
+};
+use bollard::query_parameters::{
+    ListVolumesOptionsBuilder, RemoveVolumeOptions, StartContainerOptions,
+};
 use tokio::sync::OnceCell;
 
-use super::engine;
+use super::agent_container::AgentSpec;
+use super::leftover::HALT;
+use super::{agent_image, engine, restore};
+use crate::error::Error;
+use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::api::describe;
-use firedrill_target::state_store::{StateStore, StoreError, Stored};
+use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
 /// Has [`HALT`], or [`DRILL`] followed by an ID.
 const KEY_LABEL: &str = "firedrill.state";
 const TEXT_LABEL: &str = "firedrill.text";
-const HALT: &str = "halt";
 const DRILL: &str = "drill-";
 
 #[derive(Debug)]
@@ -36,6 +48,9 @@ fn store_error(error: ApiError) -> StoreError {
 
 impl EngineStore {
     pub fn new(engine: Option<String>) -> EngineStore {
+        // The settings of the `docker` command may add certificates to its address.
+        let default = engine::find(None).ok().map(|address| address.host);
+        let engine = engine.filter(|host| Some(host) != default.as_ref());
         EngineStore { engine, api: OnceCell::new() }
     }
 
@@ -65,6 +80,10 @@ impl EngineStore {
             let request = VolumeCreateRequest { name, labels, ..VolumeCreateRequest::default() };
             api.create_volume(request).await.map_err(store_error)?;
         }
+        if key == HALT && !old.is_empty() {
+            let removal = restore::remove_helpers(api, HALT, std::time::Duration::ZERO);
+            removal.await.map_err(|error| StoreError::Failed(error.to_string()))?;
+        }
         for volume in old {
             match api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await {
                 Err(error) if !engine::is_not_found(&error) => return Err(store_error(error)),
@@ -73,6 +92,27 @@ impl EngineStore {
         }
         Ok(())
     }
+}
+
+/// Starts the container that holds the volume of the switch.
+async fn hold(api: &Api, volume: &str) -> Result<(), Error> {
+    let restart =
+        RestartPolicy { name: Some(RestartPolicyNameEnum::ALWAYS), ..RestartPolicy::default() };
+    let body = ContainerCreateBody {
+        image: Some(agent_image::ensure(api, Path::new(agent_image::SELF), HALT).await?),
+        cmd: Some(vec!["agent-idle".into()]),
+        labels: Some([(RUN_LABEL.into(), HALT.into())].into()),
+        host_config: Some(HostConfig {
+            auto_remove: Some(false),
+            binds: Some(vec![format!("{volume}:/halt:ro")]),
+            network_mode: Some("none".into()),
+            restart_policy: Some(restart),
+            ..AgentSpec::bare()
+        }),
+        ..ContainerCreateBody::default()
+    };
+    let id = agent_image::create_container(api, HALT, volume, body).await?;
+    Ok(api.start_container(&id, None::<StartContainerOptions>).await?)
 }
 
 fn text(mut volume: Volume) -> String {
@@ -86,6 +126,18 @@ impl StateStore for EngineStore {
 
     fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()> {
         Box::pin(self.set(HALT, text))
+    }
+
+    fn protect_halt(&self) -> Stored<'_, ()> {
+        Box::pin(async {
+            let Some(volume) = self.find(|key| key == HALT).await?.pop() else { return Ok(()) };
+            let held = hold(self.api().await?, &volume.name).await;
+            held.map_err(|error| StoreError::Failed(error.to_string()))
+        })
+    }
+
+    fn pinned(&self) -> Scope {
+        Scope::Engine(engine::find(self.engine.as_deref()).ok().map(|address| address.host))
     }
 
     fn entries(&self) -> Stored<'_, Vec<String>> {

@@ -21,9 +21,10 @@ use crate::helper_container::{self, Helper};
 use crate::member::{Context, Member};
 use crate::running::RunningTarget;
 use crate::{Options, Selector, engine};
-use firedrill_agent::folders::Examined;
+use firedrill_agent::folders::{Examined, refuse_mount};
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
+use firedrill_agent::tree;
 use firedrill_check::inventory::NodeId;
 use firedrill_core::secret::files;
 use firedrill_scenario::Variable;
@@ -100,6 +101,10 @@ async fn examine(
 /// Empties the backup folder, because the runner may not be allowed to remove the files of containers.
 pub(super) async fn remove_backups(target: &RunningTarget) {
     let Some(folder) = target.context.options.shared_backups() else { return };
+    // In the helper, the folder is a mount in any case.
+    if folder.ancestors().take(2).try_for_each(refuse_mount).is_err() {
+        return;
+    }
     let mounts = [("backups".into(), folder.display().to_string())];
     if let Err(error) = examine(&target.context, &mounts, &Marks::default(), true).await {
         tracing::warn!("{error}"); // the journal tries again
@@ -221,7 +226,7 @@ fn take_archive(folder: &Path) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(vec![]);
     archive.follow_symlinks(false);
     archive.append_dir_all("", folder)?;
-    fs::remove_dir_all(folder)?;
+    tree::remove(folder).map_err(std::io::Error::other)?;
     archive.into_inner()
 }
 

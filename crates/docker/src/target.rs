@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::bypass::Bypasses;
-use crate::discover::{ContainerState, DiscoveredNode};
+use crate::discover::DiscoveredNode;
 use crate::engine::Pin;
 use crate::external_changes::Left;
 use crate::host::Host;
@@ -53,7 +53,9 @@ impl Docker {
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
         let options = &self.options;
         let api = engine::connect(options.engine.as_deref()).await?;
-        let started_at = engine::now(&api).await;
+        let asked_at = std::time::Instant::now();
+        let clock = engine::time(&api).await.map(|time| (time, asked_at));
+        let started_at = clock.and_then(|(time, _)| time.as_second().try_into().ok()).unwrap_or(0);
         let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
         if let (Some((compose, _)), Selector::Project { project, .. }) =
             (&options.compose, &options.selector)
@@ -98,6 +100,7 @@ impl Docker {
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,
+            clock,
             prober,
             shutdown: CancellationToken::new(),
         });
@@ -143,7 +146,7 @@ impl Docker {
                     tracing::warn!("{e}");
                     continue;
                 }
-                let change = self.life_change(state.life, &state.observed, None);
+                let change = self.life_change(state.life, &state, None);
                 let by_hand =
                     change.map(|change| format!("{} ({e})", self.restore(change).by_hand()));
                 remaining.extend(by_hand);
@@ -224,16 +227,12 @@ impl Docker {
     }
 
     /// How to revert a change to the node's life.
-    fn life_change(
-        &self,
-        life: Life,
-        observed: &ContainerState,
-        left: Option<Left>,
-    ) -> Option<What> {
+    fn life_change(&self, life: Life, state: &NodeState, left: Option<Left>) -> Option<What> {
+        let (observed, since_ms) = (&state.observed, state.paused_at_ms);
         let (container, name) = (observed.container.clone(), observed.name.clone());
         let grace = match life {
             Life::Running => return None,
-            Life::Paused => return Some(What::Unpause { container, name }),
+            Life::Paused => return Some(What::Unpause { container, name, since_ms }),
             Life::Crashed | Life::Killed => Duration::ZERO,
             Life::Evicted | Life::Stopped => self.options.grace_period(observed),
         };
@@ -280,8 +279,13 @@ impl Target for Docker {
             let Ok(member) = target.member(node) else { return vec![] };
             let mut state = member.state.lock().await;
             let left = state.snapshot_before(&target.context.api, condition.life).await;
-            let life =
-                left.and_then(|left| self.life_change(condition.life, &state.observed, left));
+            if state.life != Life::Paused {
+                // A container that is down starts first, so its pause begins at an unknown time.
+                let clock = target.clock.filter(|_| state.life == Life::Running);
+                state.paused_at_ms =
+                    clock.map(|(time, at)| time.as_millisecond() + at.elapsed().as_millis() as i64);
+            }
+            let life = left.and_then(|left| self.life_change(condition.life, &state, left));
             let devices = self.device_change(&target, condition, &state);
             let limits = target.limits_to_restore(member, &mut state, condition).await;
             let change = life.into_iter().chain(devices).chain(limits);

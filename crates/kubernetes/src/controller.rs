@@ -45,6 +45,12 @@ impl ControllerStatus {
     pub fn uid(&self) -> &str {
         self.metadata.uid.as_deref().unwrap_or_default()
     }
+
+    /// The number of pods, if a user or an autoscaler has set it after this run.
+    pub fn replicas_of_others(&self, run: &str) -> Option<i32> {
+        let mark = ownership::Mark::from_annotations(self.metadata.annotations.as_ref(), run);
+        (mark.ok()?.replicas?.now != self.replicas).then_some(self.replicas)
+    }
 }
 
 /// The changes of a controller.

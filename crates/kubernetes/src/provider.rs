@@ -25,7 +25,8 @@ use firedrill_scenario::fault::Argv;
 use firedrill_scenario::{self as scenario, Diagnostic, PullPolicy, Scenario, TargetKind, plan};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
 use firedrill_target::provider::{
-    Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, undefined_port,
+    Inspection, LoginPolicy, Platform, Prepared, Provider, Request, RunPaths, Selection,
+    undefined_port,
 };
 use firedrill_target::restore_kubernetes::RunningDrills;
 use firedrill_target::state_store::{Scope, StateStore};
@@ -66,6 +67,19 @@ impl Provider for KubernetesProvider {
         let pods = settings::pods(spec, &ports::read(request.scenario, spec));
         runtime()?
             .block_on(resources::resources(&may_log_in(spec, request.file, request.login)?, &pods))
+    }
+
+    fn selection(&self, request: &Request) -> Result<Option<Selection>, Refused> {
+        let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
+            return Ok(None);
+        };
+        let scope = Scope::Namespace(may_log_in(spec, request.file, request.login)?);
+        Ok(Some(Selection { scope, names: BTreeSet::new() }))
+    }
+
+    fn await_nodes(&self, change: &PlatformChange) -> Result<(), TargetError> {
+        let PlatformChange::Kubernetes(restore) = change else { return Ok(()) };
+        crate::restore::await_pods(restore).map_err(TargetError::platform)
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -186,33 +200,27 @@ pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<(String, Condition)> 
     conceivable.map(|c| (format!("{} (line {})", c.fault, c.line), c.condition)).collect()
 }
 
-/// Restores what runs changed in the scenario's cluster. `is_run_active` returns whether a run is still in progress;
-/// its changes are kept.
+/// Restores what runs changed in a cluster; see [`kubernetes::sweep`]. Blocks.
 pub fn sweep(
-    spec: &scenario::Kubernetes,
-    file: &Path,
-    login: &dyn LoginPolicy,
+    which: &Which,
+    is_whole: bool,
     is_run_active: &dyn Fn(&str) -> bool,
 ) -> Result<kubernetes::Swept, Refused> {
-    let which = may_log_in(spec, file, login)?;
-    runtime()?.block_on(kubernetes::sweep(&which, is_run_active))
+    runtime()?.block_on(kubernetes::sweep(which, is_whole, is_run_active))
 }
 
-/// Finds the drills that have agents in the scenario's namespace, or `only` that of one run. `stop`: asks them to stop.
+/// Finds the drills that have agents in a namespace, or `only` that of one run. `stop`: asks them to stop. Blocks.
 pub fn running_drills(
-    spec: &scenario::Kubernetes,
-    file: &Path,
-    login: &dyn LoginPolicy,
+    which: &Which,
     only: Option<&str>,
     lease: Duration,
     stop: bool,
 ) -> Result<RunningDrills, Refused> {
-    let which = may_log_in(spec, file, login)?;
-    runtime()?.block_on(kubernetes::running_drills(&which, only, lease, stop))
+    runtime()?.block_on(kubernetes::running_drills(which, only, lease, stop))
 }
 
 /// The scenario's cluster, if firedrill may log in to it.
-fn may_log_in(
+pub fn may_log_in(
     spec: &scenario::Kubernetes,
     file: &Path,
     login: &dyn LoginPolicy,

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tower::BoxError;
 
 use super::cluster::{self, Cluster, Which};
-use super::controller;
+use super::controller::{self, ControllerStatus};
 use super::error::{ChangeError, RestoreError, SetupError};
 use super::machines;
 use super::ownership::MachineSettings;
@@ -21,7 +21,9 @@ pub use firedrill_target::restore_kubernetes::{Restore, What};
 
 /// How long to look for changes that a killed runner had requested just before its end.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Pause between these attempts.
+/// How long a new drill waits for the pods of a controller that it has scaled back.
+const PODS_TIMEOUT: Duration = Duration::from_secs(300);
+/// Pause between two looks for such changes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Restores all entries concurrently, and returns their results in the same order. `Ok(None)` means that there was
@@ -42,24 +44,48 @@ async fn restore_one(restore: &Restore, cluster: &Cluster) -> Result<Option<Stri
     let (started_at, time_limit) =
         (Instant::now(), if is_runner { Duration::ZERO } else { IN_FLIGHT_TIMEOUT });
     loop {
-        let (changed, description) = match &restore.what {
-            What::Machine(name) => {
-                let (api, healthy) = (cluster.machines(), MachineSettings::default());
-                let changed = machines::set(&api, name, &restore.run, &healthy, |_| ()).await?;
-                (changed, format!("gave Kubernetes node {name} back"))
-            }
-            What::Replicas { kind, name } => {
-                let changed =
-                    controller::scale(cluster, *kind, name, &restore.run, None, |_| ()).await?;
-                (changed, format!("scaled {name} back"))
-            }
-        };
-        match changed {
-            true => return Ok(Some(description)),
-            false if started_at.elapsed() >= time_limit => return Ok(None),
-            false => sleep(POLL_INTERVAL).await,
+        match revert(cluster, &restore.run, &restore.what).await? {
+            None if started_at.elapsed() < time_limit => sleep(POLL_INTERVAL).await,
+            description => return Ok(description),
         }
     }
+}
+
+/// Reverts a change of this run, and describes the result. `Ok(None)`: the object has no such change.
+pub(super) async fn revert(
+    cluster: &Cluster,
+    run: &str,
+    what: &What,
+) -> Result<Option<String>, ChangeError> {
+    match what {
+        What::Machine(name) => {
+            let (api, healthy) = (cluster.machines(), MachineSettings::default());
+            let changed = machines::set(&api, name, run, &healthy, |_| ()).await?;
+            Ok(changed.then(|| format!("gave Kubernetes node {name} back")))
+        }
+        What::Replicas { kind, name } => {
+            let mut kept = None;
+            let observe = |current: &ControllerStatus| kept = current.replicas_of_others(run);
+            let changed = controller::scale(cluster, *kind, name, run, None, observe).await?;
+            Ok(changed.then(|| match kept {
+                Some(count) => {
+                    format!("left {name} at {count} replicas, which the drill did not set")
+                }
+                None => format!("scaled {name} back"),
+            }))
+        }
+    }
+}
+
+/// Waits until a controller that was scaled back has all its pods. Blocks.
+pub(super) fn await_pods(restore: &Restore) -> Result<(), RestoreError> {
+    let What::Replicas { kind, name } = &restore.what else { return Ok(()) };
+    let waited = api::block_on(async || {
+        let cluster = cluster::connect(&restore.cluster).await;
+        let cluster = cluster.map_err(|error| RestoreError::Connect(Arc::new(error)))?;
+        Ok(controller::wait_for_rollout(&cluster, *kind, name, PODS_TIMEOUT).await?)
+    });
+    waited.map_err(|error| RestoreError::Runtime(BoxError::from(error).into()))?
 }
 
 async fn restore_all(all: &[&Restore]) -> Vec<Result<Option<String>, RestoreError>> {

@@ -103,6 +103,11 @@ pub(super) fn workload(pod: &Pod) -> Option<(String, String)> {
     of_deployment.or_else(|| owner.map(|owner| (owner.kind.clone(), owner.name.clone())))
 }
 
+/// Whether an owner of this kind gives each pod a new name.
+pub(super) fn renames_pods(kind: &str) -> bool {
+    ["Deployment", "ReplicaSet", "ReplicationController", "DaemonSet", "Job"].contains(&kind)
+}
+
 impl PodSelection {
     /// Whether there are several selections. No label selector can combine them, so the drill then watches all pods of
     /// the namespace.

@@ -12,7 +12,7 @@ use super::cluster::{self, Cluster, Which, is_forbidden, is_missing, is_missing_
 use super::error::ApiError;
 use super::permissions::{DRILLS_LEASE, HALT_LEASE};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::state_store::{StateStore, StoreError, Stored};
+use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
 const HALT_ANNOTATION: &str = "firedrill.halt";
 /// Is followed by an ID.
@@ -110,6 +110,10 @@ impl StateStore for NamespaceStore {
 
     fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()> {
         Box::pin(self.set(HALT_LEASE, HALT_ANNOTATION, text))
+    }
+
+    fn pinned(&self) -> Scope {
+        Scope::Namespace(cluster::pinned(&self.which))
     }
 
     fn entries(&self) -> Stored<'_, Vec<String>> {

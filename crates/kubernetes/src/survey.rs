@@ -19,7 +19,7 @@ use super::objects::{AccessReviewSpec, Attributes, Node, SelfSubjectAccessReview
 use super::permissions::{self, Permission, roles};
 use super::pod::{deletion_blocker, network_agent_blocker, process_agent_blocker};
 use super::resource_faults::{self, PROCESS_CAPABILITIES};
-use super::selection::PodSelection;
+use super::selection::{PodSelection, renames_pods};
 use super::shaping_probe;
 use super::termination::SIGTERM_FIRST;
 use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_pod};
@@ -137,15 +137,13 @@ impl Survey {
         Some(format!("the ephemeral volume {name}"))
     }
 
-    /// The name of the node's pod, or that of its controller if a replacement would get another name.
+    /// The name of the node's pod, or that of its owner if a replacement would get another name. It does not depend on
+    /// how the scenario selects the pod.
     pub(super) fn lock_name(&self, node: &NodeId) -> Option<String> {
         let found = self.found.iter().find(|found| found.node == *node)?;
-        let controller = found.origin.controller.as_ref().filter(|_| found.has_generated_name);
-        Some(
-            controller.map_or(found.state.pod.clone(), |(kind, name)| {
-                format!("{}/{name}", kind.plural())
-            }),
-        )
+        let owner = found.origin.workload.as_ref().filter(|(kind, _)| renames_pods(kind));
+        let owner = owner.map(|(kind, name)| format!("{}s/{name}", kind.to_lowercase()));
+        owner.or_else(|| Some(found.state.pod.clone()))
     }
 
     /// Returns an error if a node's pod has been pending for `time_limit` because it cannot start.

@@ -4,23 +4,29 @@
 
 use kube::api::ListParams;
 
-use super::cluster::{self, Cluster, Which, is_missing};
-use super::controller::{self, Kind};
+use super::cluster::{self, Cluster, Which, is_forbidden, is_missing};
+use super::controller::Kind;
 use super::error::describe_error;
-use super::machines;
-use super::ownership::{MachineSettings, Mark};
+use super::ownership::Mark;
+use super::restore::{self, What};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
 pub use firedrill_target::restore_kubernetes::Swept;
 
 /// Restores all changes by runs that have ended. `is_run_active` reports whether a run is still active, as far as this
-/// process can know.
-pub async fn sweep(which: &Which, is_run_active: &dyn Fn(&str) -> bool) -> Result<Swept, Refused> {
+/// process can know. Without `is_whole`, it skips Kubernetes nodes and the objects that the account may not list.
+pub async fn sweep(
+    which: &Which,
+    is_whole: bool,
+    is_run_active: &dyn Fn(&str) -> bool,
+) -> Result<Swept, Refused> {
     let cluster = cluster::connect(which).await?;
     let mut swept = Swept::default();
     for (kind_of_object, found) in marked(&cluster).await {
         let found = match found {
+            _ if !is_whole && matches!(kind_of_object, Object::Machine) => continue,
             Ok(found) => found,
+            Err(e) if !is_whole && is_forbidden(&e) => continue,
             Err(e) => {
                 swept.left.push(format!("{kind_of_object}: {}", describe_error(&e)));
                 continue;
@@ -38,21 +44,12 @@ pub async fn sweep(which: &Which, is_run_active: &dyn Fn(&str) -> bool) -> Resul
             if is_run_active(&run) {
                 continue;
             }
-            let (result, description) = match kind_of_object {
-                Object::Machine => {
-                    let healthy = MachineSettings::default();
-                    let result =
-                        machines::set(&cluster.machines(), &name, &run, &healthy, |_| ()).await;
-                    (result, format!("gave Kubernetes node {name} back"))
-                }
-                Object::Controller(kind) => {
-                    let result = controller::scale(&cluster, kind, &name, &run, None, |_| ()).await;
-                    (result, format!("scaled {name} back"))
-                }
+            let what = match kind_of_object {
+                Object::Machine => What::Machine(name),
+                Object::Controller(kind) => What::Replicas { kind, name },
             };
-            match result {
-                Ok(true) => swept.restored.push((run, description)),
-                Ok(false) => {}
+            match restore::revert(&cluster, &run, &what).await {
+                Ok(description) => swept.restored.extend(description.map(|text| (run, text))),
                 Err(error) => swept.left.push(format!("{run}: {error}")),
             }
         }

@@ -35,8 +35,12 @@ impl Storage for Local {
             self.handle.up()?.node(node)?;
             let folders = [(format!("{node}/{{data}}"), self.options.data.join(node.as_str()))];
             let (marks, destroys) = (marks.clone(), destroys.is_some());
-            let task =
-                tokio::task::spawn_blocking(move || folders::examine(&folders, &marks, destroys));
+            let task = tokio::task::spawn_blocking(move || {
+                if destroys {
+                    folders[0].1.ancestors().take(2).try_for_each(folders::refuse_mount)?;
+                }
+                folders::examine(&folders, &marks, destroys)
+            });
             task.await.map_err(TargetError::platform)?.map_err(|e| TargetError::of_node(node, e))
         })
     }

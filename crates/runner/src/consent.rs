@@ -1,7 +1,7 @@
 //! Decides whether to run programs that are named in files of unknown origin. Asks the user if possible.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::folder::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
@@ -19,8 +19,8 @@ const REPOSITORIES: [&str; 4] = [".git", ".hg", ".jj", ".svn"];
 #[derive(Debug)]
 pub struct Programs {
     rule: Rule,
-    /// The kubeconfig files whose login programs the user has allowed.
-    allowed: RefCell<BTreeSet<PathBuf>>,
+    /// Whether the user has allowed the login program of a kubeconfig file.
+    answers: RefCell<BTreeMap<PathBuf, bool>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -34,12 +34,12 @@ impl Programs {
     /// Runs all such programs, or none.
     pub fn allowed(allow: bool) -> Programs {
         let rule = if allow { Rule::Run } else { Rule::Refuse };
-        Programs { rule, allowed: RefCell::default() }
+        Programs { rule, answers: RefCell::default() }
     }
 
     /// Asks the user about each program. `ask` gets a description of the program, and returns whether it may run.
     pub fn asking(ask: fn(&str) -> bool) -> Programs {
-        Programs { rule: Rule::Ask(ask), allowed: RefCell::default() }
+        Programs { rule: Rule::Ask(ask), answers: RefCell::default() }
     }
 }
 
@@ -57,9 +57,7 @@ impl LoginPolicy for Programs {
         let Some(program) = login() else { return Ok(()) };
         let named_from_scenario =
             spec.kubeconfig.as_deref().is_some_and(|path| !path.starts_with('/'));
-        if self.allowed.borrow().contains(path)
-            || is_trusted(path, scenario, named_from_scenario, &environment_kubeconfigs())
-        {
+        if is_trusted(path, scenario, named_from_scenario, &environment_kubeconfigs()) {
             return Ok(());
         }
         let why = format!(
@@ -68,9 +66,9 @@ impl LoginPolicy for Programs {
             path.display(),
             program.join(" ")
         );
+        let mut answers = self.answers.borrow_mut();
         let how = match self.rule {
-            Rule::Ask(ask) if ask(&why) => {
-                self.allowed.borrow_mut().insert(path.to_path_buf());
+            Rule::Ask(ask) if *answers.entry(path.into()).or_insert_with(|| ask(&why)) => {
                 return Ok(());
             }
             Rule::Ask(_) => "answer yes",

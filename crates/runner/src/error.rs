@@ -136,6 +136,11 @@ pub(crate) enum Refusal {
     Closed(#[from] firedrill_scenario::calendar::Closed),
     #[error("another drill holds {nodes}: {holder}; to wait for it, give --wait DURATION")]
     Locked { nodes: String, holder: String },
+    #[error(
+        "the dead drill {run} has left behind: {left}; restore that with `firedrill heal{option}`, \
+         or by hand and then run `firedrill heal --forget {run}{option}`"
+    )]
+    LeftBehind { run: String, left: String, option: String },
     #[error("cannot read the stop switch and the locks of {scope}: {source}")]
     Store { scope: String, source: firedrill_target::state_store::StoreError },
     #[error("preflight: {0}")]
@@ -326,7 +331,7 @@ pub(crate) enum RevertError {
     #[error("{0}")]
     Reported(String),
     #[error(transparent)]
-    Io(#[from] io::Error),
+    Tree(#[from] firedrill_agent::tree::TreeError),
     #[error(transparent)]
     Target(#[from] TargetError),
 }

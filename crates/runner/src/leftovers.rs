@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Cause, CopyError};
-use crate::journal::Undo;
+use crate::journal::{self, Undo};
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
@@ -59,6 +59,13 @@ impl Leftover {
         Ok(Undo::Teardown {
             argv: argv.map(|part| part.display().to_string()).into(),
             limit: LIMIT,
+            removes: Some(match &job.leftover {
+                Leftover::Credentials(_) => "the drill's credentials, named firedrill_*".into(),
+                Leftover::Copy(_, argv) => format!(
+                    "a restored copy; if it is separate from the source, this removes it: {}",
+                    journal::quote_redacted(argv)
+                ),
+            }),
         })
     }
 }
@@ -146,7 +153,7 @@ impl Runner {
         if let Some(target) = target {
             target.stop().await;
         }
-        let _ = fs::remove_dir_all(&paths.folder);
+        let _ = firedrill_agent::tree::remove(&paths.folder);
         removed
     }
 }

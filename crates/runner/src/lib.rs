@@ -11,7 +11,7 @@
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
 //! | [`reports`], [`live`], `log_excerpts`, [`operator`] | the page and the result in a run's folder |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
-//! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight |
+//! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
 //! | [`journal`], [`watchdog`], [`takeover`], `leftovers` | heal when the runner cannot |
@@ -19,12 +19,14 @@
 //!
 //! # Nothing is left behind
 //!
-//! Three mechanisms, each sufficient for its part:
+//! Four mechanisms, each sufficient for its part:
 //!
 //! 1. The kernel. firedrill starts each node and each command of the user through a guard that sets a parent-death
 //!    signal. If the runner dies, the kernel kills them.
 //! 2. The [`watchdog`] outlives the runner, and applies the [`journal`] when the runner is dead or silent.
 //! 3. `firedrill heal` applies the journal by hand.
+//! 4. The drill's entry at the target has the journal's changes ([`shared`]). Without the run's folder, the watchdog,
+//!    `firedrill heal` or the next drill reverts them from there.
 //!
 //! In the released binary and in `make drill`, a panic ends the process, and 1 and 2 apply as for any other death. In
 //! other builds, a client that panics is an unknown outcome.
@@ -53,6 +55,7 @@ pub mod programs;
 mod providers;
 pub mod record;
 pub mod reports;
+mod restore_nodes;
 mod run;
 pub mod runs;
 pub mod secrets;

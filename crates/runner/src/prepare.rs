@@ -96,16 +96,8 @@ impl Runner {
         programs: &Programs,
     ) -> Result<Prepared, InvalidScenario> {
         let invalid = |errors: Vec<Diagnostic>| InvalidScenario::from_diagnostics(file, &errors);
-        let (config, set) = (overrides.config.as_deref(), &overrides.set);
-        check_unread_rules(file, config)?;
-        let mut scenario = match &overrides.source {
-            Some(source) => parse_scenario(file, source, config, set),
-            None => read_scenario(file, config, set),
-        }?;
+        let mut scenario = read_for_drill(file, overrides)?;
         let (source, set) = (scenario.sources.text().to_string(), scenario.sources.overrides());
-        if let Some(kind) = overrides.target {
-            scenario.retarget(kind).map_err(invalid)?;
-        }
         baseline::load(&mut scenario, file)?;
         read_rates(&mut scenario, file).map_err(invalid)?;
         scenario
@@ -138,6 +130,22 @@ impl Runner {
             generators: vec![],
         })
     }
+}
+
+/// Reads a scenario with its overrides and its configuration, without contacting its target.
+pub(crate) fn read_for_drill(
+    file: &Path,
+    overrides: &Overrides,
+) -> Result<Scenario, InvalidScenario> {
+    let (config, set) = (overrides.config.as_deref(), &overrides.set);
+    check_unread_rules(file, config)?;
+    let mut scenario = match &overrides.source {
+        Some(source) => parse_scenario(file, source, config, set),
+        None => read_scenario(file, config, set),
+    }?;
+    let retargeted = overrides.target.map_or(Ok(()), |kind| scenario.retarget(kind));
+    retargeted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
+    Ok(scenario)
 }
 
 fn accept(

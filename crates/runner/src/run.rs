@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::events::{Subscriber, subscribe};
 use crate::journal::{Journal, Undo};
 use crate::notify::Notifier;
-use crate::shared::{Permit, Rules};
+use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, log_excerpts, reports, runs, secrets};
 use firedrill_check::history::deliveries::DELIVERIES_FILE;
@@ -88,15 +88,14 @@ impl Runner {
         commands: &mut Commands,
     ) -> RunReport {
         let mut notifier = Notifier::for_scenario(prepared);
-        let (mut permit, paths) =
-            match self.admit(prepared, &mut options, commands, &notifier).await {
-                Ok(admitted) => admitted,
-                Err(reason) => {
-                    commands.reject_waiting();
-                    return notifier.finish(not_run(prepared, &reason), &commands.stop.hard).await;
-                }
-            };
-        permit.attach(&paths.folder);
+        let (permit, paths) = match self.admit(prepared, &mut options, commands, &notifier).await {
+            Ok(admitted) => admitted,
+            Err(reason) => {
+                commands.reject_waiting();
+                return notifier.finish(not_run(prepared, &reason), &commands.stop.hard).await;
+            }
+        };
+        permit.registration.attach(&paths.folder);
         let (subscriber, faults) =
             subscribe(|kind| matches!(kind, EventKind::Injecting { .. } | EventKind::Healed(_)));
         options.subscribers.push(subscriber);
@@ -104,15 +103,16 @@ impl Runner {
         let end = CancellationToken::new();
         let drill = async {
             let _ends = end.drop_guard_ref();
-            self.drill(prepared, &paths, options, commands, &mut notifier).await
+            self.drill(prepared, &paths, &permit.registration, options, commands, &mut notifier)
+                .await
         };
         let (drilled, _) = tokio::join!(
             drill,
             stop.hard.run_until_cancelled(permit.supervise(&stop, faults, &end))
         );
         commands.reject_waiting();
-        // After a second Ctrl-C, the watchdog may still heal, so the entry stays until it expires.
-        stop.hard.run_until_cancelled(permit.release()).await;
+        // After a second Ctrl-C, the watchdog may still heal, so it releases the entries.
+        stop.hard.run_until_cancelled(permit.registration.release()).await;
         let (mut report_of_run, run) = match drilled {
             Ok(end) => judge::after_drill(prepared, &paths, &end),
             Err(error) => (not_run(prepared, &error.to_string()), None),
@@ -156,7 +156,7 @@ impl Runner {
         match folder::create(prepared, &options.out, &self.binary) {
             Ok(paths) => Ok((permit, paths)),
             Err(error) => {
-                permit.release().await;
+                permit.registration.release().await;
                 Err(error.to_string())
             }
         }
@@ -166,6 +166,7 @@ impl Runner {
         &self,
         prepared: &Prepared,
         paths: &RunPaths,
+        registration: &Arc<Registration>,
         options: RunOptions<'_>,
         commands: &mut Commands,
         notifier: &mut Notifier,
@@ -174,7 +175,7 @@ impl Runner {
         let RunOptions { metrics, mut subscribers, on_folder, generators, .. } = options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
         let target = prepared.platform.create(prepared, paths)?;
-        let safety = self.safety(prepared, paths)?;
+        let safety = self.safety(prepared, paths, registration).await?;
         if let Some(watchdog) = &safety.watchdog {
             notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
         }
@@ -206,13 +207,20 @@ impl Runner {
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.
-    fn safety(&self, prepared: &Prepared, paths: &RunPaths) -> Result<Safety, Error> {
-        let journal = Arc::new(Journal::create(&paths.folder, &paths.run)?);
+    async fn safety(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+        registration: &Arc<Registration>,
+    ) -> Result<Safety, Error> {
+        let journal = Journal::create(&paths.folder, &paths.run)?;
+        let journal = Arc::new(journal.with_mirror(registration.clone()));
         let lease = prepared.scenario.lease.0;
         let watchdog =
             Watchdog::start(&self.binary, &paths.folder, lease).map_err(Error::Watchdog)?;
-        journal.before(Undo::RemoveFolder(paths.data.clone()))?;
-        journal.before(Undo::ReapProcesses { run: paths.run.clone() })?;
+        registration.set_watchdog(watchdog.pid());
+        let processes = Undo::ReapProcesses { run: paths.run.clone() };
+        journal.record(vec![Undo::RemoveFolder(paths.data.clone()), processes]).await?;
         fs::create_dir_all(&paths.data).map_err(Error::write(&paths.data))?;
         let (guard, providers) = (Some(self.binary.clone()), self.providers.clone());
         Ok(Safety { journal: Some(journal), watchdog: Some(watchdog), guard, providers })

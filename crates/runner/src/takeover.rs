@@ -11,8 +11,9 @@ use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use crate::notify::{self, Endpoint, Note, Notifier, RunInfo};
+use crate::shared::RunEntries;
 use crate::watchdog::{Runner, State};
-use crate::{Providers, journal, metrics, reports, runs, secrets, shared};
+use crate::{Providers, journal, metrics, reports, runs, secrets};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::notify::{Fault, Kind, Notice, Publication};
 use firedrill_report::{RunReport, Status};
@@ -26,11 +27,13 @@ const HEALER: &str = "the watchdog";
 /// Watches the runner on standard input until its run is over. Returns whether everything is restored. `log` gets
 /// messages for the user.
 pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str)) -> bool {
+    let entries = RunEntries::find(providers, folder);
     let mut runner = Runner::watch(lease);
     let run = Run::of(runner.notes(), log);
     let cause = runner.state();
     let left = match cause {
         State::Dismissed => vec![],
+        _ if !folder.join(journal::FILE).exists() => heal_without_folder(providers, entries),
         _ => heal(providers, folder, run.as_ref().filter(|_| cause.is_lost()), cause),
     };
     let healed_ms = Timestamp::now().as_millisecond();
@@ -42,9 +45,12 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
         log(&format!("to try again: firedrill heal {folder}; or restore it by hand"));
     }
     if cause.is_lost() {
-        shared::release_after_loss(providers, folder);
+        RunEntries::update(providers, folder);
     }
     runner.wait_for_report();
+    if !cause.is_lost() {
+        RunEntries::update(providers, folder); // the runner has written them until now
+    }
     match (Run::of(runner.notes(), log), runner.state()) {
         (Some(run), state) if state.is_lost() => {
             secrets::scrub_node_logs(folder);
@@ -78,6 +84,14 @@ fn heal(providers: &Providers, folder: &Path, lost: Option<&Run>, cause: State) 
             journal::replay_with_retries(providers, folder, journal::REPLAY_LIMIT, RETRY_LIMIT);
         replayed.map_or_else(|e| vec![e.to_string()], |replayed| replayed.left)
     })
+}
+
+/// Reverts the changes in the run's entries, and returns those that remain.
+fn heal_without_folder(providers: &Providers, entries: Option<RunEntries>) -> Vec<String> {
+    match entries.zip(Runtime::current_thread().ok()) {
+        Some((entries, runtime)) => runtime.block_on(entries.heal(providers)),
+        None => vec!["the run's folder is gone".into()],
+    }
 }
 
 fn loss(state: State) -> &'static str {

@@ -34,6 +34,14 @@ const DISMISSED: &str = "dismissed";
 const TAKE_OVER: &str = "take over";
 const REPORTED: &str = "reported";
 
+/// When a job ends, GitHub Actions, Azure Pipelines and Jenkins kill all processes that have these variables.
+const JOB_VARIABLES: [&str; 4] = [
+    "RUNNER_TRACKING_ID",
+    "VSTS_PROCESS_LOOKUP_ID",
+    "JENKINS_NODE_COOKIE",
+    "JENKINS_SERVER_COOKIE",
+];
+
 /// The runner's handle of the watchdog.
 #[derive(Debug)]
 pub struct Watchdog(Arc<Process>);
@@ -76,6 +84,7 @@ impl Watchdog {
         let mut command = Command::new(binary);
         command.arg("watchdog").arg(folder).arg("--lease-ms").arg(lease.as_millis().to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
+        JOB_VARIABLES.iter().for_each(|name| _ = command.env_remove(name));
         let mut child = command.spawn()?;
         let Some(stdin) = child.stdin.take() else {
             return Err(std::io::Error::other("cannot open a pipe to the watchdog"));
@@ -101,6 +110,11 @@ impl Watchdog {
     /// Returns a handle for notes. The watchdog runs until [`Notes::close`], or until all handles are dropped.
     pub fn notes(&self) -> Notes {
         Notes(self.0.clone())
+    }
+
+    /// The watchdog's PID.
+    pub fn pid(&self) -> Option<u32> {
+        self.0.child.lock().as_ref().map(Child::id)
     }
 
     /// Whether the watchdog is gone. Either it died, or it mistook this runner for dead and reverted everything.

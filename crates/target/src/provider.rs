@@ -24,6 +24,15 @@ pub trait Provider: Debug + Send + Sync {
     fn resources(&self, _request: &Request) -> Result<BTreeSet<String>, Refused> {
         Ok(BTreeSet::new())
     }
+    /// Where dead drills may have changed what the scenario selects. Works also if that prevents an inspection. `None`:
+    /// the drill creates its nodes. Blocks.
+    fn selection(&self, _request: &Request) -> Result<Option<Selection>, Refused> {
+        Ok(None)
+    }
+    /// Waits until the nodes exist that reverting this change brings back. Blocks.
+    fn await_nodes(&self, _change: &PlatformChange) -> Result<(), TargetError> {
+        Ok(())
+    }
 
     /// Reverts changes that a target of this kind has journaled, and describes each, in the same order. `Ok(None)`:
     /// there was nothing to revert. Blocks.
@@ -48,6 +57,15 @@ pub struct Request<'a> {
     pub run: &'a str,
     /// Decides whether login programs may run.
     pub login: &'a dyn LoginPolicy,
+}
+
+/// What a scenario selects on its platform.
+#[derive(Debug)]
+pub struct Selection {
+    /// Where the platform keeps the state that drills share.
+    pub scope: Scope,
+    /// The lock names of the containers, running or not. A namespace needs none, because it counts as a whole.
+    pub names: BTreeSet<String>,
 }
 
 /// Decides whether firedrill may run the program with which a kubeconfig file logs in.

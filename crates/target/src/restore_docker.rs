@@ -54,6 +54,9 @@ pub enum What {
         container: String,
         /// The container's name, for messages.
         name: String,
+        /// When the run paused it, by the engine's clock, in milliseconds since 1970.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        since_ms: Option<i64>,
     },
     /// Restore a container's original limits.
     Limits {
@@ -76,7 +79,7 @@ pub enum What {
         name: String,
         /// The run's ID.
         run: String,
-        /// The agent's image, from which a helper is started to remove the devices.
+        /// The agent's image, for the command that removes the devices by hand.
         image: String,
     },
     /// Remove the helper containers that the run created, and the image that it loaded for them.
@@ -96,6 +99,19 @@ pub enum What {
         /// The PID of the runner that starts the project.
         runner: u32,
     },
+}
+
+impl std::fmt::Display for What {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        match self {
+            What::Start { name, .. } => write!(f, "stopped container {name}"),
+            What::Unpause { name, .. } => write!(f, "paused container {name}"),
+            What::Limits { name, .. } => write!(f, "limits of container {name}"),
+            What::Devices { name, .. } => write!(f, "network devices in container {name}"),
+            What::Helpers { .. } => write!(f, "helper containers and their image"),
+            What::Project { project, .. } => write!(f, "Compose project {project}"),
+        }
+    }
 }
 
 /// Identifies the engine that a run used, by its address and its ID.

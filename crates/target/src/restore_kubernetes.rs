@@ -35,6 +35,15 @@ pub enum What {
     },
 }
 
+impl std::fmt::Display for What {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        match self {
+            What::Machine(name) => write!(f, "cordon or taints of Kubernetes node {name}"),
+            What::Replicas { kind, name } => write!(f, "scaled {} {name}", kind.name()),
+        }
+    }
+}
+
 /// Identifies a cluster and a namespace in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -51,8 +51,18 @@ pub trait StateStore: Debug + Send + Sync {
     fn halt(&self) -> Stored<'_, Option<String>>;
     /// Sets the switch, or with `None` clears it.
     fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()>;
+    /// Keeps routine cleaning of the platform from clearing the switch, which is set.
+    fn protect_halt(&self) -> Stored<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+    /// Its scope, in a form that does not depend on the environment.
+    fn pinned(&self) -> Scope;
     /// The texts of all entries. One that is being replaced may appear twice.
     fn entries(&self) -> Stored<'_, Vec<String>>;
+    /// The text of an entry, if it is certain that this user wrote it on this machine.
+    fn own_entry(&self, _id: &str) -> Option<String> {
+        None
+    }
     /// Creates or replaces an entry, or with `None` removes it. An ID has only letters and digits.
     fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()>;
     /// Ends the drills that the platform runs, except those on these hosts, and describes each.

@@ -192,6 +192,26 @@ impl Home {
         }
     }
 
+    /// Kills all processes of this home. They are stopped first, so that none reacts to the end of another.
+    pub fn kill_all(&self, drill: RunningProcess) {
+        let signal_all = |signal| {
+            let all = self.processes();
+            all.iter().for_each(|(pid, _)| _ = kill_process(*pid, signal));
+            all.len()
+        };
+        while signal_all(Signal::STOP) != signal_all(Signal::STOP) {}
+        while signal_all(Signal::KILL) > 0 {}
+        drill.end();
+    }
+
+    /// Like `kill_all`, and deletes the run folders, as a CI system does. Returns the name of the latest run, if any.
+    pub fn cancel_job(&self, drill: RunningProcess) -> String {
+        self.kill_all(drill);
+        let run = self.runs().pop().unwrap_or_default();
+        let _ = fs::remove_dir_all(self.path("reports"));
+        run.file_name().unwrap_or_default().display().to_string()
+    }
+
     /// The remaining processes and temporary files.
     pub fn leftovers(&self) -> Vec<String> {
         let processes = self.processes();

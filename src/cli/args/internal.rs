@@ -46,6 +46,9 @@ pub enum OfAgent {
     /// Search or empty the volumes of a node
     #[command(hide = true)]
     AgentData(Passed),
+    /// Keep the container of a stop switch running
+    #[command(hide = true)]
+    AgentIdle,
     /// Print the current time for each line of input, to prove clock skew
     #[command(hide = true)]
     ClockWitness,

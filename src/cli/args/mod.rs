@@ -107,6 +107,12 @@ pub enum Command {
     /// Run a process, and kill it when the runner dies
     #[command(hide = true)]
     Guard(Passed),
+    /// Kill the processes of a command when the runner dies
+    #[command(hide = true)]
+    Reaper {
+        /// The mark of these processes
+        mark: String,
+    },
     /// Revert what a drill left behind when its runner dies
     #[command(hide = true)]
     Watchdog(Passed),
@@ -161,7 +167,7 @@ pub enum Manifests {
     /// Print a service account and the minimal roles for this scenario
     Rbac(DrillArgs),
     /// Print a CronJob that runs this scenario, with the service account of `manifests rbac`
-    Cronjob(CronJobArgs),
+    Cronjob(Box<CronJobArgs>),
 }
 
 /// A scenario and its overrides.
@@ -359,17 +365,23 @@ pub struct PlanArgs {
 /// Arguments of `heal`.
 #[derive(Debug, Clone, Args)]
 pub struct HealArgs {
-    /// Heal only this run, given by folder or name [default: all runs in the reports folder]
+    /// Heal only this run, given by folder or name [default: all dead drills]
     pub run: Option<PathBuf>,
-    /// Look for the folders of the runs in DIR
-    #[arg(long, value_name = "DIR", default_value = "reports")]
-    pub out: PathBuf,
+    /// Look for the folders of the runs in DIR [default: reports, if it exists]
+    #[arg(long, value_name = "DIR")]
+    pub out: Option<PathBuf>,
+    /// Where to look for dead drills that have no folder here.
+    #[command(flatten)]
+    pub scopes: steering::ScopeArgs,
+    /// Remove the entry of this dead drill without reverting its changes, so that other drills may run
+    #[arg(long, value_name = "RUN", conflicts_with = "run")]
+    pub forget: Option<PathBuf>,
     /// Also restore Kubernetes nodes and controllers in the Kubernetes cluster of SCENARIO; with RUN, only what that
     /// run changed. Asks first if a run has no folder here, because its drill may still run elsewhere
     #[arg(long, value_name = "SCENARIO")]
     pub cluster_of: Option<PathBuf>,
-    /// Take probes and receivers for SCENARIO from FILE [default: firedrill.yaml, if it exists]
-    #[arg(long, value_name = "FILE", requires = "cluster_of")]
+    /// Deprecated: healing does not read the configuration
+    #[arg(long, value_name = "FILE", requires = "cluster_of", hide = true)]
     pub config: Option<PathBuf>,
     /// Heal RUN, or the cluster, even if its drill may still run elsewhere. With --cluster-of, also stop drills that
     /// have agents in the scenario's namespace

@@ -158,7 +158,7 @@ pub struct ServeArgs {
     pub drill: UnplannedArgs,
 }
 
-/// Selects stop switches. Without any option: those of this machine and of its Docker engine.
+/// Selects stop switches and drills. Without any option: those of this machine and of its Docker engine.
 #[derive(Debug, Clone, Args)]
 pub struct ScopeArgs {
     /// The drills that run on this machine, whatever their target [default: this machine and its Docker engine]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::args::internal::OfAgent;
 use crate::cli::exit::Exit;
@@ -28,8 +29,17 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
         OfAgent::AgentData(passed) => agent_data(&passed.args),
+        OfAgent::AgentIdle => agent_idle(),
         OfAgent::ClockWitness => clock_witness(),
     }
+}
+
+/// Waits for SIGTERM, which the first process of a container would ignore.
+fn agent_idle() -> Result<Exit, CliError> {
+    Runtime::current_thread()?.block_on(async {
+        signal(SignalKind::terminate()).map_err(CliError::Signals)?.recv().await;
+        Ok(Exit::Pass)
+    })
 }
 
 /// Kills one process. Runs in a helper container that sees the host's processes.

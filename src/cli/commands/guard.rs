@@ -1,4 +1,4 @@
-//! `firedrill guard`: starts a node or a command of the user so that it dies with the runner.
+//! `firedrill guard` and `reaper`: make a node or a command of the user die with the runner.
 
 use std::ffi::OsString;
 
@@ -8,4 +8,10 @@ use crate::cli::exit::Exit;
 /// Replaces this process with the program. Returns only on failure.
 pub fn guard(args: Vec<OsString>) -> Result<Exit, CliError> {
     Err(CliError::failed(firedrill_agent::process::guard(args)))
+}
+
+/// Kills the processes with this mark when the input ends.
+pub fn reaper(mark: &str) -> Exit {
+    firedrill_agent::process::reap_at_end_of_input(mark);
+    Exit::Pass
 }

@@ -1,17 +1,17 @@
-//! `firedrill halt`, `resume` and `status`: the stop switches, and the drills that they reach.
+//! `firedrill halt`, `resume` and `status`: the stop switches, the drills that they reach, and what dead
+//! drills have left.
 
 use futures::future::join_all;
 use serde_json::{Value, json};
 
+use super::scopes::Scopes;
 use crate::cli::args::steering::{HaltArgs, ScopeArgs, StatusArgs};
 use crate::cli::exit::Exit;
-use crate::cli::{CliError, not_built, runner, terminal};
+use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::plain;
-use firedrill_runner::shared::{DrillEntry, Store};
-use firedrill_scenario::TargetKind;
-use firedrill_target::restore_kubernetes::Which;
-use firedrill_target::state_store::{Scope, StoreError};
+use firedrill_runner::shared::{DrillEntry, State, Store};
+use firedrill_target::state_store::StoreError;
 
 /// The result for one store: lines of text, and the same as JSON.
 type Answer = Result<(Vec<String>, Value), StoreError>;
@@ -33,7 +33,11 @@ pub fn halt(args: &HaltArgs) -> Result<Exit, CliError> {
                 "the switch is set, but drills that cannot read it may continue: {why}"
             ))
         };
-        let lines: Vec<String> = listed.await.map_err(|why: StoreError| unknown(why))?;
+        let (lines, protected) = tokio::join!(listed, store.protect_halt());
+        let mut lines: Vec<String> = lines.map_err(|why: StoreError| unknown(why))?;
+        lines.extend(protected.err().map(|why| {
+            format!("warning: no container holds the switch, so pruning may clear it: {why}")
+        }));
         let first = format!("halted until `firedrill resume{}`", store.option());
         Ok(([vec![first], lines].concat(), Value::Null))
     })
@@ -50,16 +54,47 @@ pub fn resume(args: &ScopeArgs) -> Result<Exit, CliError> {
 }
 
 pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
+    let shown = Vec::from_iter(Scopes::open(&args.scopes)?.stores.iter().map(Store::pinned));
     for_each_store(&args.scopes, args.json, async |store| {
-        let (halt, drills) = (store.halt().await?, store.drills().await?);
-        let describe = |drill: &DrillEntry| {
-            let faults = drill.faults.iter().map(|fault| format!("  active: {fault}"));
-            [format!("running: {drill}")].into_iter().chain(faults).collect::<Vec<_>>()
-        };
+        let (halt, entries) = (store.halt().await?, store.entries().await?);
         let mut lines = vec![halt.as_ref().map_or("not halted".into(), ToString::to_string)];
-        lines.extend(drills.iter().flat_map(describe));
-        lines.extend(drills.is_empty().then(|| "no drill is running".into()));
-        Ok((lines, json!({"halt": halt, "drills": drills})))
+        let (running, dead): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(|(_, state)| *state == State::Running);
+        for (drill, _) in &running {
+            lines.push(format!("running: {drill}"));
+            lines.extend(drill.faults.iter().map(|fault| format!("  active: {fault}")));
+        }
+        lines.extend(running.is_empty().then(|| "no drill is running".into()));
+        let drills = Vec::from_iter(running.iter().map(|(drill, _)| document(drill)));
+        let mut documents = vec![];
+        for (drill, state) in &dead {
+            let left =
+                drill.changes.iter().filter(|c| c.scope().is_none_or(|s| !shown.contains(s)));
+            let left = Vec::from_iter(left.map(ToString::to_string));
+            if left.is_empty() {
+                continue;
+            }
+            lines.push(format!("dead: {drill}"));
+            lines.extend(left.iter().map(|change| format!("  left: {change}")));
+            lines.push(match state {
+                State::Healing => "  its watchdog is healing it".into(),
+                _ => format!("  to restore it: firedrill heal {}{}", drill.run(), store.option()),
+            });
+            let mut document = document(drill);
+            (document["faults"], document["left"]) = (json!([]), left.into());
+            documents.push(document);
+        }
+        Ok((lines, json!({"halt": halt, "drills": drills, "dead": documents})))
+    })
+}
+
+/// A drill in the JSON of `status`. Its changes would give away the faults of a blind drill.
+fn document(drill: &DrillEntry) -> Value {
+    let DrillEntry { id, scenario, user, host, pid, began, expires, folder, nodes, faults, .. } =
+        drill;
+    json!({
+        "id": id, "scenario": scenario, "run": drill.run(), "user": user, "host": host, "pid": pid,
+        "began": began, "expires": expires, "folder": folder, "nodes": nodes, "faults": faults,
     })
 }
 
@@ -69,7 +104,8 @@ fn for_each_store(
     prints_json: bool,
     ask: impl AsyncFn(&Store) -> Answer,
 ) -> Result<Exit, CliError> {
-    let (stores, is_default) = stores(args)?;
+    let scopes = Scopes::open(args)?;
+    let stores = &scopes.stores;
     let runtime = Runtime::current_thread()?;
     let answers = runtime.block_on(join_all(stores.iter().map(|store| ask(store))));
     runtime.shutdown_background();
@@ -83,7 +119,7 @@ fn for_each_store(
             Ok((lines, _)) => {
                 terminal::data(&plain(&format!("{}: {}\n", store.scope, lines.join("\n  "))))?
             }
-            Err(_) if is_default && store.scope != Scope::Machine && !has_engine() => {}
+            Err(_) if scopes.is_absent(&store.scope) => {}
             Err(error) => {
                 CliError::of(&store.scope, error).print();
                 exit = Exit::Inconclusive;
@@ -96,40 +132,4 @@ fn for_each_store(
         terminal::say("note: for drills that run in a cluster, add --namespace NAME");
     }
     Ok(exit)
-}
-
-/// Whether anything says that this user has a Docker engine.
-fn has_engine() -> bool {
-    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-    let home = variable("HOME").map(|home| std::path::Path::new(&home).join(".docker/contexts"));
-    variable("DOCKER_HOST").or(variable("DOCKER_CONTEXT")).is_some()
-        || home.into_iter().chain(["/var/run/docker.sock".into()]).any(|path| path.exists())
-}
-
-/// Also returns whether the user has named none.
-fn stores(args: &ScopeArgs) -> Result<(Vec<Store>, bool), CliError> {
-    let namespaces = args.namespace.iter().map(|namespace| {
-        Scope::Namespace(Which {
-            namespace: namespace.clone(),
-            context: args.context.clone(),
-            kubeconfig: None,
-        })
-    });
-    let named = args
-        .machine
-        .then_some(Scope::Machine)
-        .into_iter()
-        .chain(args.engine.clone().map(Scope::Engine));
-    let (named, providers): (Vec<Scope>, _) =
-        (named.chain(namespaces).collect(), runner().providers);
-    if named.is_empty() {
-        let all = [Scope::Machine, Scope::Engine(None)].into_iter();
-        return Ok((all.filter_map(|scope| Store::open(&providers, scope)).collect(), true));
-    }
-    let open = |scope: Scope| {
-        let kind =
-            if let Scope::Engine(_) = scope { TargetKind::Docker } else { TargetKind::Kubernetes };
-        Store::open(&providers, scope).ok_or_else(|| not_built(kind))
-    };
-    Ok((named.into_iter().map(open).collect::<Result<_, _>>()?, false))
 }

@@ -26,6 +26,7 @@ pub mod report;
 pub mod run;
 pub mod schedule;
 pub mod schema;
+mod scopes;
 pub mod store;
 pub mod unplanned;
 pub mod watchdog;

@@ -34,7 +34,7 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
             terminal::say(&format!("kept {name}: {reason}"));
             continue;
         }
-        match if args.dry_run { Ok(()) } else { std::fs::remove_dir_all(&folder) } {
+        match if args.dry_run { Ok(()) } else { firedrill_agent::tree::remove(&folder).map(drop) } {
             Ok(()) => {
                 terminal::data(&format!("{verb} {name}\n"))?;
                 deleted += 1;

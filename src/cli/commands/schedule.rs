@@ -127,7 +127,7 @@ impl Job<'_> {
         let config = args.config.clone().into_iter().chain(rules).next();
         let config = config.as_deref().map(path_argument).transpose()?;
         let config = config.map(|file| format!("--config={file}"));
-        run.extend(config.clone());
+        run.extend(config);
         let mut heals = BTreeSet::new();
         for (file, scenario) in files.iter().zip(&scenarios) {
             let mut heal = vec!["heal".to_string(), "--machine".into()];
@@ -139,7 +139,6 @@ impl Job<'_> {
                 }),
                 Target::Kubernetes(spec) if spec.kubeconfig.is_some() => {
                     heal.push(format!("--cluster-of={}", path_argument(file)?));
-                    heal.extend(config.clone());
                     heal.extend(args.allow_commands.then(|| "--allow-commands".into()));
                 }
                 Target::Kubernetes(spec) => {

@@ -130,8 +130,8 @@ fn assert_uncordoned_after_sigkill(members: &Members, before: &str) {
     // The watchdog restores the Kubernetes node. If it is dead as well, `heal` does, even without the run's folder.
     for (watchdog, heal, fault) in [
         (true, "", "drain"),
-        (false, "heal", "cordon"),
-        (false, "heal --cluster-of s.yaml --force", "cordon"),
+        (false, "heal --machine", "cordon"),
+        (false, "heal --machine --cluster-of s.yaml --force", "cordon"),
     ] {
         let fault = format!("  - {{at: 1s, for: 10m, inject: {{{fault}: {{nodes: etcd-1}}}}}}\n");
         prepare(members, &fault);

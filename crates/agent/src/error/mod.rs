@@ -12,6 +12,7 @@ mod control;
 mod network;
 #[cfg(feature = "agents")]
 mod node_process;
+mod tree;
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,6 +20,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 pub use command::CommandError;
+pub use tree::TreeError;
 #[cfg(feature = "agents")]
 pub use {
     clock::{ClockError, VdsoError},

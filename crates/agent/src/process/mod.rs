@@ -13,11 +13,13 @@
 
 mod guard;
 mod mark;
+mod reaper;
 mod roster;
 mod signals;
 mod spawner;
 
 pub use guard::{guard, guarded, guarded_in_terminal};
+pub use reaper::{Reaper, reap_at_end_of_input};
 pub use roster::{Member, Roster, Stat, marked, reap, stat};
 pub use signals::{kill, pause, resume, stop, stopped_threads};
 pub use spawner::{Launch, Process, ProcessExit, Spawner};

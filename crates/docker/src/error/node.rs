@@ -39,6 +39,11 @@ pub(crate) enum NodeError {
         exit_hint(*code)
     )]
     Exited { container: String, code: i64 },
+    #[error(
+        "its container is paused, but not by this drill; resume it (`docker unpause {container}`), \
+         or select other nodes"
+    )]
+    Paused { container: String },
     #[error("not ready after {timeout:?}: {source}")]
     NotReady { timeout: Duration, source: NotReady },
     #[error(
@@ -116,6 +121,8 @@ pub(crate) enum NotReady {
 pub(crate) enum ExternalChange {
     #[error("it was started again at {started_at}, and has ended since, not because of the drill")]
     Restarted { started_at: String },
+    #[error("it was paused again after the drill")]
+    Paused,
     #[error("container {name} ({id}) is now the container of the same service")]
     SameService { name: String, id: String },
     #[error("container {name} ({id}) now has the same name")]

@@ -6,9 +6,11 @@
 use std::time::Duration;
 
 use backon::{ConstantBuilder, Retryable};
+use futures::future::OptionFuture;
 use tokio::time::timeout;
 
 use super::Drill;
+use super::groups::Systems;
 use crate::error::{Abort, CleanupError};
 use firedrill_check::check::{self, Budget, Verdict};
 use firedrill_check::history::End;
@@ -22,6 +24,15 @@ const RETRIES: ConstantBuilder =
     ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(2);
 
 impl Drill {
+    /// Names the data that the drill would leave if it died.
+    pub(super) async fn announce_data(&self, systems: &Systems) {
+        let journal = self.safety.journal.as_ref().filter(|_| self.options.cleanup.is_some());
+        let written = systems.all().filter(|system| system.has_client() && system.is_written());
+        for data in Vec::from_iter(written.filter_map(|system| system.driver.data())) {
+            OptionFuture::from(journal.map(|journal| journal.set_client_data(&data, true))).await;
+        }
+    }
+
     /// Removes the data if the options say so, and reports the result. The data of a failed drill is evidence, and
     /// stays. `abort`: why the drill ended early.
     pub(super) async fn clean_up(&self, driver: &dyn Driver, abort: Option<&Abort>) {
@@ -49,6 +60,9 @@ impl Drill {
             () = self.stop.hard.cancelled() => Err(CleanupError::Interrupted),
             removed = removal => removed,
         };
+        if let Some(journal) = self.safety.journal.as_ref().filter(|_| removed.is_ok()) {
+            journal.set_client_data(&data, false).await;
+        }
         self.emit(EventKind::CleanedUp { data, kept: removed.err().map(|e| e.to_string()) });
     }
 }

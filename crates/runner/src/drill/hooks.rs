@@ -16,12 +16,14 @@ use firedrill_core::event::EventKind;
 impl Drill {
     /// Adds the teardown commands to the journal in reverse order, because a replay starts with the latest entry.
     /// Returns their IDs in the order of the commands.
-    pub(super) fn journal_teardown(&self) -> Result<Vec<Option<u32>>, Abort> {
-        let before = |Hook { argv, limit }: &Hook| {
-            self.journal(Undo::Teardown { argv: argv.clone(), limit: *limit })
+    pub(super) async fn journal_teardown(&self) -> Result<Vec<u32>, Abort> {
+        let undo = |Hook { argv, limit }: &Hook| Undo::Teardown {
+            argv: argv.clone(),
+            limit: *limit,
+            removes: None,
         };
-        let mut ids: Vec<_> =
-            self.options.teardown.iter().rev().map(before).collect::<Result<_, _>>()?;
+        let mut ids =
+            self.journal(Vec::from_iter(self.options.teardown.iter().rev().map(undo))).await?;
         ids.reverse();
         Ok(ids)
     }
@@ -42,13 +44,13 @@ impl Drill {
 
     /// Runs all teardown commands, even after a failure or the first Ctrl-C. After the second Ctrl-C, the remaining
     /// ones stay in the journal.
-    pub(super) async fn tear_down(&self, ids: &[Option<u32>]) -> Result<(), Abort> {
-        if !ids.is_empty() {
+    pub(super) async fn tear_down(&self, ids: &[u32]) -> Result<(), Abort> {
+        if !self.options.teardown.is_empty() {
             self.emit(EventKind::Stage(Stage::Teardown));
         }
         let mut failures = vec![];
-        for (hook, id) in self.options.teardown.iter().zip(ids) {
-            let entry = self.safety.journal.as_ref().zip(*id);
+        for (index, hook) in self.options.teardown.iter().enumerate() {
+            let entry = self.safety.journal.as_ref().zip(ids.get(index).copied());
             match self.run_hook(Stage::Teardown, hook, &self.stop.hard).await {
                 Ok(()) => {
                     if let Some(Err(e)) = entry.map(|(journal, id)| journal.done(id)) {
@@ -88,7 +90,8 @@ impl Drill {
     /// belong to the user, so each command has a mark of its own.
     pub(super) fn mark_command(&self, step: &Step) -> Mark {
         let name = format!("{}/{}", self.options.header.run, step.started_at.0);
-        let entry = self.journal(Undo::ReapProcesses { run: name.clone() });
+        let undo = Undo::ReapProcesses { run: name.clone() };
+        let entry = self.safety.journal.as_ref().map(|journal| journal.before(undo)).transpose();
         Mark { name, entry: entry.inspect_err(|e| tracing::warn!("{e}")).ok().flatten() }
     }
 

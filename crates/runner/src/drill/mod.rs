@@ -299,10 +299,13 @@ impl Drill {
         self.emit(EventKind::Action(Action::new(self.clock.now(), by.map(String::from), kind)));
     }
 
-    /// Records how to revert a change before it is made, and returns the entry's ID.
-    fn journal(&self, undo: Undo) -> Result<Option<u32>, Abort> {
-        let journal = self.safety.journal.as_ref();
-        journal.map(|journal| journal.before(undo)).transpose().map_err(Abort::failed)
+    /// Records how to revert changes before they are made. Returns the IDs of their entries, if there is a journal.
+    async fn journal(
+        &self,
+        changes: impl IntoIterator<Item = impl Into<Undo>>,
+    ) -> Result<Vec<u32>, Abort> {
+        let Some(journal) = &self.safety.journal else { return Ok(vec![]) };
+        journal.record(changes.into_iter().map(Into::into).collect()).await.map_err(Abort::failed)
     }
 
     /// Fails if the drill cannot continue.

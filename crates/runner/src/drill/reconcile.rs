@@ -226,12 +226,12 @@ impl Reconciler {
         desired: &Condition,
     ) -> Result<(), ApplyError> {
         let restores = self.target.restores(node, desired).await;
-        for new in &restores {
-            if !applied.restores.contains_key(new) {
-                let id = self.journaled(|j| j.before(new.clone().into()))?;
-                applied.restores.insert(new.clone(), id);
-            }
-        }
+        let new = Vec::from_iter(restores.iter().filter(|new| !applied.restores.contains_key(new)));
+        let mut ids = self
+            .record(new.iter().map(|new| Undo::from((*new).clone())).collect())
+            .await?
+            .into_iter();
+        applied.restores.extend(new.into_iter().map(|new| (new.clone(), ids.next())));
         self.target.apply(node, desired).await?;
         let (open, removed) = std::mem::take(&mut applied.restores)
             .into_iter()
@@ -239,7 +239,7 @@ impl Reconciler {
         applied.restores = open;
         let removed: BTreeMap<Restore, Option<u32>> = removed;
         for id in removed.into_values().flatten() {
-            self.journaled(|j| j.done(id).map(|()| 0))?;
+            self.done(id)?;
         }
         Ok(())
     }
@@ -267,7 +267,7 @@ impl Reconciler {
             match self.unmarked(&removed.heal).await {
                 Ok(()) => {
                     if let Some(id) = applied.commands.remove(&removed).flatten() {
-                        self.journaled(|j| j.done(id).map(|()| 0))?;
+                        self.done(id)?;
                     }
                     applied.healed.push(removed);
                 }
@@ -278,7 +278,7 @@ impl Reconciler {
             if applied.commands.contains_key(new) {
                 continue;
             }
-            let id = self.journaled(|j| j.before(Undo::Command(new.heal.clone())))?;
+            let id = self.record(vec![Undo::Command(new.heal.clone())]).await?.pop();
             applied.commands.insert(new.clone(), id);
             let inject = new.inject.clone();
             let result = command::run(inject, command::HEAL_LIMIT, self.marked.clone()).await;
@@ -291,11 +291,14 @@ impl Reconciler {
         command::run(argv.to_vec(), command::HEAL_LIMIT, self.unmarked.clone()).await
     }
 
-    fn journaled(
-        &self,
-        write: impl FnOnce(&Journal) -> Result<u32, JournalError>,
-    ) -> Result<Option<u32>, ApplyError> {
-        Ok(self.journal.as_deref().map(write).transpose()?)
+    /// Returns the IDs of the changes in the journal, if there is one.
+    async fn record(&self, changes: Vec<Undo>) -> Result<Vec<u32>, JournalError> {
+        let Some(journal) = &self.journal else { return Ok(vec![]) };
+        journal.record(changes).await
+    }
+
+    fn done(&self, id: u32) -> Result<(), JournalError> {
+        self.journal.as_ref().map_or(Ok(()), |journal| journal.done(id))
     }
 
     /// `lapses`: the lapses of earlier measurements. New ones are appended.

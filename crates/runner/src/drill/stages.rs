@@ -38,9 +38,11 @@ impl Drill {
         make_driver: MakeDriver,
         commands: &mut Commands,
     ) -> (Option<Abort>, Vec<String>) {
-        let teardown = match self
-            .announce_abort(self.reserve_files().and_then(|()| self.journal_teardown()))
-        {
+        let teardown = async {
+            self.reserve_files()?;
+            self.journal_teardown().await
+        };
+        let teardown = match self.announce_abort(teardown.await) {
             Ok(teardown) => teardown,
             Err(abort) => return (Some(abort), vec![]), // nothing was changed
         };
@@ -68,9 +70,7 @@ impl Drill {
     ) -> Result<(), Abort> {
         self.emit(EventKind::Stage(Stage::Startup));
         self.watch_notices();
-        for restore in self.target.restores_start() {
-            self.journal(restore.into())?;
-        }
+        self.journal(self.target.restores_start()).await?;
         let book = self.options.book.clone();
         self.target.keep_addresses(book.clone());
         let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
@@ -81,6 +81,7 @@ impl Drill {
         let systems = self.systems(&book, &make_driver)?;
         let credentials = self.prepare_protection(&systems).await?;
         self.initialize(&systems).await?;
+        self.announce_data(&systems).await;
         if let Err(abort) = self.unless_stopped(systems.prepare()).await.flatten() {
             self.remove_credentials(&systems, credentials).await;
             if systems.workload.driver.is_partly_prepared() {
@@ -88,6 +89,7 @@ impl Drill {
             }
             return Err(abort);
         }
+        self.announce_data(&systems).await; // an exec client names its data only now
         let clients = || systems.all().filter(|system| system.has_client());
         let rosters = join_all(clients().map(|s| s.roster.watch(s.driver.clone()))).await;
         let leaders: Vec<_> = systems.all().filter_map(|s| self.watch_leader(s)).collect();

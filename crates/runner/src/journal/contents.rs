@@ -9,9 +9,25 @@ use firedrill_agent::process;
 
 /// The start time of a live process, in clock ticks since boot. Together with the PID, it identifies the process
 /// uniquely.
-pub(super) fn start_time(pid: u32) -> Option<u64> {
+pub(crate) fn start_time(pid: u32) -> Option<u64> {
     let pid = rustix::process::Pid::from_raw(i32::try_from(pid).ok()?)?;
     process::stat(pid).filter(|stat| !stat.is_dead()).map(|stat| stat.started)
+}
+
+/// The state of a process in this PID namespace. With `hidepid`, `/proc` lacks those of other users.
+pub(crate) fn process_state(pid: u32, started: u64) -> Runner {
+    let is_hidden = || {
+        let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
+        pid.is_some_and(|pid| {
+            process::stat(pid).is_none()
+                && rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::PERM)
+        })
+    };
+    match start_time(pid) {
+        Some(time) if time == started => Runner::Alive,
+        None if is_hidden() => Runner::Unknown,
+        _ => Runner::Dead,
+    }
 }
 
 /// The host name of this machine or pod.
@@ -67,10 +83,14 @@ impl Contents {
         };
         match (rebooted, in_sight) {
             (true, _) => Runner::Dead,
-            (false, true) if start_time(self.pid) == Some(self.started) => Runner::Alive,
-            (false, true) => Runner::Dead,
+            (false, true) => process_state(self.pid, self.started),
             (false, false) => Runner::Unknown,
         }
+    }
+
+    /// Whether all its changes are reverted. A runner that was taken for dead may continue a closed journal.
+    pub fn is_restored(&self) -> bool {
+        self.closed && self.open.is_empty()
     }
 
     /// Whether the runner's host name was the same as here.
@@ -111,17 +131,23 @@ impl Contents {
                 )),
                 None => Some("not run: the journal does not name its working folder".into()),
             },
-            Undo::RemoveFolder(path) => {
-                // The name that `folder::create` gives to the folder of the nodes' data.
-                let name_of_data = format!("firedrill-{}", self.run);
-                let is_of_run = path.file_name().is_some_and(|name| *name == *name_of_data);
-                (!is_of_run)
-                    .then(|| format!("not removed: it is not a data folder of run {}", self.run))
-            }
-            Undo::ReapProcesses { run } => (run_of_mark(run) != self.run)
-                .then(|| format!("not killed: this is the journal of run {}", self.run)),
-            Undo::Platform(_) => None,
+            _ => why_foreign(&self.run, how),
         }
+    }
+}
+
+/// Why this folder or these processes are not those of the run. `None`: they are, or the change has neither.
+pub(super) fn why_foreign(run: &str, how: &Undo) -> Option<String> {
+    match how {
+        Undo::RemoveFolder(path) => {
+            // The name that `folder::create` gives to the folder of the nodes' data.
+            let is_of_run =
+                path.file_name().is_some_and(|name| *name == *format!("firedrill-{run}"));
+            (!is_of_run).then(|| format!("not removed: it is not a data folder of run {run}"))
+        }
+        Undo::ReapProcesses { run: mark } => (run_of_mark(mark) != run)
+            .then(|| format!("not killed: this is the journal of run {run}")),
+        _ => None,
     }
 }
 

@@ -7,20 +7,23 @@
 //! - A truncated last line is ignored, because its change had not begun. It is removed before the next write.
 //! - If the journal cannot be written any more (full disk), its changes are still reverted.
 //!
-//! The journal has three readers: the drill itself when it ends, the watchdog, and `firedrill heal`.
+//! The journal has three readers: the drill itself when it ends, the watchdog, and `firedrill heal`. A [`Mirror`]
+//! has its changes in case the run's folder is lost.
 
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 pub use crate::error::JournalError;
 use firedrill_agent::command;
-use firedrill_core::secret::files;
+use firedrill_core::secret::{files, scrub};
 use firedrill_target::{PlatformChange, Restore};
 use origin::Origin;
 
@@ -28,9 +31,11 @@ mod contents;
 pub(crate) mod origin;
 mod replay;
 
+use contents::host;
 pub use contents::{Contents, Runner, find};
-use contents::{host, start_time};
-pub use replay::{REPLAY_LIMIT, Replayed, replay, replay_with_retries};
+pub(crate) use contents::{process_state, start_time};
+pub(crate) use replay::revert_without_journal;
+pub use replay::{REPLAY_LIMIT, Replayed, forget, replay, replay_with_retries};
 
 /// The journal's file name in a run's folder.
 pub const FILE: &str = "journal.jsonl";
@@ -54,10 +59,18 @@ pub enum Undo {
         argv: Vec<String>,
         /// Timeout.
         limit: Duration,
+        /// What it removes, if the command is of no use without the run's folder.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        removes: Option<String>,
     },
     /// Revert a change on the target's platform. Only the target knows which one; its entries have names of their own.
     #[serde(untagged)]
     Platform(PlatformChange),
+}
+
+/// Formats a command for other users. Redacts first, because quotes can split a secret.
+pub(crate) fn quote_redacted(argv: &[String]) -> String {
+    command::quote(&Vec::from_iter(argv.iter().map(|text| scrub(text).into())))
 }
 
 fn run_of_mark(mark: &str) -> &str {
@@ -78,7 +91,8 @@ impl Undo {
     pub fn by_hand(&self) -> String {
         match self {
             Undo::ReapProcesses { run } => format!("firedrill heal {}", run_of_mark(run)),
-            Undo::RemoveFolder(path) => format!("rm -r {}", path.display()),
+            // No command, because `rm` and `find` enter bind mounts.
+            Undo::RemoveFolder(path) => format!("delete the run's own data in {}", path.display()),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
             Undo::Platform(change) => change.by_hand(),
         }
@@ -116,11 +130,22 @@ enum Line {
     Closed,
 }
 
+/// A copy of a journal's open changes that outlasts the run's folder.
+pub(crate) trait Mirror: std::fmt::Debug + Send + Sync {
+    /// Sets the open changes, the latest first. They are written soon.
+    fn set_open(&self, open: Vec<Undo>);
+    /// Adds or removes a description of the clients' data, which no replay removes.
+    fn set_client_data(&self, data: &str, exists: bool);
+    /// Returns when all changes so far are written.
+    fn flush(&self) -> BoxFuture<'_, Result<(), String>>;
+}
+
 /// An open journal.
 #[derive(Debug)]
 pub struct Journal {
     path: PathBuf,
     state: Mutex<State>,
+    mirror: Option<Arc<dyn Mirror>>,
 }
 
 #[derive(Debug)]
@@ -164,7 +189,37 @@ impl Journal {
         let (run, host) = (run.to_string(), host());
         let first = Line::Began { run, pid, started, started_in, host, origin: Origin::here() };
         state.put(&first).map_err(fail)?;
-        Ok(Journal { path, state: Mutex::new(state) })
+        Ok(Journal { path, state: Mutex::new(state), mirror: None })
+    }
+
+    pub(crate) fn with_mirror(self, mirror: Arc<dyn Mirror>) -> Journal {
+        Journal { mirror: Some(mirror), ..self }
+    }
+
+    fn update_mirror(&self, state: &State) {
+        if let Some(mirror) = &self.mirror {
+            mirror.set_open(state.open.values().rev().cloned().collect());
+        }
+    }
+
+    /// Like [`Journal::before`] for each change, and also waits until the mirror has them. After an error, none of the
+    /// changes may be made.
+    pub(crate) async fn record(&self, changes: Vec<Undo>) -> Result<Vec<u32>, JournalError> {
+        let ids = changes.into_iter().map(|how| self.before(how)).collect::<Result<Vec<_>, _>>()?;
+        if let Some(mirror) = self.mirror.as_ref().filter(|_| !ids.is_empty())
+            && let Err(why) = mirror.flush().await
+        {
+            ids.iter().try_for_each(|id| self.done(*id))?;
+            return Err(JournalError { path: self.path.clone(), why });
+        }
+        Ok(ids)
+    }
+
+    /// Names the clients' data in the mirror, or removes the name.
+    pub(crate) async fn set_client_data(&self, data: &str, exists: bool) {
+        let Some(mirror) = &self.mirror else { return };
+        mirror.set_client_data(data, exists);
+        mirror.flush().await.unwrap_or_else(|why| tracing::warn!("{why}"));
     }
 
     fn state(&self) -> parking_lot::MutexGuard<'_, State> {
@@ -182,6 +237,7 @@ impl Journal {
         state.put(&Line::Undo { id, how: how.clone() }).map_err(|e| self.fail(e))?;
         state.last_id = id;
         state.open.insert(id, how);
+        self.update_mirror(&state);
         Ok(id)
     }
 
@@ -189,6 +245,7 @@ impl Journal {
     pub fn done(&self, id: u32) -> Result<(), JournalError> {
         let mut state = self.state();
         state.open.remove(&id);
+        self.update_mirror(&state);
         state.put(&Line::Done { id }).map_err(|e| self.fail(e))
     }
 

@@ -5,12 +5,13 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::contents::find;
-use super::{FILE, Journal, JournalError, Line, State, Undo};
+use super::contents::{find, why_foreign};
+use super::origin::is_owned_by_user;
+use super::{FILE, Journal, JournalError, Line, Runner, State, Undo};
 use crate::error::RevertError;
 use crate::providers::Providers;
 use firedrill_agent::command::{self, CommandEnv, CommandError};
-use firedrill_agent::process;
+use firedrill_agent::{process, tree};
 
 /// Time limit for a replay. Changes that remain are reported.
 pub const REPLAY_LIMIT: Duration = Duration::from_secs(10);
@@ -122,11 +123,7 @@ pub fn replay_with_retries(
 ) -> Result<Replayed, JournalError> {
     let until = Instant::now() + retry_for;
     let found = find(folder)?;
-    let path = folder.join(FILE);
-    let fail = |e: std::io::Error| JournalError { path: path.clone(), why: e.to_string() };
-    let file = File::options().append(true).open(&path).map_err(fail)?;
-    file.set_len(found.valid_length).map_err(fail)?;
-    let journal = Journal { path: path.clone(), state: Mutex::new(State::of(file)) };
+    let journal = reopen(folder, found.valid_length)?;
     for (id, how) in &found.open {
         if let Some(why) = found.refuses(how) {
             journal.failed(*id, why);
@@ -150,6 +147,42 @@ pub fn replay_with_retries(
         open = replayed.open.into_iter().map(|(id, how, _)| (id, how)).collect();
         std::thread::sleep(RETRY_INTERVAL);
     }
+}
+
+/// Opens the journal of a dead runner, and removes an incomplete last line.
+fn reopen(folder: &Path, valid_length: u64) -> Result<Journal, JournalError> {
+    let path = folder.join(FILE);
+    let fail = |e: std::io::Error| JournalError { path: path.clone(), why: e.to_string() };
+    let file = File::options().append(true).open(&path).map_err(fail)?;
+    file.set_len(valid_length).map_err(fail)?;
+    Ok(Journal { path, state: Mutex::new(State::of(file)), mirror: None })
+}
+
+/// Closes the journal of a dead run of this user, if there is one, without reverting its changes.
+pub fn forget(folder: &Path) {
+    let found = find(folder).ok().filter(|found| {
+        !found.is_restored()
+            && found.runner() != Runner::Alive
+            && is_owned_by_user(&folder.join(FILE))
+    });
+    let Some(found) = found else { return };
+    let closed = reopen(folder, found.valid_length).and_then(|journal| {
+        found.open.iter().try_for_each(|(id, _)| journal.done(*id))?;
+        journal.state().put(&Line::Closed).map_err(|e| journal.fail(e))
+    });
+    closed.unwrap_or_else(|e| tracing::warn!("{e}"));
+}
+
+/// Reverts one change of a run that needs no command. `Ok(None)`: there was nothing to revert.
+pub(crate) fn revert_without_journal(
+    providers: &Providers,
+    run: &str,
+    how: &Undo,
+) -> Result<Option<String>, String> {
+    why_foreign(run, how).map_or(Ok(()), Err)?;
+    let is_command = || matches!(how, Undo::Command(_) | Undo::Teardown { .. });
+    undo(providers, how, &CommandEnv::default(), Instant::now() + REPLAY_LIMIT, &is_command)
+        .map_err(|why| why.to_string())
 }
 
 /// Reverts these changes of platforms concurrently, and returns each with its result.
@@ -182,14 +215,12 @@ fn undo(
                 left => Err(RevertError::ProcessesRemain(format!("{left:?}"))),
             }
         }
-        Undo::RemoveFolder(path) => match std::fs::remove_dir_all(path) {
-            Ok(()) => Ok(Some(format!("removed {}", path.display()))),
-            Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(e) => Err(e.into()),
-        },
+        Undo::RemoveFolder(path) => {
+            Ok(tree::remove(path)?.then(|| format!("removed {}", path.display())))
+        }
         Undo::Platform(change) => providers.revert(&[change]).pop().unwrap_or(Ok(None)),
         Undo::Command(argv) => run_command(argv, command::HEAL_LIMIT, env, give_up),
-        Undo::Teardown { argv, limit } => run_command(argv, *limit, env, give_up),
+        Undo::Teardown { argv, limit, .. } => run_command(argv, *limit, env, give_up),
     }
 }
 

@@ -104,7 +104,7 @@ fn failed_teardown_is_left_for_heal() {
     let made = folder.path().join("made");
     let journal = Journal::create(folder.path(), "r").unwrap();
     let argv = vec!["touch".into(), made.display().to_string()];
-    let teardown = Undo::Teardown { argv, limit: Duration::from_secs(30) };
+    let teardown = Undo::Teardown { argv, limit: Duration::from_secs(30), removes: None };
     let id = journal.before(teardown).unwrap();
     journal.failed(id, "ended with exit code 7".into());
     let left = journal.finish(&providers(), None, &|| false).left;

@@ -4,12 +4,12 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::PathBuf;
 
 use rustix::fs::{Mode, OFlags};
 
-use firedrill_target::state_store::{StateStore, StoreError, Stored};
+use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
 const FOLDER: &str = "/var/tmp/firedrill";
 const FOLDER_VARIABLE: &str = "FIREDRILL_STATE_DIR";
@@ -27,14 +27,18 @@ impl MachineStore {
     }
 
     fn read(&self, name: &str) -> io::Result<Option<String>> {
+        Ok(self.read_with_owner(name)?.map(|(text, _)| text))
+    }
+
+    fn read_with_owner(&self, name: &str) -> io::Result<Option<(String, u32)>> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = match rustix::fs::open(self.0.join(name), flags, Mode::empty()) {
             Err(rustix::io::Errno::NOENT) => return Ok(None),
             opened => File::from(opened?),
         };
-        let mut bytes = vec![];
+        let (mut bytes, owner) = (vec![], file.metadata()?.uid());
         file.take(FILE_MAX).read_to_end(&mut bytes)?;
-        Ok(Some(String::from_utf8_lossy(&bytes).into_owned()))
+        Ok(Some((String::from_utf8_lossy(&bytes).into_owned(), owner)))
     }
 
     fn write(&self, name: &str, text: Option<&str>) -> io::Result<()> {
@@ -81,6 +85,15 @@ impl StateStore for MachineStore {
 
     fn set_halt<'a>(&'a self, text: Option<&'a str>) -> Stored<'a, ()> {
         self.answer(self.write(HALT_FILE, text))
+    }
+
+    fn pinned(&self) -> Scope {
+        Scope::Machine
+    }
+
+    fn own_entry(&self, id: &str) -> Option<String> {
+        let (text, owner) = self.read_with_owner(&format!("{ENTRY_PREFIX}{id}.json")).ok()??;
+        (owner == rustix::process::geteuid().as_raw()).then_some(text)
     }
 
     fn entries(&self) -> Stored<'_, Vec<String>> {

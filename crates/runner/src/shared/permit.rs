@@ -4,31 +4,31 @@
 //! A drill writes its entry first, and then reads the others. So of two drills with a common node, at least one sees
 //! the other, and withdraws.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use jiff::Timestamp;
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::entry::{DrillEntry, State};
+use super::handover::Handover;
 use super::preflight;
-use super::store::{DrillEntry, Store, public};
+use super::registration::Registration;
+use super::store::Store;
 use crate::control::Stop;
 use crate::error::Refusal;
-use crate::{Providers, Runner, operator};
+use crate::journal::{self, origin::Origin};
+use crate::{Runner, operator};
 use firedrill_core::event::{Event, EventKind};
-use firedrill_core::runtime::Runtime;
+use firedrill_core::secret::scrub;
 use firedrill_target::provider::Prepared;
 use firedrill_target::state_store::{Scope, StoreError};
 
-/// The entry's ID and its scopes, in the run's folder, for the watchdog.
-const FILE: &str = "lock.json";
 const POLL: Duration = Duration::from_secs(1);
-const RENEWAL: Duration = Duration::from_secs(10);
 /// An entry lasts this much longer than the lease of its faults.
 const VALIDITY: Duration = Duration::from_secs(35);
 
@@ -46,16 +46,26 @@ pub(crate) struct Rules<'a> {
     pub stop: &'a Stop,
 }
 
-/// A drill's entry, in its stores.
+/// The permission to drill.
 #[derive(Debug)]
 pub(crate) struct Permit {
+    /// The stores that have a switch for the drill.
+    stores: Vec<Store>,
+    /// Its entries.
+    pub registration: Arc<Registration>,
+    /// When its window closes.
+    until: Option<Timestamp>,
+    is_blind: bool,
+}
+
+/// A drill that asks for its permit.
+struct Applicant {
     /// The stores that have a switch for the drill, each with whether it also has the entry.
     stores: Vec<(Store, bool)>,
     entry: DrillEntry,
     validity: Duration,
-    /// When its window closes.
     until: Option<Timestamp>,
-    is_blind: bool,
+    handover: Handover,
 }
 
 impl Permit {
@@ -67,41 +77,84 @@ impl Permit {
         let scopes = [Scope::Machine].into_iter().chain(prepared.platform.scope());
         let stores =
             scopes.filter_map(|scope| Some((Store::open(&runner.providers, scope)?, true)));
+        let (scenario, pid) = (&prepared.scenario, std::process::id());
+        let nodes = prepared.plan.inventory.ids();
         let entry = DrillEntry {
             id: format!("{:016x}", rand::random::<u64>()),
-            scenario: prepared.scenario.name.clone(),
+            scenario: scenario.name.clone(),
             user: operator::user(),
             host: operator::host(),
-            pid: std::process::id(),
+            pid,
             nodes: locked_nodes(prepared, rules.takes_any_fault),
+            members: nodes.filter_map(|node| prepared.platform.lock_name(node)).collect(),
+            revision: 1,
+            origin: Origin::here(),
+            started: journal::start_time(pid).unwrap_or(0),
             ..DrillEntry::default()
         };
-        let (validity, is_blind) = (VALIDITY + prepared.scenario.lease.0, prepared.scenario.blind);
-        let mut permit =
-            Permit { stores: stores.collect(), entry, validity, until: None, is_blind };
+        let handover = Handover::new(&runner.providers, &scenario.name, entry.members.clone());
+        let (stores, validity) = (stores.collect(), VALIDITY + scenario.lease.0);
+        let mut applicant = Applicant { stores, entry, validity, until: None, handover };
         let admit = async {
-            permit.wait_for_nodes(prepared, rules).await?;
+            applicant.wait_for_nodes(prepared, rules).await?;
             preflight::ask(prepared, &runner.binary).await.map_err(Refusal::Preflight)?;
-            permit.check_rules(prepared, rules).await
+            applicant.check_rules(prepared, rules).await
         };
-        match rules.stop.soft.run_until_cancelled(admit).await.unwrap_or(Err(Refusal::Interrupted))
-        {
-            Ok(()) => Ok(permit),
-            Err(refusal) => {
-                permit.release().await;
-                Err(refusal)
-            }
+        let admitted = rules.stop.soft.run_until_cancelled(admit).await;
+        if let Err(refusal) = admitted.unwrap_or(Err(Refusal::Interrupted)) {
+            applicant.withdraw().await;
+            return Err(refusal);
         }
+        let with_entry = applicant.with_entry().cloned().collect();
+        Ok(Permit {
+            stores: applicant.stores.into_iter().map(|(store, _)| store).collect(),
+            registration: Arc::new(Registration::new(with_entry, applicant.entry, validity)),
+            until: applicant.until,
+            is_blind: scenario.blind,
+        })
     }
 
+    /// Updates the entries, with the faults in `events`, and stops the drill when it must. Returns after `end`.
+    pub async fn supervise(
+        &self,
+        stop: &Stop,
+        mut events: UnboundedReceiver<Event>,
+        end: &CancellationToken,
+    ) {
+        let switches = join_all(self.stores.iter().map(|store| watch_switch(store, stop)));
+        let window = async {
+            while self.until.is_none_or(|until| Timestamp::now() < until) {
+                sleep(POLL).await;
+            }
+            stop.request("the window for drills has closed".into(), None);
+        };
+        let faults = async {
+            while let Some(event) = events.recv().await {
+                self.registration.edit(|draft| match event.kind {
+                    EventKind::Injecting { id, what } if !self.is_blind => {
+                        draft.faults.insert(id, scrub(&what).into_owned());
+                    }
+                    EventKind::Healed(fault) => drop(draft.faults.remove(&fault.id)),
+                    _ => {}
+                });
+            }
+        };
+        let watches = async { tokio::join!(switches, window, faults) };
+        tokio::join!(end.run_until_cancelled(watches), self.registration.maintain(stop, end));
+    }
+}
+
+impl Applicant {
     async fn wait_for_nodes(
         &mut self,
         prepared: &Prepared,
         rules: Rules<'_>,
     ) -> Result<(), Refusal> {
         let (deadline, mut is_announced) = (Instant::now() + rules.wait, false);
+        let Some((machine, _)) = self.stores.first().cloned() else { return Ok(()) };
         loop {
             self.check_rules(prepared, rules).await?;
+            self.handover.run(self.target().cloned().as_ref(), &machine).await?;
             let pause = match self.conflict().await? {
                 Some((nodes, holder)) if Instant::now() >= deadline => {
                     return Err(Refusal::Locked { nodes, holder });
@@ -117,7 +170,7 @@ impl Permit {
                     if self.conflict().await?.is_none() {
                         return Ok(());
                     }
-                    self.release().await;
+                    self.withdraw().await;
                     POLL.mul_f64(0.2 + rand::random::<f64>())
                 }
             };
@@ -152,29 +205,40 @@ impl Permit {
         Ok(())
     }
 
+    /// The store of the drill's platform.
+    fn target(&self) -> Option<&Store> {
+        self.stores.iter().map(|(store, _)| store).find(|store| store.scope != Scope::Machine)
+    }
+
     /// The common nodes with another drill, and that drill. Nodes are locked where their platform is.
     async fn conflict(&self) -> Result<Option<(String, String)>, Refusal> {
-        let Some((store, _)) = self.stores.iter().find(|(store, _)| store.scope != Scope::Machine)
-        else {
-            return Ok(None);
-        };
-        let drills = match store.drills().await {
+        let Some(store) = self.target() else { return Ok(None) };
+        let drills = match store.entries().await {
             Err(StoreError::Forbidden(_)) => vec![],
             drills => drills
                 .map_err(|source| Refusal::Store { scope: store.scope.to_string(), source })?,
         };
-        Ok(drills.iter().filter(|other| other.id != self.entry.id).find_map(|other| {
-            let common =
-                Vec::from_iter(other.nodes.intersection(&self.entry.nodes).map(String::as_str));
+        let mut others = drills.iter().filter(|(other, _)| other.id != self.entry.id);
+        Ok(others.find_map(|(other, state)| {
+            let common = match state {
+                State::Running => other.nodes.intersection(&self.entry.nodes),
+                // It has died since the handover, or its watchdog has not finished.
+                _ if self.handover.is_blocked_by(other) => {
+                    other.members.intersection(&self.entry.members)
+                }
+                State::Healing => other.nodes.intersection(&self.entry.nodes),
+                State::Dead => return None,
+            };
+            let common = Vec::from_iter(common.map(String::as_str));
             (!common.is_empty()).then(|| (common.join(", "), other.to_string()))
         }))
     }
 
     async fn register(&mut self) -> Result<(), Refusal> {
         self.entry.began = Timestamp::now().as_second();
-        let entry = self.renewed(vec![]);
+        self.entry.expires = self.entry.began + self.validity.as_secs() as i64;
         for (store, has_entry) in &mut self.stores {
-            match (store.put(&entry).await, &store.scope) {
+            match (store.put(&self.entry).await, &store.scope) {
                 (Ok(()), _) => continue,
                 // The file system of a pod is often read-only. The entry on a machine locks nothing.
                 (Err(why), Scope::Machine) => {
@@ -192,67 +256,12 @@ impl Permit {
         Ok(())
     }
 
-    fn renewed(&self, faults: Vec<String>) -> DrillEntry {
-        let expires = Timestamp::now().as_second() + self.validity.as_secs() as i64;
-        DrillEntry { expires, faults, ..self.entry.clone() }
-    }
-
     fn with_entry(&self) -> impl Iterator<Item = &Store> {
         self.stores.iter().filter(|(_, has_entry)| *has_entry).map(|(store, _)| store)
     }
 
-    /// Tells the watchdog of the run in this folder about the entry.
-    pub fn attach(&mut self, folder: &Path) {
-        self.entry.folder = Some(folder.into());
-        let scopes = Vec::from_iter(self.with_entry().map(|store| &store.scope));
-        let _ =
-            fs::write(folder.join(FILE), serde_json::json!([self.entry.id, scopes]).to_string());
-    }
-
-    /// Renews the entry with the faults in `events`, and stops the drill when it must. Returns after `end`, but not
-    /// during a renewal, which could otherwise overtake the release.
-    pub async fn supervise(
-        &self,
-        stop: &Stop,
-        mut events: UnboundedReceiver<Event>,
-        end: &CancellationToken,
-    ) {
-        let switches = join_all(self.stores.iter().map(|(store, _)| watch_switch(store, stop)));
-        let window = async {
-            while self.until.is_none_or(|until| Timestamp::now() < until) {
-                sleep(POLL).await;
-            }
-            stop.request("the window for drills has closed".into(), None);
-        };
-        let renew = async {
-            let mut faults = BTreeMap::new();
-            loop {
-                let entry = self.renewed(faults.values().cloned().collect());
-                join_all(self.with_entry().map(|store| store.put(&entry))).await;
-                let mut all = Vec::new();
-                let changes = async {
-                    if timeout(RENEWAL, events.recv_many(&mut all, 1_000)).await == Ok(0) {
-                        sleep(RENEWAL).await;
-                    }
-                };
-                if end.run_until_cancelled(changes).await.is_none() {
-                    return;
-                }
-                for event in all.into_iter().filter(|_| !self.is_blind) {
-                    match event.kind {
-                        EventKind::Injecting { id, what } => drop(faults.insert(id, public(&what))),
-                        EventKind::Healed(fault) => drop(faults.remove(&fault.id)),
-                        _ => {}
-                    }
-                }
-            }
-        };
-        tokio::join!(end.run_until_cancelled(switches), end.run_until_cancelled(window), renew);
-    }
-
-    pub async fn release(&self) {
+    async fn withdraw(&self) {
         join_all(self.with_entry().map(|store| store.remove(&self.entry.id))).await;
-        self.entry.folder.iter().for_each(|folder| drop(fs::remove_file(folder.join(FILE))));
     }
 }
 
@@ -283,19 +292,4 @@ fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<String> 
         nodes.extend(plan.inventory.nodes().iter().map(|node| node.id.clone()));
     }
     nodes.iter().filter_map(|node| platform.lock_name(node)).collect()
-}
-
-/// Removes the entry of a runner that died. Blocks.
-pub(crate) fn release_after_loss(providers: &Providers, folder: &Path) {
-    let text = fs::read(folder.join(FILE)).unwrap_or_default();
-    let (Ok((id, scopes)), Ok(runtime)) =
-        (serde_json::from_slice::<(String, Vec<Scope>)>(&text), Runtime::current_thread())
-    else {
-        return;
-    };
-    let stores: Vec<Store> =
-        scopes.into_iter().filter_map(|scope| Store::open(providers, scope)).collect();
-    runtime.block_on(async { join_all(stores.iter().map(|store| store.remove(&id))).await });
-    runtime.shutdown_background();
-    let _ = fs::remove_file(folder.join(FILE));
 }

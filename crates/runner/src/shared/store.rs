@@ -1,22 +1,20 @@
-//! The stop switch and the entries of running drills, in one scope.
+//! The stop switch and the entries of drills, in one scope.
 
-use std::collections::BTreeSet;
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::entry::{Change, DrillEntry, State, format_time};
 use super::machine::MachineStore;
-use crate::journal::{self, Runner};
 use crate::{Providers, operator};
-use firedrill_core::secret::scrub;
 use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const TIME: &str = "%Y-%m-%d %H:%M:%S UTC";
+/// Protecting the switch may have to load an image.
+const PROTECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A stop switch that is set.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -34,57 +32,6 @@ impl fmt::Display for Halt {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         write!(f, "halted by {} at {}: {}", self.by, format_time(self.at), self.reason)
     }
-}
-
-/// A running drill.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct DrillEntry {
-    /// A random name.
-    pub id: String,
-    /// The scenario's name.
-    pub scenario: String,
-    /// Who runs it.
-    pub user: String,
-    /// On which machine.
-    pub host: String,
-    /// In which process.
-    pub pid: u32,
-    /// When it began, in seconds since 1970.
-    pub began: i64,
-    /// When the entry expires unless it is renewed.
-    pub expires: i64,
-    /// The run's folder on its machine.
-    pub folder: Option<PathBuf>,
-    /// The nodes that it locks.
-    pub nodes: BTreeSet<String>,
-    /// Its active faults.
-    pub faults: Vec<String>,
-}
-
-impl fmt::Display for DrillEntry {
-    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let DrillEntry { scenario, user, host, pid, began, .. } = self;
-        write!(
-            f,
-            "{scenario}, run by {user} on {host} (process {pid}) since {}",
-            format_time(*began)
-        )
-    }
-}
-
-impl DrillEntry {
-    /// An entry ends early if its runner is known to be dead, and nothing is left to heal.
-    fn is_over(&self) -> bool {
-        let folder = self.folder.as_ref().filter(|_| self.host == operator::host());
-        let journal = folder.and_then(|folder| journal::find(folder).ok());
-        self.expires < Timestamp::now().as_second()
-            || journal.is_some_and(|found| found.runner() == Runner::Dead && found.open.is_empty())
-    }
-}
-
-fn format_time(second: i64) -> String {
-    Timestamp::from_second(second).unwrap_or_default().strftime(TIME).to_string()
 }
 
 /// The shared state of one scope.
@@ -123,19 +70,56 @@ impl Store {
         limited(self.store.set_halt(halt.map(|halt| json(&halt)).as_deref())).await
     }
 
-    /// The running drills, the oldest first. Removes the entries of dead ones if it may.
-    pub async fn drills(&self) -> Result<Vec<DrillEntry>, StoreError> {
+    /// Keeps routine cleaning of the platform from clearing the switch, which is set.
+    pub async fn protect_halt(&self) -> Result<(), StoreError> {
+        limited_to(PROTECTION_TIMEOUT, self.store.protect_halt()).await
+    }
+
+    /// The latest revision of each entry, the oldest drill first.
+    async fn read(&self) -> Result<Vec<DrillEntry>, StoreError> {
         let texts = limited(self.store.entries()).await?;
-        let all = texts.iter().filter_map(|text| serde_json::from_str::<DrillEntry>(text).ok());
-        let mut all: Vec<_> =
-            all.filter(|entry| entry.id.bytes().all(|b| b.is_ascii_alphanumeric())).collect();
-        all.sort_by_key(|entry| (entry.began, entry.id.clone(), std::cmp::Reverse(entry.expires)));
+        let mut all = Vec::from_iter(texts.iter().filter_map(|text| DrillEntry::decode(text)));
+        all.sort_by_key(|entry| {
+            (entry.began, entry.id.clone(), std::cmp::Reverse((entry.revision, entry.expires)))
+        });
         all.dedup_by_key(|entry| entry.id.clone());
-        let (over, running): (Vec<_>, Vec<_>) = all.into_iter().partition(DrillEntry::is_over);
-        for entry in over {
-            let _ = self.remove(&entry.id).await;
+        Ok(all)
+    }
+
+    pub(super) async fn entry(&self, id: &str) -> Result<Option<DrillEntry>, StoreError> {
+        Ok(self.read().await?.into_iter().find(|entry| entry.id == id))
+    }
+
+    /// An entry that this user wrote on this machine.
+    pub(super) fn own_entry(&self, id: &str) -> Option<DrillEntry> {
+        DrillEntry::decode(&self.store.own_entry(id)?)
+    }
+
+    /// The drills that run or have left something, the oldest first. Removes the other entries if it may.
+    pub async fn entries(&self) -> Result<Vec<(DrillEntry, State)>, StoreError> {
+        let mut all = vec![];
+        for mut entry in self.read().await? {
+            let state = entry.state();
+            if state == State::Dead {
+                // The heal of its journal may not have reached this store.
+                let is_healed = entry.journal().is_some_and(|(_, found)| found.is_restored());
+                entry.changes.retain(|change| match change {
+                    Change::ClientData(_) | Change::Elsewhere(_) => true,
+                    change => !is_healed && change.may_exist(),
+                });
+            }
+            match state == State::Dead && entry.changes.is_empty() {
+                true => _ = self.remove(&entry.id).await,
+                false => all.push((entry, state)),
+            }
         }
-        Ok(running)
+        Ok(all)
+    }
+
+    /// The running drills, the oldest first.
+    pub async fn drills(&self) -> Result<Vec<DrillEntry>, StoreError> {
+        let all = self.entries().await?.into_iter();
+        Ok(all.filter_map(|(entry, state)| (state == State::Running).then_some(entry)).collect())
     }
 
     /// Ends the drills of the platform that have no entry, because they cannot read the switch. Describes each.
@@ -145,14 +129,28 @@ impl Store {
     }
 
     pub(super) async fn put(&self, entry: &DrillEntry) -> Result<(), StoreError> {
-        limited(self.store.set_entry(&entry.id, Some(&json(entry)))).await
+        limited(self.store.set_entry(&entry.id, Some(&entry.encode()))).await
+    }
+
+    /// Ends the lock of an entry, and removes the entry unless it has changes.
+    pub(super) async fn end(&self, entry: DrillEntry) -> Result<(), StoreError> {
+        if entry.changes.is_empty() {
+            return self.remove(&entry.id).await;
+        }
+        let revision = entry.revision.saturating_add(1);
+        self.put(&DrillEntry { expires: 0, revision, faults: vec![], ..entry }).await
+    }
+
+    /// Its scope, in a form that does not depend on the environment.
+    pub fn pinned(&self) -> Scope {
+        self.store.pinned()
     }
 
     pub(super) async fn remove(&self, id: &str) -> Result<(), StoreError> {
         limited(self.store.set_entry(id, None)).await
     }
 
-    /// The options that select this scope in `halt`, `resume` and `status`, after a space.
+    /// The options that select this scope in `halt`, `resume`, `status` and `heal`, after a space.
     pub fn option(&self) -> String {
         match &self.scope {
             Scope::Machine | Scope::Engine(None) => String::new(),
@@ -169,12 +167,11 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// Redacts a text that other users can read.
-pub(super) fn public(text: &str) -> String {
-    scrub(text).into_owned()
+async fn limited<T>(request: Stored<'_, T>) -> Result<T, StoreError> {
+    limited_to(TIMEOUT, request).await
 }
 
-async fn limited<T>(request: Stored<'_, T>) -> Result<T, StoreError> {
-    let timed_out = || StoreError::Failed(format!("no answer within {} s", TIMEOUT.as_secs()));
-    tokio::time::timeout(TIMEOUT, request).await.unwrap_or_else(|_| Err(timed_out()))
+async fn limited_to<T>(limit: Duration, request: Stored<'_, T>) -> Result<T, StoreError> {
+    let timed_out = || StoreError::Failed(format!("no answer within {} s", limit.as_secs()));
+    tokio::time::timeout(limit, request).await.unwrap_or_else(|_| Err(timed_out()))
 }

@@ -67,8 +67,11 @@ fn base_overrides(args: &ExploreArgs) -> Overrides {
 }
 
 fn prepare(args: &ExploreArgs, file: &Path) -> Result<Prepared, InvalidScenario> {
-    let base =
-        crate::cli::runner().prepare(file, &base_overrides(args), &confirm::programs(args.yes))?;
+    let (overrides, programs) = (base_overrides(args), confirm::programs(args.yes));
+    if !args.dry_run {
+        confirm::restore_nodes(file, &overrides, &programs, &args.permit, args.yes)?;
+    }
+    let base = crate::cli::runner().prepare(file, &overrides, &programs)?;
     base.platform
         .check_reachable(&base)
         .map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;

@@ -2,28 +2,35 @@
 
 use std::path::PathBuf;
 
+use super::entries::Entries;
 use crate::cli::CliError;
 use crate::cli::display::terminal;
 use firedrill_docker::{self as docker, project_of};
+use firedrill_target::state_store::Scope;
 
-/// Removes what earlier runs left at the Docker engine, including runs without a folder here. Returns the number of
-/// runs cleaned up, which is 0 if no engine answers.
-pub fn heal(folders: &[PathBuf]) -> Result<usize, CliError> {
-    let Some(swept) = docker::sweep() else { return Ok(0) };
+/// Removes the ended helpers of earlier runs at the command's Docker engine. Returns the number of runs cleaned up,
+/// which is 0 if no engine answers.
+pub fn heal(folders: &[PathBuf], entries: &Entries) -> Result<usize, CliError> {
+    let swept = entries.stores().iter().find_map(|store| match &store.scope {
+        Scope::Engine(engine) => docker::sweep(engine.as_deref()),
+        _ => None,
+    });
+    let Some(swept) = swept else { return Ok(0) };
     let swept = swept.map_err(|why| CliError::of("cannot clean up in the Docker engine", why))?;
     for (run, count) in &swept.removed {
         terminal::data(&format!("{run}: removed {count} helper containers\n"))?;
     }
     let run_of = |folder: &PathBuf| folder.file_name()?.to_str().map(project_of);
-    let known: Vec<String> = folders.iter().filter_map(run_of).collect();
+    let listed = entries.found.iter().map(|found| project_of(found.entry.run()));
+    let known: Vec<String> = folders.iter().filter_map(run_of).chain(listed).collect();
     let unknown = swept.projects.iter().filter(|(name, _)| !known.contains(name));
     // A user's own project may also be called `firedrill-...`.
     for (project, count) in unknown.filter(|(name, _)| is_name_of_run(name)) {
         let label = format!("label=com.docker.compose.project={project}");
         terminal::say(&format!(
-            "Compose project {project} has {count} containers, and its run is not in this folder: \
-             if its drill still runs elsewhere, keep them; otherwise remove them with `docker rm \
-             --force $(docker ps --all --quiet --filter {label})`"
+            "kept Compose project {project} with {count} containers: its scenario has `keep`, or \
+             an earlier release ran it. To remove them: docker rm --force $(docker ps --all \
+             --quiet --filter {label})"
         ));
     }
     Ok(swept.removed.len())

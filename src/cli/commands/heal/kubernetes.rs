@@ -1,10 +1,13 @@
-//! `firedrill heal --cluster-of`: restores what runs changed in a cluster, without their folders.
+//! Restores Kubernetes nodes and controllers by their marks, for runs that have neither a folder nor an entry.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use super::entries::Entries;
+use super::run_of;
 use crate::cli::args::HealArgs;
 use crate::cli::display::{output, terminal};
 use crate::cli::exit::Exit;
@@ -13,80 +16,134 @@ use firedrill_kubernetes::provider;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::journal::{self, Runner};
 use firedrill_runner::read_for_cleanup;
+use firedrill_runner::shared::Store;
 use firedrill_scenario::Target;
 use firedrill_target::Refused;
+use firedrill_target::restore_kubernetes::Which;
+use firedrill_target::state_store::{Scope, StoreError};
 
-/// Restores what earlier runs changed in a scenario's cluster, including runs without a folder here. Returns the
-/// number of restored objects, and whether all were restored.
-pub fn heal(
-    scenario: &Path,
+/// The cluster and namespace of `--cluster-of`.
+pub struct Cluster {
+    which: Which,
+    lease: Duration,
+    /// The scenario's file.
+    file: String,
+}
+
+impl Cluster {
+    /// `None`: the scenario is invalid, as printed.
+    pub fn read(scenario: &Path, args: &HealArgs) -> Result<Option<Cluster>, CliError> {
+        let read = read_for_cleanup(scenario);
+        let Ok(read) = read.inspect_err(output::print_errors) else { return Ok(None) };
+        let file = scenario.display().to_string();
+        let Target::Kubernetes(spec) = &read.target.value else {
+            let found = read.target.kind();
+            return Err(UsageError::NotKubernetes { file, requirement: "expected", found }.into());
+        };
+        let which = provider::may_log_in(spec, scenario, &Programs::allowed(args.allow_commands));
+        let which = which.map_err(|refused| CliError::of(&file, refused.why))?;
+        Ok(Some(Cluster { which, lease: read.lease.0, file }))
+    }
+
+    /// The store of its namespace.
+    pub fn store(&self) -> Option<Store> {
+        Store::open(&crate::providers(), Scope::Namespace(self.which.clone()))
+    }
+
+    /// Restores what earlier runs changed. Returns the number of restored objects, and whether all were restored.
+    pub fn heal(&self, folders: &[PathBuf], args: &HealArgs) -> Result<(usize, Exit), CliError> {
+        let Cluster { which, lease, file } = self;
+        let failed = |refused: Refused| CliError::of(file, refused.why);
+        let only = args.run.as_deref().map(run_of);
+        let drills =
+            provider::running_drills(which, only.as_deref(), *lease, args.force).map_err(failed)?;
+        for run in &drills.stopped {
+            terminal::data(&format!("{run}: its agents have ended, and their faults with them\n"))?;
+        }
+        for (run, pods) in &drills.running {
+            let force = if args.force { "" } else { ", or add --force" };
+            terminal::say(&format!(
+                "{run}: not healed: its drill still runs, and has agents in {}. Stop it where it \
+                 runs (Ctrl-C, or `kubectl delete job`){force}",
+                pods.join(", ")
+            ));
+        }
+        for why in &drills.errors {
+            terminal::say(&format!("{file}: not restored: {why}"));
+        }
+        let is_running = |run: &str| drills.running.contains_key(run) && !args.force;
+        let option = format!(" --cluster-of {file}");
+        let (count, exit) = sweep(which, true, &option, &is_running, folders, args)?;
+        let is_idle = drills.running.is_empty() && drills.errors.is_empty();
+        Ok((count + drills.stopped.len(), if is_idle { exit } else { Exit::NotRestored }))
+    }
+}
+
+/// Restores the marked controllers in the namespaces of `--namespace`, except for those of runs with an entry.
+pub fn heal_namespaces(
+    entries: &Entries,
     folders: &[PathBuf],
     args: &HealArgs,
 ) -> Result<(usize, Exit), CliError> {
-    let read = read_for_cleanup(scenario);
-    let Ok(read) = read.inspect_err(output::print_errors) else { return Ok((0, Exit::Invalid)) };
-    let file = scenario.display();
-    let Target::Kubernetes(spec) = &read.target.value else {
-        let (file, found) = (file.to_string(), read.target.kind());
-        return Err(UsageError::NotKubernetes { file, requirement: "expected", found }.into());
-    };
-    let named = args.run.as_ref().map(|run| run.file_name().unwrap_or_default().to_string_lossy());
-    let programs = Programs::allowed(args.allow_commands);
-    let failed = |refused: Refused| CliError::of(&file, refused.why);
-    let (only, lease) = (named.as_deref(), read.lease.0);
-    let drills = provider::running_drills(spec, scenario, &programs, only, lease, args.force)
-        .map_err(failed)?;
-    for run in &drills.stopped {
-        terminal::data(&format!("{run}: its agents have ended, and their faults with them\n"))?;
+    let (mut count, mut exit) = (0, Exit::Pass);
+    let has_entry = |run: &str| entries.found.iter().any(|found| found.entry.run() == run);
+    for store in entries.stores() {
+        let is_unreachable = entries
+            .errors
+            .iter()
+            .any(|(scope, error)| *scope == store.scope && matches!(error, StoreError::Failed(_)));
+        if let (Scope::Namespace(which), false) = (&store.scope, is_unreachable) {
+            let (restored, left) = sweep(which, false, &store.option(), &has_entry, folders, args)?;
+            (count, exit) = (count + restored, exit.max(left));
+        }
     }
-    for (run, pods) in &drills.running {
-        let force = if args.force { "" } else { ", or add --force" };
-        terminal::say(&format!(
-            "{run}: not healed: its drill still runs, and has agents in {}. Stop it where it runs \
-             (Ctrl-C, or `kubectl delete job`){force}",
-            pods.join(", ")
-        ));
-    }
+    Ok((count, exit))
+}
+
+/// Restores marked objects, and prints the result. `is_whole`: also Kubernetes nodes. `option` selects the cluster.
+fn sweep(
+    which: &Which,
+    is_whole: bool,
+    option: &str,
+    is_exempt: &dyn Fn(&str) -> bool,
+    folders: &[PathBuf],
+    args: &HealArgs,
+) -> Result<(usize, Exit), CliError> {
+    let only = args.run.as_deref().map(run_of);
     let states: RefCell<BTreeMap<String, RunState>> = RefCell::default();
     let is_left = |run: &str| {
-        if only.is_some_and(|named| named != run) {
-            return true; // the user named another run
-        }
-        if drills.running.contains_key(run) && !args.force {
+        if only.as_ref().is_some_and(|named| named != run) || is_exempt(run) {
             return true;
         }
-        let decide = || decide(run, folders, args.force || named.is_some());
+        let decide = || decide(run, folders, args.force || only.is_some());
         *states.borrow_mut().entry(run.to_string()).or_insert_with(decide) != RunState::Over
     };
-    let swept = provider::sweep(spec, scenario, &programs, &is_left).map_err(failed)?;
+    let swept = provider::sweep(which, is_whole, &is_left);
+    let swept = swept.map_err(|refused| CliError::of(&which.namespace, refused.why))?;
     for (run, what) in &swept.restored {
         terminal::data(&format!("{run}: {what}\n"))?;
     }
-    for why in swept.left.iter().chain(&drills.errors) {
-        terminal::say(&format!("{file}: not restored: {why}"));
+    for why in &swept.left {
+        terminal::say(&format!("not restored: {why}"));
     }
     let states = states.into_inner();
     for (run, state) in &states {
         let why = match state {
             RunState::Over => continue,
             RunState::Running => "still runs on this machine; stop it with Ctrl-C".to_string(),
-            RunState::Unknown => format!(
-                "may still run elsewhere. If it has ended: `firedrill heal {run} --cluster-of \
-                 {file}`; for all such runs, add --force"
-            ),
+            RunState::Unknown => {
+                let all = if is_whole { "; for all such runs, add --force" } else { "" };
+                format!(
+                    "may still run elsewhere. If it has ended: `firedrill heal {run}{option}`{all}"
+                )
+            }
         };
         terminal::say(&format!(
             "{run}: its changes to the cluster were not reverted, because its drill {why}"
         ));
     }
-    let all = swept.left.is_empty()
-        && drills.running.is_empty()
-        && drills.errors.is_empty()
-        && states.values().all(|state| *state == RunState::Over);
-    Ok((
-        swept.restored.len() + drills.stopped.len(),
-        if all { Exit::Pass } else { Exit::NotRestored },
-    ))
+    let all = swept.left.is_empty() && states.values().all(|state| *state == RunState::Over);
+    Ok((swept.restored.len(), if all { Exit::Pass } else { Exit::NotRestored }))
 }
 
 /// State of a run that still has changes in a cluster.

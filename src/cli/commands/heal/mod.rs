@@ -1,10 +1,13 @@
 //! `firedrill heal`: reverts the changes that neither a drill nor its watchdog could revert.
 //!
+//! A run's journal has all its changes. Without the journal, its entry has those that need no command (`entries`).
+//!
 //! Invariant: a run is healed only if its runner is known to be dead, or if the user confirms that it is. Programs
 //! named in the run's files run only if this user created the files on this machine, or allows the programs.
 
 #[cfg(feature = "docker")]
 mod docker;
+mod entries;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
 
@@ -12,12 +15,18 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use self::entries::Entries;
+use super::scopes::Scopes;
 use crate::cli::args::HealArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_runner::journal::{self, Contents, REPLAY_LIMIT, Runner};
 use firedrill_runner::reports;
+use firedrill_runner::shared::RunEntries;
 use firedrill_target::provider::display_path;
+use firedrill_target::state_store::{Scope, StoreError};
+
+const DEFAULT_OUT: &str = "reports";
 
 /// What the user has confirmed on the command line.
 #[derive(Debug, Clone, Copy, Default)]
@@ -30,67 +39,172 @@ pub struct Consent {
     pub commands: bool,
 }
 
-/// Replays the journals of all unfinished runs, except those still in progress.
+/// Heals all dead drills, or the one that the user names.
 pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
-    let named = args.run.is_some();
-    if args.force && !named && args.cluster_of.is_none() {
+    let run = args.run.as_ref().or(args.forget.as_ref());
+    if args.force && run.is_none() && args.cluster_of.is_none() {
         return Err(UsageError::ForceWithoutRun.into());
     }
-    let (mut healed, mut exit) = (0, Exit::Pass);
-    let folders = match &args.run {
-        Some(run) => match folder_of(run, &args.out) {
-            Err(_) if args.cluster_of.is_some() => vec![], // the cluster may have its marks
-            folder => vec![folder?],
-        },
-        None => runs(&args.out)?.unwrap_or_else(|| {
-            if args.cluster_of.is_none() {
-                let out = args.out.display();
-                terminal::say(&format!(
-                    "error: the folder {out} does not exist: name the folder that contains the \
-                     runs (firedrill heal --out DIR), or a single run (firedrill heal DIR/RUN)"
-                ));
-                exit = Exit::Invalid;
-            }
-            vec![]
-        }),
-    };
-    let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
-    let mut replayed = BTreeSet::new();
-    for folder in &folders {
-        let open = || journal::find(folder).ok().map(|found| (found.closed, found.open.len()));
-        let before = open();
-        let is_alive = || journal::find(folder).is_ok_and(|found| found.runner() == Runner::Alive);
-        if args.force && args.cluster_of.is_some() && is_alive() {
-            continue; // `kubernetes::heal` stops this drill, or reports its changes
-        }
-        match heal_one(folder, consent)? {
-            None => {}
-            Some(Exit::Pass) => healed += 1,
-            Some(other) => exit = exit.max(other),
-        }
-        replayed.extend((open() != before).then(|| folder.clone()));
-    }
-    #[cfg(feature = "docker")]
-    if !named {
-        healed += docker::heal(&folders)?;
-    }
-    #[cfg(feature = "kubernetes")]
-    if let Some(scenario) = &args.cluster_of {
-        let (count, left) = kubernetes::heal(scenario, &folders, &args)?;
-        healed += count;
-        exit = exit.max(left);
-    }
-    write_reports(&replayed, "`firedrill heal`");
     if args.cluster_of.is_some() && !cfg!(feature = "kubernetes") {
         return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes));
     }
+    #[cfg_attr(not(feature = "kubernetes"), expect(unused_mut))]
+    let mut scopes = Scopes::open(&args.scopes)?;
+    #[cfg(feature = "kubernetes")]
+    let cluster = args.cluster_of.as_ref().map(|file| kubernetes::Cluster::read(file, &args));
+    #[cfg(feature = "kubernetes")]
+    scopes.stores.extend(cluster.iter().flatten().flatten().filter_map(kubernetes::Cluster::store));
+    let is_default = scopes.is_default && args.cluster_of.is_none();
+    let out = args.out.clone().unwrap_or(DEFAULT_OUT.into());
+    let folders = match run {
+        Some(run) => Some(Vec::from_iter(folder_of(run, &out))),
+        None => runs(&out)?,
+    };
+    let mut exit = Exit::Pass;
+    if folders.is_none() && args.out.is_some() && is_default {
+        terminal::say(&format!(
+            "error: the folder {} does not exist: name the folder that contains the runs \
+             (firedrill heal --out DIR), or a single run (firedrill heal DIR/RUN)",
+            out.display()
+        ));
+        exit = Exit::Invalid;
+    }
+    let folders = folders.unwrap_or_default();
+    let name = folders.first().filter(|_| run.is_some()).or(run).map(|run| run_of(run));
+    let mut entries = Entries::read(scopes, name.map(|name| (name, args.force)))?;
+    // The roles of earlier releases do not allow reading the entries.
+    let is_optional = |scope: &Scope, error: &StoreError| {
+        let is_of_scenario = matches!(scope, Scope::Namespace(_)) && args.cluster_of.is_some();
+        is_of_scenario && matches!(error, StoreError::Forbidden(_))
+    };
+    let is_unknown = folders.is_empty() && entries.found.is_empty();
+    // A cluster may still have the marks of a run.
+    let may_have_marks =
+        args.forget.is_none() && (args.cluster_of.is_some() || !args.scopes.namespace.is_empty());
+    if let Some(run) = run.filter(|_| is_unknown && !may_have_marks) {
+        return match entries.report_errors(is_optional) {
+            Exit::Pass => Err(UsageError::NoRun { run: run.into(), out }.into()),
+            exit => Ok(exit),
+        };
+    }
+    // Otherwise the journal or the agents show that the named run continues.
+    let has_only_entry = run.is_some() && folders.is_empty() && args.cluster_of.is_none();
+    if (has_only_entry || args.forget.is_some()) && entries.report_running() {
+        return Ok(Exit::Invalid);
+    }
+    if args.forget.is_some() {
+        let exit = entries.forget()?.max(entries.report_errors(is_optional));
+        folders.iter().for_each(|folder| journal::forget(folder));
+        terminal::say("nothing was reverted");
+        return Ok(exit);
+    }
+    let mut replayed = BTreeSet::new();
+    #[cfg_attr(not(feature = "agents"), expect(unused_mut))]
+    let (mut healed, left) = heal_runs(&args, &folders, &mut entries, &mut replayed)?;
+    exit = exit.max(left).max(entries.report_errors(is_optional));
+    #[cfg(feature = "docker")]
+    if run.is_none() {
+        healed += docker::heal(&folders, &entries)?;
+    }
+    #[cfg(feature = "kubernetes")]
+    {
+        let (count, left) = match cluster.transpose() {
+            Ok(None) => kubernetes::heal_namespaces(&entries, &folders, &args),
+            Ok(Some(Some(cluster))) => cluster.heal(&folders, &args),
+            Ok(Some(None)) => Ok((0, Exit::Invalid)),
+            Err(error) => Err(error),
+        }?;
+        (healed, exit) = (healed + count, exit.max(left));
+    }
+    write_reports(&replayed, "`firedrill heal`");
     if healed == 0 && exit == Exit::Pass {
-        terminal::say(&match folders.is_empty() {
-            true if args.cluster_of.is_none() => format!("no runs in {}", args.out.display()),
-            _ => "nothing to heal: all runs have ended and are restored".into(),
-        });
+        say_nothing_to_heal(&entries, folders.is_empty().then_some(&out).filter(|_| is_default));
     }
     Ok(exit)
+}
+
+/// Replays the journals of these runs, and heals the other dead drills by their entries. Returns the number of healed
+/// runs. `replayed` gets the folders whose journals have changed.
+fn heal_runs(
+    args: &HealArgs,
+    folders: &[PathBuf],
+    entries: &mut Entries,
+    replayed: &mut BTreeSet<PathBuf>,
+) -> Result<(usize, Exit), CliError> {
+    let named = args.run.is_some();
+    let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
+    let (mut count, mut exit, mut unfinished, mut foreign) =
+        (0, Exit::Pass, BTreeSet::new(), vec![]);
+    for folder in folders {
+        let state = |found: &Contents| (found.closed, found.open.len());
+        let before = journal::find(folder).ok();
+        let runner = before.as_ref().map(Contents::runner);
+        if args.force && args.cluster_of.is_some() && runner == Some(Runner::Alive) {
+            continue; // `kubernetes::Cluster::heal` stops this drill, or reports its changes
+        }
+        // The next step of a job may run in another container, and have the same folder.
+        let is_refused = before.as_ref().is_none_or(|found| {
+            found.runner() == Runner::Unknown && !consent.is_over
+                || found.why_untrusted().is_some() && !consent.commands
+        });
+        if is_refused && entries.is_dead_at_target(&run_of(folder)) {
+            foreign.push(folder);
+            continue;
+        }
+        match heal_one(folder, consent)? {
+            None => {}
+            Some(Exit::Pass) => count += 1,
+            Some(other) => {
+                exit = exit.max(other);
+                unfinished.insert(run_of(folder));
+            }
+        }
+        let after = journal::find(folder).ok();
+        replayed.extend(
+            (after.as_ref().map(state) != before.as_ref().map(state)).then(|| folder.clone()),
+        );
+    }
+    if !replayed.is_empty() {
+        entries.refresh();
+    }
+    let [healed, failed] = entries.heal(&unfinished, replayed)?;
+    for run in healed
+        .iter()
+        .filter(|run| !folders.iter().any(|f| run_of(f) == **run && !foreign.contains(&f)))
+    {
+        terminal::data(&format!("{}: healed\n", printable(run)))?;
+    }
+    for folder in foreign.into_iter().filter(|folder| healed.contains(&run_of(folder))) {
+        journal::forget(folder);
+        replayed.insert(folder.clone());
+    }
+    Ok((count + healed.len(), if failed.is_empty() { exit } else { exit.max(Exit::NotRestored) }))
+}
+
+/// `empty`: the folder of runs, if it has none.
+fn say_nothing_to_heal(entries: &Entries, empty: Option<&PathBuf>) {
+    let running = entries.found.iter().filter(|found| found.is_running);
+    let running =
+        Vec::from_iter(BTreeSet::from_iter(running.map(|found| printable(found.entry.run()))));
+    let is_read = |scope: &&Scope| entries.errors.iter().all(|(other, _)| other != *scope);
+    let scopes = entries.stores().iter().map(|store| &store.scope).filter(is_read);
+    let scopes = Vec::from_iter(scopes.map(ToString::to_string)).join(" and ");
+    terminal::say(&match (empty, running.is_empty()) {
+        (_, false) => format!("nothing to heal; still running: {}", running.join(", ")),
+        (Some(out), _) => {
+            format!("nothing to heal: no runs in {}, and no dead drill of {scopes}", out.display())
+        }
+        (None, _) => format!("nothing to heal: all runs have ended and are restored ({scopes})"),
+    });
+    if !entries.stores().iter().any(|store| matches!(store.scope, Scope::Namespace(_))) {
+        terminal::say("note: for drills that ran in a cluster, add --namespace NAME");
+    }
+}
+
+/// The name of the run in this folder.
+fn run_of(folder: &Path) -> String {
+    let folder = folder.canonicalize().unwrap_or(folder.into());
+    folder.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// Writes the reports of healed runs. This comes after all heals, because judging a record takes time.
@@ -106,10 +220,8 @@ pub fn write_reports(folders: &BTreeSet<PathBuf>, healer: &str) {
 }
 
 /// Finds a run by its folder or its name.
-fn folder_of(run: &Path, out: &Path) -> Result<PathBuf, CliError> {
-    let places = [run.to_path_buf(), out.join(run)];
-    let found = places.into_iter().find(|p| p.join(journal::FILE).is_file());
-    found.ok_or_else(|| UsageError::NoRun { run: run.into(), out: out.into() }.into())
+fn folder_of(run: &Path, out: &Path) -> Option<PathBuf> {
+    [run.to_path_buf(), out.join(run)].into_iter().find(|p| p.join(journal::FILE).is_file())
 }
 
 /// The folders of the runs in `out`, and of the trials of its searches. `None` if `out` does not exist.
@@ -137,7 +249,7 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
             return Ok(Some(Exit::NotRestored));
         }
     };
-    if found.closed && found.open.is_empty() {
+    if found.is_restored() {
         return Ok(None);
     }
     match found.runner() {
@@ -173,6 +285,7 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
     }
     let replayed = journal::replay(&crate::providers(), folder, REPLAY_LIMIT)
         .map_err(|e| CliError::of(&name, e))?;
+    RunEntries::update(&crate::providers(), folder);
     for what in &replayed.undone {
         terminal::data(&format!("{name}: {what}\n"))?;
     }

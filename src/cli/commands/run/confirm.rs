@@ -1,14 +1,17 @@
 //! Asks the user before a drill injects faults into a target that others may use.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use crate::cli::args::Verbosity;
+use crate::cli::args::steering::PermitArgs;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_check::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{Prepared, not_run};
+use firedrill_runner::shared::HandoverRules;
+use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
 use firedrill_scenario::plan::{self, GateCondition, PlannedFault};
 use firedrill_scenario::{GuardSpec, Scenario, Target};
 
@@ -24,6 +27,26 @@ pub fn programs(yes: bool) -> Programs {
         terminal::confirm("Run this program?")
     };
     if asks(yes) { Programs::asking(ask) } else { Programs::allowed(true) }
+}
+
+/// Brings back the scenario's nodes that dead drills have removed. Asks first if `run` asks before the drill.
+pub fn restore_nodes(
+    file: &Path,
+    overrides: &Overrides,
+    programs: &Programs,
+    permit: &PermitArgs,
+    yes: bool,
+) -> Result<(), InvalidScenario> {
+    let ask = |description: &str| {
+        terminal::say(description);
+        terminal::confirm("Revert that first?")
+    };
+    let rules = HandoverRules {
+        ignores_calendar: permit.override_reason.is_some(),
+        wait: permit.wait.unwrap_or_default(),
+        confirm: if asks(yes) { ask } else { |_| true },
+    };
+    crate::cli::runner().restore_nodes(file, overrides, programs, rules)
 }
 
 /// Fails if a step of the drill waits for a person.

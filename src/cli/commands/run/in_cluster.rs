@@ -60,8 +60,10 @@ fn run_job(
     };
     // Starting the job does not require the drill's permissions.
     let programs = confirm::programs(args.yes);
-    let read =
-        runner().plan(file, &args.variation.overrides(), &programs).and_then(|mut prepared| {
+    let overrides = args.variation.overrides();
+    let read = confirm::restore_nodes(file, &overrides, &programs, &args.permit, args.yes)
+        .and_then(|()| {
+            let mut prepared = runner().plan(file, &overrides, &programs)?;
             secrets::warn(&prepared.scenario);
             secrets::resolve(&mut prepared.scenario, file)?;
             Ok(prepared)
@@ -291,7 +293,7 @@ async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(),
         let report = args.metrics.as_ref().map(|_| fs::read(folder.join(name_of(JSON))));
         Ok((fs::read_to_string(folder.join(STDOUT))?, report.transpose()?))
     })();
-    let _ = fs::remove_dir_all(&folder);
+    let _ = firedrill_agent::tree::remove(&folder);
     let (stdout, report) = unpacked.map_err(failed)?;
     terminal::data(&paths.localize(&stdout))?;
     if let Some(report) = report {

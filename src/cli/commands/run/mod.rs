@@ -146,7 +146,9 @@ fn prepare_all(
     let (mut drills, mut invalid) = (vec![], vec![]);
     let (overrides, programs) = (args.variation.overrides(), confirm::programs(args.yes));
     for path in scenario_files(&args.scenarios)? {
-        let first = runner.prepare(&path, &overrides, &programs).and_then(|drill| {
+        let restored = confirm::restore_nodes(&path, &overrides, &programs, &args.permit, args.yes);
+        let first = restored.and_then(|()| {
+            let drill = runner.prepare(&path, &overrides, &programs)?;
             let reachable = drill.platform.check_reachable(&drill);
             reachable.map_err(|errors| InvalidScenario::from_diagnostics(&path, &errors))?;
             Ok(drill)

@@ -89,7 +89,7 @@ impl Drill<'_> {
     ) -> Result<Option<(RunReport, T)>, CliError> {
         let Drill { args, until, ends_by_signal, listen, prints_token, show, verbosity, logs } =
             self;
-        let Ok(mut drill) = prepare(&file, &overrides, args.yes).inspect_err(output::print_errors)
+        let Ok(mut drill) = prepare(&file, &overrides, args).inspect_err(output::print_errors)
         else {
             return Ok(None);
         };
@@ -125,8 +125,14 @@ impl Drill<'_> {
     }
 }
 
-fn prepare(file: &Path, overrides: &Overrides, yes: bool) -> Result<Prepared, InvalidScenario> {
-    let drill = runner().prepare(file, overrides, &confirm::programs(yes))?;
+fn prepare(
+    file: &Path,
+    overrides: &Overrides,
+    args: &UnplannedArgs,
+) -> Result<Prepared, InvalidScenario> {
+    let programs = confirm::programs(args.yes);
+    confirm::restore_nodes(file, overrides, &programs, &args.permit, args.yes)?;
+    let drill = runner().prepare(file, overrides, &programs)?;
     let reachable = drill.platform.check_reachable(&drill);
     reachable.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     Ok(drill)

@@ -92,7 +92,7 @@ impl Restored<'_> {
         let paths = RunPaths { run, folder: data.clone(), data, binary: own.binary.clone() };
         let target = self.other(spec).create(&paths).await?;
         if self.is_local() {
-            self.drill.journal(Undo::ReapProcesses { run: paths.run })?;
+            self.drill.journal([Undo::ReapProcesses { run: paths.run }]).await?;
             let created = std::fs::create_dir_all(&paths.data)
                 .and_then(|()| {
                     std::os::unix::fs::symlink(backups_in(&own.data), backups_in(&paths.data))
@@ -117,10 +117,7 @@ impl Restored<'_> {
         if let CopyTarget::Address(address) = &self.spec.into.value {
             book.write(&NodeId::new("copy"), [("client".into(), address.clone())].into());
         } else if let Some(target) = self.target.clone() {
-            target
-                .restores_start()
-                .into_iter()
-                .try_for_each(|restore| self.drill.journal(restore.into()).map(drop))?;
+            self.drill.journal(target.restores_start()).await?;
             book = other_target::start(target.as_ref()).await?;
         }
         self.book = Some(book);
@@ -276,7 +273,7 @@ impl Restored<'_> {
     }
 
     /// The entry of the journal for `cleanup`.
-    fn journal_cleanup(&self) -> Result<Option<u32>, Abort> {
+    async fn journal_cleanup(&self) -> Result<Option<u32>, Abort> {
         let (Some(argv), Options { prepared, paths }) = (&self.spec.cleanup, self.options) else {
             return Ok(None);
         };
@@ -292,12 +289,12 @@ impl Restored<'_> {
         let argv = argv.iter().map(|text| replace_placeholders(text, backups)).collect();
         let entry =
             Leftover::Copy(position, argv).save(&format!("copy-{}", self.id + 1), prepared, paths);
-        self.drill.journal(entry.map_err(Abort::failed)?)
+        Ok(self.drill.journal([entry.map_err(Abort::failed)?]).await?.pop())
     }
 
     /// Restores it, records its reads, and removes it.
     async fn run(&mut self) -> Result<&'static str, CopyError> {
-        let (drill, entry) = (self.drill, self.journal_cleanup()?);
+        let (drill, entry) = (self.drill, self.journal_cleanup().await?);
         let restored = self.restore().await;
         let checked = self.check().await;
         let (journal, mut cleaned) = (drill.safety.journal.as_ref().zip(entry), Ok(()));

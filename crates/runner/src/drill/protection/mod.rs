@@ -151,7 +151,7 @@ impl Drill {
         }
         let entry =
             Leftover::Credentials(workload.book.read().1).save("credentials", prepared, paths);
-        self.journal(entry.map_err(Abort::failed)?)
+        Ok(self.journal([entry.map_err(Abort::failed)?]).await?.pop())
     }
 
     /// Removes the credentials that outlive the nodes. If that fails, the journal tries again, and reports them.

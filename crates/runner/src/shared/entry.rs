@@ -1,0 +1,350 @@
+//! The entry of a drill: its runner, the nodes that it locks, and its changes that do not revert by themselves.
+//!
+//! Invariant: an entry is data that other users can read and write. It has no secret, and names no program that
+//! firedrill would run. A change applies only to the engine or namespace that stores it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::path::PathBuf;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::journal::origin::Origin;
+use crate::journal::{self, Contents, Runner, Undo};
+use crate::operator;
+use firedrill_agent::process;
+use firedrill_core::secret::scrub;
+use firedrill_target::PlatformChange;
+use firedrill_target::restore_docker::{self, What as OfEngine};
+use firedrill_target::restore_kubernetes::{self, What as OfCluster};
+use firedrill_target::state_store::Scope;
+
+/// How many characters describe a change. All entries of a namespace share 256 KiB.
+const DESCRIPTION_MAX: usize = 1_000;
+
+/// A drill that runs, or that has left something.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DrillEntry {
+    /// A random name.
+    pub id: String,
+    /// The scenario's name.
+    pub scenario: String,
+    /// The user that runs it.
+    pub user: String,
+    /// On which machine.
+    pub host: String,
+    /// In which process.
+    pub pid: u32,
+    /// When it began, in seconds since 1970.
+    pub began: i64,
+    /// When its lock expires unless it is renewed. 0: the drill has ended.
+    pub expires: i64,
+    /// The run's folder on its machine.
+    pub folder: Option<PathBuf>,
+    /// The nodes that it locks.
+    pub nodes: BTreeSet<String>,
+    /// Its active faults.
+    pub faults: Vec<String>,
+    /// Its changes that do not revert by themselves, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Change>,
+    /// The lock names of all its nodes.
+    pub(super) members: BTreeSet<String>,
+    /// Grows with each write. 0: an earlier release wrote the entry.
+    pub(super) revision: u64,
+    /// Where its PIDs are valid.
+    pub(super) origin: Origin,
+    /// The start time of its process.
+    pub(super) started: u64,
+    /// The PID and the start time of its watchdog.
+    pub(super) watchdog: Option<(u32, u64)>,
+}
+
+/// A change that does not revert by itself.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Change {
+    /// At the engine that stores the entry.
+    Engine(OfEngine),
+    /// In the cluster that stores the entry.
+    Cluster(OfCluster),
+    /// One that needs a command, described for people.
+    Manual(String),
+    /// The clients' data. It is evidence, and only a client with the scenario's secrets could remove it.
+    ClientData(String),
+    /// The folder of the nodes' data on the drill's machine.
+    Folder(PathBuf),
+    /// The processes with this mark on the drill's machine.
+    Processes(String),
+    /// The drill has another entry with changes in this scope.
+    Elsewhere(Scope),
+    /// A change of a later release.
+    #[serde(untagged)]
+    Unknown(serde_json::Value),
+}
+
+/// Whether a drill runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// Its process runs, or its lock has not expired.
+    Running,
+    /// It is dead, and its watchdog is at work.
+    Healing,
+    /// Its lock has expired, or its process on this machine is gone.
+    Dead,
+}
+
+impl fmt::Display for DrillEntry {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        let DrillEntry { scenario, user, host, pid, began, .. } = self;
+        let began = format_time(*began);
+        write!(f, "{scenario}, run by {user} on {host} (process {pid}) since {began}")
+    }
+}
+
+impl DrillEntry {
+    /// The run's name, or else that of its scenario.
+    pub fn run(&self) -> &str {
+        let name = self.folder.as_ref().and_then(|folder| folder.file_name()?.to_str());
+        name.unwrap_or(&self.scenario)
+    }
+
+    /// Whether its processes can be seen from here. Clones of a virtual machine may differ only in their names.
+    pub fn is_in_sight(&self) -> bool {
+        self.host == operator::host() && self.origin.shares_processes() == Some(true)
+    }
+
+    /// Its journal, if that is on this machine, and its runner is known to be dead.
+    pub(super) fn journal(&self) -> Option<(PathBuf, Contents)> {
+        let folder = self.folder.clone().filter(|_| self.host == operator::host())?;
+        let found = journal::find(&folder).ok().filter(|found| found.run == self.run())?;
+        (found.runner() == Runner::Dead).then_some((folder, found))
+    }
+
+    pub(super) fn state(&self) -> State {
+        let has_expired = self.expires < Timestamp::now().as_second();
+        let process = |pid, started| match self.is_in_sight() {
+            true => journal::process_state(pid, started),
+            false => Runner::Unknown,
+        };
+        if self.revision == 0 && !has_expired {
+            // An earlier release names only its journal.
+            return match self.journal() {
+                Some((_, found)) if found.open.is_empty() => State::Dead,
+                Some(_) => State::Healing,
+                None => State::Running,
+            };
+        }
+        if !has_expired && process(self.pid, self.started) != Runner::Dead {
+            return State::Running;
+        }
+        match self.watchdog.is_some_and(|(pid, started)| process(pid, started) == Runner::Alive) {
+            true => State::Healing,
+            false => State::Dead,
+        }
+    }
+
+    /// Whether it shares a node with a drill of these nodes. Drills that create their nodes share only their scenario.
+    pub(super) fn overlaps(&self, scenario: &str, members: &BTreeSet<String>) -> bool {
+        match self.members.is_empty() && members.is_empty() {
+            true => self.scenario == scenario,
+            false => !self.members.is_disjoint(members),
+        }
+    }
+
+    /// The scope of its other entry.
+    pub fn elsewhere(&self) -> Option<&Scope> {
+        self.changes.iter().find_map(Change::scope)
+    }
+
+    /// Its text in a store. Earlier releases delete an entry that has expired, so one with changes never does for them.
+    pub(super) fn encode(&self) -> String {
+        let mut object = serde_json::to_value(self).unwrap_or_default();
+        if !self.changes.is_empty() {
+            object["lock_expires"] = std::mem::replace(&mut object["expires"], i64::MAX.into());
+        }
+        object.to_string()
+    }
+
+    pub(super) fn decode(text: &str) -> Option<DrillEntry> {
+        let object: serde_json::Value = serde_json::from_str(text).ok()?;
+        let expires = object.get("lock_expires").and_then(serde_json::Value::as_i64);
+        let entry: DrillEntry = serde_json::from_value(object).ok()?;
+        let is_valid = entry.id.bytes().all(|byte| byte.is_ascii_alphanumeric());
+        is_valid.then(|| DrillEntry { expires: expires.unwrap_or(entry.expires), ..entry })
+    }
+}
+
+impl Change {
+    /// The changes for the entries on a drill's machine and at its `target`, in this order. `open`: those in its
+    /// journal, the latest first. `data`: that of its clients.
+    pub(super) fn split(
+        open: &[Undo],
+        data: &BTreeSet<String>,
+        target: Option<&Scope>,
+    ) -> (Vec<Change>, Vec<Change>) {
+        let all = open.iter().map(|undo| Change::of(undo, target));
+        let all = all.chain(data.iter().map(|text| Change::ClientData(scrub(text).into())));
+        let (mut local, shared): (Vec<_>, Vec<_>) = all.partition(|change| {
+            target.is_none() || matches!(change, Change::Folder(_) | Change::Processes(_))
+        });
+        local.extend(target.filter(|_| !shared.is_empty()).cloned().map(Change::Elsewhere));
+        (local, shared)
+    }
+
+    fn of(undo: &Undo, target: Option<&Scope>) -> Change {
+        let manual = |text: &str| Change::Manual(text.chars().take(DESCRIPTION_MAX).collect());
+        let named =
+            |command: &str| manual(&format!("a change that this command reverts: {command}"));
+        match (undo, target) {
+            (Undo::ReapProcesses { run }, _) => Change::Processes(run.clone()),
+            (Undo::RemoveFolder(path), _) => Change::Folder(path.clone()),
+            (Undo::Teardown { removes: Some(text), .. }, _) => manual(text),
+            (Undo::Command(argv) | Undo::Teardown { argv, .. }, _) => {
+                named(&journal::quote_redacted(argv))
+            }
+            (Undo::Platform(PlatformChange::Docker(restore)), Some(Scope::Engine(host)))
+                if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref() =>
+            {
+                Change::Engine(restore.what.clone())
+            }
+            (
+                Undo::Platform(PlatformChange::Kubernetes(restore)),
+                Some(Scope::Namespace(which)),
+            ) if restore.cluster == *which => Change::Cluster(restore.what.clone()),
+            (Undo::Platform(change), _) => named(&scrub(&change.by_hand())),
+        }
+    }
+
+    /// The step that reverts it on the platform of this scope.
+    pub(super) fn on_platform(&self, scope: &Scope, run: &str) -> Option<PlatformChange> {
+        match (self.clone(), scope.clone()) {
+            (Change::Engine(what), Scope::Engine(engine)) => {
+                Some(PlatformChange::Docker(restore_docker::Restore { engine, pin: None, what }))
+            }
+            (Change::Cluster(what), Scope::Namespace(cluster)) => {
+                let restore =
+                    restore_kubernetes::Restore { cluster, run: run.into(), runner: 0, what };
+                Some(PlatformChange::Kubernetes(restore))
+            }
+            _ => None,
+        }
+    }
+
+    /// The scope of the entry to which it leads.
+    pub fn scope(&self) -> Option<&Scope> {
+        if let Change::Elsewhere(scope) = self { Some(scope) } else { None }
+    }
+
+    /// `false` for a folder or processes that are gone.
+    pub(super) fn may_exist(&self) -> bool {
+        match self {
+            Change::Folder(path) => path.try_exists().unwrap_or(true),
+            Change::Processes(mark) => !process::marked(mark).is_empty(),
+            _ => true,
+        }
+    }
+
+    /// Whether another drill of the same nodes must not run while it remains.
+    pub(super) fn blocks_drills(&self) -> bool {
+        !matches!(
+            self,
+            Change::Engine(OfEngine::Project { .. })
+                | Change::ClientData(_)
+                | Change::Folder(_)
+                | Change::Processes(_)
+                | Change::Elsewhere(_)
+        )
+    }
+
+    /// Whether it hides nodes from a drill that is being planned.
+    pub(super) fn removes_nodes(&self) -> bool {
+        matches!(
+            self,
+            Change::Engine(OfEngine::Start { .. }) | Change::Cluster(OfCluster::Replicas { .. })
+        )
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            Change::Engine(what) => what.fmt(f),
+            Change::Cluster(what) => what.fmt(f),
+            Change::Manual(text) => f.write_str(text),
+            Change::ClientData(text) => write!(f, "the clients' data: {text}"),
+            Change::Folder(path) => write!(f, "the folder {}", path.display()),
+            Change::Processes(_) => write!(f, "processes"),
+            Change::Elsewhere(scope) => {
+                write!(f, "changes in {scope}, unless they were healed there")
+            }
+            Change::Unknown(text) => write!(f, "a change of a later release of firedrill: {text}"),
+        }
+    }
+}
+
+/// Formats seconds since 1970.
+pub(super) fn format_time(second: i64) -> String {
+    Timestamp::from_second(second).unwrap_or_default().strftime("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_target::restore_kubernetes::{Kind, Which};
+
+    fn entry(expires_in: i64) -> DrillEntry {
+        let pid = std::process::id();
+        DrillEntry {
+            host: operator::host(),
+            pid,
+            started: journal::start_time(pid).unwrap(),
+            origin: Origin::here(),
+            revision: 1,
+            expires: Timestamp::now().as_second() + expires_in,
+            ..DrillEntry::default()
+        }
+    }
+
+    #[test]
+    fn drill_is_dead_when_its_lock_expires_or_its_process_here_is_gone() {
+        let gone = DrillEntry { started: 1, ..entry(600) };
+        let elsewhere = DrillEntry { host: "other".into(), ..gone.clone() };
+        let watched = DrillEntry { watchdog: Some((gone.pid, entry(0).started)), ..gone.clone() };
+        let states = [entry(600), entry(-5), gone, elsewhere, watched].map(|entry| entry.state());
+        let expected = [State::Running, State::Dead, State::Dead, State::Running, State::Healing];
+        assert_eq!(states, expected);
+    }
+
+    #[test]
+    fn earlier_releases_keep_changes_and_later_changes_are_kept() {
+        let changes =
+            vec![Change::Manual("x".into()), Change::Unknown(serde_json::json!({"new": 1}))];
+        let written = DrillEntry { changes, ..entry(-5) };
+        let text = written.encode();
+        assert_eq!(serde_json::from_str::<DrillEntry>(&text).unwrap().expires, i64::MAX);
+        assert_eq!(DrillEntry::decode(&text), Some(written));
+    }
+
+    #[test]
+    fn target_gets_no_secret_no_local_path_and_no_change_of_another_cluster() {
+        firedrill_core::secret::remember("it's-s3cret");
+        let which = |namespace: &str| Which { namespace: namespace.into(), ..Which::default() };
+        let what = OfCluster::Replicas { kind: Kind::Deployment, name: "web".into() };
+        let scale = |namespace| {
+            let change = Change::Cluster(what.clone());
+            Undo::Platform(change.on_platform(&Scope::Namespace(which(namespace)), "r").unwrap())
+        };
+        let command = Undo::Command(vec!["heal".into(), "it's-s3cret".into()]);
+        let open = [scale("own"), scale("other"), command, Undo::RemoveFolder("/data".into())];
+        let scope = Scope::Namespace(which("own"));
+        let (local, shared) = Change::split(&open, &BTreeSet::new(), Some(&scope));
+        assert_eq!(local, [Change::Folder("/data".into()), Change::Elsewhere(scope)]);
+        let [Change::Cluster(_), Change::Manual(other), Change::Manual(heal)] = &shared[..] else {
+            panic!("{shared:?}")
+        };
+        assert!(other.contains("--namespace other") && !heal.contains("s3cret"), "{other}; {heal}");
+    }
+}

@@ -1,0 +1,258 @@
+//! Keeps the entries of a running drill up to date: renews their locks, and copies the journal's changes into them.
+//!
+//! Invariant: the entry at the target has a change before it is made, so that any machine can revert it. An entry
+//! outlasts its drill while it has changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use jiff::Timestamp;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::entry::{Change, DrillEntry};
+use super::store::Store;
+use crate::control::Stop;
+use crate::journal::{self, Mirror, Undo};
+use crate::providers::Providers;
+use firedrill_core::runtime::Runtime;
+use firedrill_target::state_store::{Scope, StoreError};
+
+/// The entries' ID and their scopes, in the run's folder.
+const FILE: &str = "lock.json";
+/// After how many seconds a lock is renewed.
+const RENEWAL_SECS: i64 = 10;
+/// The pause before a failed write is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How long an update of the target's entry waits, so that it does not delay the write before an injection.
+const UPDATE_DELAY: Duration = Duration::from_millis(150);
+
+/// The entries of a drill.
+#[derive(Debug)]
+pub(crate) struct Registration {
+    /// At most one on this machine and one at the target.
+    slots: Vec<Slot>,
+    /// The pinned scope of the entry at the target.
+    target: Option<Scope>,
+    draft: watch::Sender<Draft>,
+    validity: Duration,
+    /// Whether another firedrill took the drill for dead.
+    is_displaced: AtomicBool,
+}
+
+/// What the entries should say.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    pub entry: DrillEntry,
+    pub faults: BTreeMap<u32, String>,
+    open: Vec<Undo>,
+    data: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+struct Slot {
+    store: Store,
+    /// The entry that the store has confirmed, with the revision of the latest attempt, and whether that has failed.
+    written: Mutex<(DrillEntry, bool)>,
+}
+
+impl Registration {
+    /// Creates a registration in stores that have this entry already.
+    pub fn new(stores: Vec<Store>, entry: DrillEntry, validity: Duration) -> Registration {
+        let target = stores.iter().map(Store::pinned).find(|scope| *scope != Scope::Machine);
+        let slot = |store| Slot { store, written: Mutex::new((entry.clone(), false)) };
+        let slots = stores.into_iter().map(slot).collect();
+        let draft = watch::Sender::new(Draft { entry, ..Draft::default() });
+        Registration { slots, target, draft, validity, is_displaced: AtomicBool::new(false) }
+    }
+
+    pub(super) fn edit(&self, edit: impl FnOnce(&mut Draft)) {
+        self.draft.send_modify(edit);
+    }
+
+    /// Links the entries and the run in this folder.
+    pub fn attach(&self, folder: &Path) {
+        self.edit(|draft| draft.entry.folder = Some(folder.into()));
+        let scopes = Vec::from_iter(self.slots.iter().map(|slot| slot.store.pinned()));
+        let link = serde_json::json!([self.draft.borrow().entry.id, scopes]);
+        let _ = fs::write(folder.join(FILE), link.to_string());
+    }
+
+    /// Names the drill's watchdog, for which others wait.
+    pub fn set_watchdog(&self, pid: Option<u32>) {
+        let process = pid.and_then(|pid| Some((pid, journal::start_time(pid)?)));
+        self.edit(|draft| draft.entry.watchdog = process);
+    }
+
+    /// The entry that a store should have, except for its revision and its lock.
+    fn entry(&self, slot: &Slot) -> DrillEntry {
+        let draft = self.draft.borrow();
+        let (local, shared) = Change::split(&draft.open, &draft.data, self.target.as_ref());
+        let changes = if slot.store.scope == Scope::Machine { local } else { shared };
+        DrillEntry {
+            changes,
+            faults: draft.faults.values().cloned().collect(),
+            ..draft.entry.clone()
+        }
+    }
+
+    /// Writes an entry if its lock is due or it has changed. `is_urgent`: only if it lacks a change.
+    async fn write(&self, slot: &Slot, is_urgent: bool) -> Result<(), StoreError> {
+        let (written, has_failed) = &mut *slot.written.lock().await;
+        let (now, validity) = (Timestamp::now().as_second(), self.validity.as_secs() as i64);
+        let (revision, expires) = (written.revision, written.expires);
+        let entry = DrillEntry { revision, expires, ..self.entry(slot) };
+        let is_needed = match is_urgent {
+            true => entry.changes.iter().any(|change| !written.changes.contains(change)),
+            false => entry != *written || (now + validity - expires).abs() >= RENEWAL_SECS,
+        };
+        if !is_needed && !*has_failed {
+            return Ok(());
+        }
+        if expires < now && slot.store.scope != Scope::Machine {
+            let found = slot.store.entry(&entry.id).await?;
+            self.is_displaced
+                .fetch_or(found.is_none_or(|found| found.expires == 0), Ordering::Relaxed);
+        }
+        let entry = DrillEntry { revision: revision + 1, expires: now + validity, ..entry };
+        (written.revision, *has_failed) = (entry.revision, true);
+        slot.store.put(&entry).await?;
+        (*written, *has_failed) = (entry, false);
+        Ok(())
+    }
+
+    /// Updates the entries until `end`. Does not return during a write, which could otherwise overtake the release.
+    pub async fn maintain(&self, stop: &Stop, end: &CancellationToken) {
+        let maintain = async |slot: &Slot| {
+            let mut draft = self.draft.subscribe();
+            loop {
+                let _ = self.write(slot, false).await; // the fault may be the cause
+                if self.is_displaced.load(Ordering::Relaxed) {
+                    let why =
+                        "the drill's lock has expired, and another firedrill took it for dead";
+                    stop.request(why.into(), None);
+                }
+                let pause = async {
+                    let has_changed = timeout(RETRY_INTERVAL, draft.changed()).await.is_ok();
+                    if has_changed && slot.store.scope != Scope::Machine {
+                        sleep(UPDATE_DELAY).await;
+                    }
+                };
+                if end.run_until_cancelled(pause).await.is_none() {
+                    return;
+                }
+            }
+        };
+        join_all(self.slots.iter().map(maintain)).await;
+    }
+
+    /// Ends the locks. Changes that the drill could not revert stay in the entries. Its report names the clients' data.
+    pub async fn release(&self) {
+        self.edit(|draft| draft.data.clear());
+        let release = async |slot: &Slot| {
+            let revision = slot.written.lock().await.0.revision;
+            slot.store.end(DrillEntry { revision, ..self.entry(slot) }).await.is_ok()
+        };
+        let is_released = join_all(self.slots.iter().map(release)).await.into_iter().all(|ok| ok);
+        let draft = self.draft.borrow();
+        if let Some(folder) =
+            draft.entry.folder.as_ref().filter(|_| is_released && draft.open.is_empty())
+        {
+            let _ = fs::remove_file(folder.join(FILE));
+        }
+    }
+}
+
+impl Mirror for Registration {
+    fn set_open(&self, open: Vec<Undo>) {
+        self.edit(|draft| draft.open = open);
+    }
+
+    fn set_client_data(&self, data: &str, exists: bool) {
+        self.edit(|draft| {
+            _ = if exists { draft.data.insert(data.into()) } else { draft.data.remove(data) }
+        });
+    }
+
+    fn flush(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            // The changes of other nodes then share the write.
+            tokio::task::yield_now().await;
+            for slot in &self.slots {
+                let (written, scope) = (self.write(slot, true).await, &slot.store.scope);
+                if *scope != Scope::Machine {
+                    written.map_err(|why| format!("cannot record the change in {scope}: {why}"))?;
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+/// The entries of a run, as its folder names them.
+#[derive(Debug)]
+pub struct RunEntries {
+    pub(super) id: String,
+    /// The target comes first.
+    pub(super) stores: Vec<Store>,
+}
+
+impl RunEntries {
+    /// Reads the link in a run's folder. `None`: the run has no entries any more.
+    pub fn find(providers: &Providers, folder: &Path) -> Option<RunEntries> {
+        let (id, scopes): (String, Vec<Scope>) =
+            serde_json::from_slice(&fs::read(folder.join(FILE)).ok()?).ok()?;
+        let stores = scopes.into_iter().rev().filter_map(|scope| Store::open(providers, scope));
+        Some(RunEntries { id, stores: stores.collect() })
+    }
+
+    /// Like [`RunEntries::follow_journal`]. Blocks.
+    pub fn update(providers: &Providers, folder: &Path) {
+        if let Some((entries, runtime)) =
+            RunEntries::find(providers, folder).zip(Runtime::current_thread().ok())
+        {
+            runtime.block_on(entries.follow_journal(folder));
+            runtime.shutdown_background();
+        }
+    }
+
+    /// Ends the locks of a dead run, and removes from its entries what a replay of its journal has reverted.
+    pub(super) async fn follow_journal(&self, folder: &Path) {
+        let Ok(found) = journal::find(folder) else { return };
+        let open = Vec::from_iter(found.open.into_iter().map(|(_, undo)| undo));
+        let target = self.stores.iter().map(Store::pinned).find(|scope| *scope != Scope::Machine);
+        let (local, shared) = Change::split(&open, &BTreeSet::new(), target.as_ref());
+        let (mut is_any_left, mut is_updated) = (false, true);
+        for store in &self.stores {
+            let open = if store.scope == Scope::Machine { &local } else { &shared };
+            // This process may not know the run's secrets, so the texts of commands may differ.
+            let has_commands = open.iter().any(|change| matches!(change, Change::Manual(_)));
+            let update = async {
+                let entry = match store.scope {
+                    Scope::Machine => store.own_entry(&self.id),
+                    _ => store.entry(&self.id).await?,
+                };
+                let Some(mut entry) = entry else { return Ok(false) };
+                entry.changes.retain(|change| match change {
+                    Change::ClientData(_) | Change::Unknown(_) => true,
+                    Change::Manual(_) => has_commands,
+                    Change::Elsewhere(_) => is_any_left,
+                    change => open.contains(change),
+                });
+                let is_left = !entry.changes.is_empty();
+                store.end(DrillEntry { watchdog: None, ..entry }).await.map(|()| is_left)
+            };
+            let is_left: Result<_, StoreError> = update.await;
+            is_updated &= is_left.is_ok();
+            is_any_left |= is_left.unwrap_or(true);
+        }
+        if is_updated && open.is_empty() {
+            let _ = fs::remove_file(folder.join(FILE));
+        }
+    }
+}

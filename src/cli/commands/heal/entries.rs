@@ -1,0 +1,191 @@
+//! Heals dead drills by their entries on this machine, at engines and in namespaces. This needs no run folder.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use super::printable;
+use crate::cli::commands::scopes::Scopes;
+use crate::cli::exit::Exit;
+use crate::cli::{CliError, terminal};
+use firedrill_core::runtime::Runtime;
+use firedrill_runner::shared::{DrillEntry, Healer, State, Store};
+use firedrill_target::state_store::{Scope, StoreError};
+
+/// An entry, with its store.
+pub struct Found {
+    pub store: Store,
+    pub entry: DrillEntry,
+    pub is_running: bool,
+}
+
+/// The entries in the scopes of a command.
+pub struct Entries {
+    scopes: Scopes,
+    /// The only run to look at, and whether the user says that it has ended.
+    only: Option<(String, bool)>,
+    healer: Healer,
+    runtime: Runtime,
+    /// The entries at targets, and then those on this machine.
+    pub found: Vec<Found>,
+    /// The stores that could not be read.
+    pub errors: Vec<(Scope, StoreError)>,
+}
+
+impl Entries {
+    /// Reads the entries. Waits until it is certain which drills are dead.
+    pub fn read(scopes: Scopes, only: Option<(String, bool)>) -> Result<Entries, CliError> {
+        let (healer, runtime) = (Healer::new(&crate::providers()), Runtime::current_thread()?);
+        let mut entries = Entries { scopes, only, healer, runtime, found: vec![], errors: vec![] };
+        entries.refresh();
+        Ok(entries)
+    }
+
+    /// Reads them again. An entry on this machine and its counterpart at a target go together.
+    pub fn refresh(&mut self) {
+        (self.found, self.errors) = (vec![], vec![]);
+        let (machine, targets): (Vec<_>, Vec<_>) =
+            self.scopes.stores.iter().cloned().partition(|store| store.scope == Scope::Machine);
+        let pinned = Vec::from_iter(targets.iter().map(Store::pinned));
+        let leads_there =
+            |entry: &DrillEntry| entry.elsewhere().is_some_and(|s| pinned.contains(s));
+        let local = Store::open(&crate::providers(), Scope::Machine)
+            .map(|store| self.survey(&store, |entry| !machine.is_empty() || leads_there(entry)));
+        for store in &targets {
+            let found = self.survey(store, |_| true);
+            self.found.extend(found);
+        }
+        let local = local.unwrap_or_default();
+        for Found { store, entry, .. } in local.iter().filter(|found| !found.is_running) {
+            if let Some(other) =
+                self.healer.other_store(store, entry).filter(|_| !leads_there(entry))
+            {
+                let found = self.survey(&other, |other| other.id == entry.id);
+                self.found.extend(found);
+            }
+        }
+        self.found.extend(local);
+    }
+
+    fn survey(&mut self, store: &Store, is_wanted: impl Fn(&DrillEntry) -> bool) -> Vec<Found> {
+        let (only, is_over) = self.only.clone().unzip();
+        let is_over = is_over.unwrap_or_default();
+        let is_wanted = |entry: &DrillEntry| {
+            only.as_ref().is_none_or(|run| run == entry.run()) && is_wanted(entry)
+        };
+        let all = match is_over {
+            true => self.runtime.block_on(store.entries()),
+            false => self.runtime.block_on(self.healer.survey(store, is_wanted)),
+        };
+        let all = all.map_err(|error| self.errors.push((store.scope.clone(), error)));
+        let all = all.into_iter().flatten().filter(|(entry, _)| is_wanted(entry));
+        all.map(|(entry, state)| {
+            let is_running = state == State::Running && (!is_over || entry.is_in_sight());
+            Found { store: store.clone(), entry, is_running }
+        })
+        .collect()
+    }
+
+    /// Whether a target has the entry of this run, and the run is dead.
+    pub fn is_dead_at_target(&self, run: &str) -> bool {
+        let mut dead = self.found.iter().filter(|found| !found.is_running);
+        dead.any(|found| found.store.scope != Scope::Machine && found.entry.run() == run)
+    }
+
+    /// Heals the dead drills except for these runs, and prints the results. Returns the runs that were healed, and
+    /// those that were not. `replayed` gets the folders whose journals it replays.
+    pub fn heal(
+        &self,
+        except: &BTreeSet<String>,
+        replayed: &mut BTreeSet<PathBuf>,
+    ) -> Result<[BTreeSet<String>; 2], CliError> {
+        let (mut healed, mut failed) = (BTreeSet::new(), BTreeSet::new());
+        let mut retried = BTreeSet::new();
+        for Found { store, entry, .. } in self.found.iter().filter(|found| !found.is_running) {
+            let (run, name) = (entry.run().to_string(), printable(entry.run()));
+            // A replay has already tried all changes of the run.
+            if except.contains(&run) || failed.contains(&run) && retried.contains(&run) {
+                continue;
+            }
+            let result = self.runtime.block_on(self.healer.heal(store, entry));
+            retried.extend(result.replayed.iter().map(|_| run.clone()));
+            replayed.extend(result.replayed);
+            for what in &result.undone {
+                terminal::data(&format!("{name}: {}\n", printable(what)))?;
+            }
+            for data in &result.kept {
+                let data = printable(data);
+                terminal::data(&format!(
+                    "{name}: kept the clients' data, which you may remove: {data}\n"
+                ))?;
+            }
+            for what in &result.left {
+                terminal::say(&format!("{name}: not restored: {}", printable(what)));
+            }
+            if !result.left.is_empty() {
+                let option = store.option();
+                terminal::say(&format!(
+                    "{name}: after you have restored that by hand: firedrill heal --forget \
+                     {name}{option}"
+                ));
+            }
+            if result.left.is_empty() {
+                healed.insert(run)
+            } else {
+                failed.insert(run)
+            };
+        }
+        Ok([&healed - &failed, failed])
+    }
+
+    /// Removes the entries of dead drills, and names what they list.
+    pub fn forget(&self) -> Result<Exit, CliError> {
+        let mut exit = Exit::Pass;
+        for Found { store, entry, .. } in self.found.iter().filter(|found| !found.is_running) {
+            let name = printable(entry.run());
+            match self.runtime.block_on(self.healer.forget(store, entry)) {
+                Ok(()) => {
+                    for change in entry.changes.iter().filter(|change| change.scope().is_none()) {
+                        let change = printable(&change.to_string());
+                        terminal::data(&format!("{name}: forgot {change}\n"))?;
+                    }
+                }
+                Err(error) => {
+                    CliError::of(&store.scope, error).print();
+                    exit = Exit::NotRestored;
+                }
+            }
+        }
+        Ok(exit)
+    }
+
+    /// Names a drill that still runs, and returns whether there is one.
+    pub fn report_running(&self) -> bool {
+        let running = self.found.iter().find(|found| found.is_running);
+        running
+            .inspect(|Found { entry, .. }| {
+                let (name, drill) = (printable(entry.run()), printable(&entry.to_string()));
+                terminal::say(&format!(
+                    "{name}: the drill is still running ({drill}); stop it with Ctrl-C first"
+                ));
+            })
+            .is_some()
+    }
+
+    /// Prints why stores could not be read. `is_optional`: whether a store is not needed for a result.
+    pub fn report_errors(&self, is_optional: impl Fn(&Scope, &StoreError) -> bool) -> Exit {
+        let mut exit = Exit::Pass;
+        for (scope, error) in self.errors.iter().filter(|(scope, _)| !self.scopes.is_absent(scope))
+        {
+            terminal::say(&format!("cannot look for dead drills in {scope}: {error}"));
+            if !self.scopes.is_implied(scope) && !is_optional(scope, error) {
+                exit = Exit::NotRestored;
+            }
+        }
+        exit
+    }
+
+    /// The stores that the command names or implies.
+    pub fn stores(&self) -> &[Store] {
+        &self.scopes.stores
+    }
+}

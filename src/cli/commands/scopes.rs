@@ -1,0 +1,62 @@
+//! Opens the stores that `--machine`, `--engine` and `--namespace` select.
+
+use crate::cli::args::steering::ScopeArgs;
+use crate::cli::{CliError, not_built};
+use firedrill_runner::shared::Store;
+use firedrill_scenario::TargetKind;
+use firedrill_target::restore_kubernetes::Which;
+use firedrill_target::state_store::Scope;
+
+/// The selected stores.
+pub struct Scopes {
+    pub stores: Vec<Store>,
+    /// Whether the user has named none.
+    pub is_default: bool,
+}
+
+impl Scopes {
+    pub fn open(args: &ScopeArgs) -> Result<Scopes, CliError> {
+        let namespaces = args.namespace.iter().map(|namespace| {
+            Scope::Namespace(Which {
+                namespace: namespace.clone(),
+                context: args.context.clone(),
+                kubeconfig: None,
+            })
+        });
+        let machine = args.machine.then_some(Scope::Machine).into_iter();
+        let named = machine.chain(args.engine.clone().map(Scope::Engine)).chain(namespaces);
+        let (named, providers) = (Vec::from_iter(named), crate::providers());
+        if named.is_empty() {
+            let all = [Scope::Machine, Scope::Engine(None)].into_iter();
+            let stores = all.filter_map(|scope| Store::open(&providers, scope)).collect();
+            return Ok(Scopes { stores, is_default: true });
+        }
+        let open = |scope: Scope| {
+            let kind = if let Scope::Engine(_) = scope {
+                TargetKind::Docker
+            } else {
+                TargetKind::Kubernetes
+            };
+            Store::open(&providers, scope).ok_or_else(|| not_built(kind))
+        };
+        Ok(Scopes {
+            stores: named.into_iter().map(open).collect::<Result<_, _>>()?,
+            is_default: false,
+        })
+    }
+
+    /// Whether this is the Docker engine, and the user has not named it.
+    pub fn is_implied(&self, scope: &Scope) -> bool {
+        self.is_default && *scope == Scope::Engine(None)
+    }
+
+    /// Whether this is the implied engine, and nothing says that the user has one.
+    pub fn is_absent(&self, scope: &Scope) -> bool {
+        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        let home =
+            variable("HOME").map(|home| std::path::Path::new(&home).join(".docker/contexts"));
+        self.is_implied(scope)
+            && variable("DOCKER_HOST").or(variable("DOCKER_CONTEXT")).is_none()
+            && !home.into_iter().chain(["/var/run/docker.sock".into()]).any(|path| path.exists())
+    }
+}

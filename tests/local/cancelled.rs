@@ -1,0 +1,121 @@
+//! A cancelled job loses its runner, and often its watchdog and its folder, too.
+
+use std::fs;
+
+use firedrill_testkit::{Home, RunningProcess, SHORT, eventually, exists, with_faults};
+use rustix::process::{Signal, kill_process};
+
+/// Starts a drill whose fault has these `prove` and `heal` commands, as lines for `sh`.
+fn start(home: &Home, length: &str, prove: &str, heal: &str) -> RunningProcess {
+    let fault = format!(
+        "  - {{at: 1s, for: {length}, inject: {{command: {{inject: [touch, fault], prove: [sh, -c, '{prove}'], heal: [sh, -c, '{heal}']}}}}}}\n"
+    );
+    home.write("s.yaml", &with_faults(&fault).replace("duration: 3s\n", ""));
+    home.write("next.yaml", SHORT);
+    let mut command = home.command("run s.yaml");
+    command.env("RUNNER_TRACKING_ID", "job-1");
+    home.start_command(command)
+}
+
+fn start_and_inject(home: &Home) -> RunningProcess {
+    let mut drill = start(home, "10m", "test -e fault", "rm -f fault");
+    drill.wait_for("fault 1: injected");
+    drill
+}
+
+#[test]
+fn command_of_a_dead_drill_is_named_and_blocks_the_next_drill() {
+    let home = Home::new();
+    let run = home.cancel_job(start_and_inject(&home));
+    let command = "this command reverts: sh -c 'rm -f fault'";
+    let status = home
+        .run("status --machine")
+        .expect(0, &["no drill is running", "dead: short", command, "left: the folder"]);
+    assert!(!status.out.contains("running: "), "{}", status.out);
+    let forget = format!("firedrill heal --forget {run}");
+    let refused =
+        home.run("run next.yaml").expect(3, &["not run: the dead drill", command, &forget]);
+    assert!(!refused.err.contains("injecting"), "{}", refused.err);
+    home.run("heal --machine").expect(4, &[command, &forget]);
+    home.assert_nothing_left();
+    home.run(&format!("heal --machine --forget {run}")).expect(0, &["forgot", "rm -f fault"]);
+    assert!(home.path("fault").exists());
+    home.run("status --machine --json").expect(0, &["\"dead\": []"]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
+    home.run_with_retries("run next.yaml").expect(0, &[]);
+}
+
+#[test]
+fn next_drill_heals_with_the_journal_of_its_own_user() {
+    let home = Home::new();
+    home.kill_all(start_and_inject(&home));
+    home.run_with_retries("run next.yaml --out other")
+        .expect(0, &["healing the dead drill short-", "ran sh -c"]);
+    assert!(!home.path("fault").exists());
+    home.assert_nothing_left();
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
+}
+
+#[test]
+fn entry_of_another_user_deletes_nothing() {
+    if !rustix::process::geteuid().is_root() {
+        println!("skipped: not root");
+        return;
+    }
+    let home = Home::new();
+    let run = home.cancel_job(start_and_inject(&home));
+    for entry in fs::read_dir(home.path("state")).unwrap() {
+        std::os::unix::fs::chown(entry.unwrap().path(), Some(12345), None).unwrap();
+    }
+    // The first attempt must not make the entry this user's own.
+    for _ in 0..2 {
+        home.run("heal --machine").expect(4, &["it belongs to another user"]);
+    }
+    assert!(home.path(&format!("tmp/firedrill-{run}")).exists());
+}
+
+#[test]
+fn watchdog_is_no_part_of_the_job_and_needs_no_folder() {
+    let home = Home::new();
+    home.write("s.yaml", &SHORT.replace("duration: 3s", "duration: 10m"));
+    let mut command = home.command("run s.yaml");
+    command.env("RUNNER_TRACKING_ID", "job-1");
+    let mut drill = home.start_command(command);
+    drill.wait_for("load begins");
+    fs::remove_dir_all(home.path("reports")).unwrap();
+    for (pid, _) in home.processes() {
+        let environment =
+            fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).unwrap_or_default();
+        if String::from_utf8_lossy(&environment).contains("RUNNER_TRACKING_ID=job-1") {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+    }
+    drill.end();
+    home.assert_nothing_left();
+    home.run("status --machine --json").expect(0, &["\"dead\": []", "\"drills\": []"]);
+}
+
+#[test]
+fn children_of_unfinished_prove_and_heal_commands_end_with_the_runner() {
+    let hangs = "test -e started || { setsid sleep 600 & touch started; wait; }";
+    for (prove, heal) in [(hangs, "true"), ("test -e fault", hangs)] {
+        let home = Home::new();
+        let mut drill = start(&home, "100ms", prove, heal);
+        eventually("the child runs", || exists(&home.path("started")));
+        drill.signal(Signal::KILL);
+        drill.end();
+        home.assert_nothing_left();
+    }
+}
+
+#[test]
+fn service_that_a_finished_heal_command_has_started_keeps_running() {
+    let home = Home::new();
+    let mut drill = start(&home, "100ms", "test -e fault", "rm fault; sleep 600 >/dev/null 2>&1 &");
+    drill.wait_for("fault 1: healed").signal(Signal::KILL);
+    drill.end();
+    eventually("only the service is left", || match &home.processes()[..] {
+        [(_, command)] if command.starts_with("sleep 600") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+}
