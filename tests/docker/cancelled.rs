@@ -113,7 +113,7 @@ fn next_drill_heals_first_or_does_not_run() {
     // Pruning may have removed the entry of a dead drill.
     docker(&format!("pause {}", nodes.container("n1")));
     let refused = next().expect(3, &["is paused, but not by this drill"]);
-    assert!(!refused.out.contains("injected") && is_paused(&nodes, "n1"), "{}", refused.out);
+    assert!(refused.out.contains("never injected") && is_paused(&nodes, "n1"), "{}", refused.out);
 }
 
 /// In its own PID namespace, a drill counts as one of another machine.
@@ -142,6 +142,36 @@ fn drill_elsewhere_is_dead_only_when_its_lock_has_expired() {
     heal().expect(0, &["waiting to see whether this drill still runs", "unpaused"]);
     assert_eq!(objects(), before);
     heal().expect(0, &["nothing to heal"]);
+}
+
+#[test]
+fn drill_that_was_taken_for_dead_leaves_the_pause_of_the_next_one() {
+    let Some(engine) = Engine::start(&[]) else { return };
+    let (nodes, other) = (Nodes::running(""), Home::new());
+    write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
+    other.write("s.yaml", &nodes.home.read("s.yaml"));
+    let mut first = engine.drill(&nodes.home);
+    first.wait_for("fault 1: injected");
+    // As if its machine were suspended. The watchdog would heal first, and is not the subject.
+    rustix::process::kill_process(nodes.home.process(" watchdog "), Signal::KILL).unwrap();
+    first.signal(Signal::STOP);
+    let mut second = other.start_command(engine.firedrill(&other, "run s.yaml --wait 5m"));
+    second.wait_for("healing the dead drill").wait_for("fault 1: injected");
+    first.signal(Signal::CONT);
+    first.end().expect(3, &["it stays paused"]);
+    assert!(is_paused(&nodes, "n1"));
+    second.interrupt().expect(3, &["fault 1: healed in"]);
+}
+
+#[test]
+fn machine_of_the_job_heals_after_its_entry_was_pruned() {
+    let Some(engine) = Engine::start(&[]) else { return };
+    let nodes = Nodes::running("");
+    let before = objects();
+    cancel(&engine, &nodes, &["pause: {nodes: n1}"]);
+    docker(&format!("volume rm {}", docker("volume ls --quiet --filter label=firedrill.state")));
+    nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end().expect(0, &["unpaused"]);
+    assert_eq!(objects(), before);
 }
 
 #[test]

@@ -45,12 +45,13 @@ fn in_next_job(members: &Members, arguments: &[&str]) -> RunOutput {
     home.start_command(command).end()
 }
 
-fn cancel_after_scaling(members: &Members, to: u32) {
+fn cancel_after_scaling(members: &Members, to: u32) -> String {
     write_scenario(members, "deployment: web", &format!("scale: {{to: {to}}}"), "10m");
     let mut drill = members.home.start_command(members.command("run s.yaml"));
     drill.wait_for("fault 1: injected");
-    members.home.cancel_job(drill);
+    let run = members.home.cancel_job(drill);
     assert_eq!(replicas(members), to);
+    run
 }
 
 fn replicas(members: &Members) -> u32 {
@@ -81,6 +82,15 @@ fn scaled_deployment_is_healed_without_the_folder() {
     assert_eq!(replicas(&members), 1);
     assert!(!members.get("deployments/web").to_string().contains("firedrill.held"));
     assert_eq!(members.kubectl("get leases --output name"), "");
+
+    members.kubectl("scale deployment web --replicas 3");
+    members.await_ready("deployments/web");
+    let run = cancel_after_scaling(&members, 2);
+    in_next_job(&members, &["heal", "--forget", &run]).expect(0, &["forgot scaled Deployment web"]);
+    assert_eq!(replicas(&members), 2);
+    assert!(!members.get("deployments/web").to_string().contains("firedrill.held"));
+    let mistyped = members.as_admin(&format!("heal --namespace {}x", members.namespace));
+    members.home.start_command(mistyped).end().expect(4, &["not found"]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A cancelled job loses its runner, and often its watchdog and its folder, too.
 
 use std::fs;
+use std::process::Command;
 
 use firedrill_testkit::{Home, RunningProcess, SHORT, eventually, exists, with_faults};
 use rustix::process::{Signal, kill_process};
@@ -118,4 +119,59 @@ fn service_that_a_finished_heal_command_has_started_keeps_running() {
         [(_, command)] if command.starts_with("sleep 600") => Ok(()),
         other => Err(format!("{other:?}")),
     });
+}
+
+#[test]
+fn heal_ends_the_children_of_a_command_whose_reaper_was_killed() {
+    let home = Home::new();
+    let mut drill = start(&home, "10m", "sleep 600 & touch started; wait", "true");
+    eventually("the child runs", || exists(&home.path("started")));
+    drill.signal(Signal::STOP);
+    for name in [" watchdog ", " reaper "] {
+        kill_process(home.process(name), Signal::KILL).unwrap();
+    }
+    drill.signal(Signal::KILL);
+    drill.end();
+    home.process("sleep 600");
+    home.run("heal --machine").expect(0, &["killed"]);
+    home.assert_nothing_left();
+}
+
+#[test]
+fn damaged_entry_blocks_drills_until_it_is_forgotten() {
+    let home = Home::new();
+    home.write("s.yaml", SHORT);
+    home.write("state/drill-0a.json", r#"{"id": "0a", "scen"#);
+    home.run("status --machine").expect(0, &["dead: unknown-0a", "its entry is damaged"]);
+    home.run("run s.yaml").expect(3, &["not run", "heal --forget unknown-0a"]);
+    home.run("heal --machine").expect(4, &["its entry is damaged"]);
+    home.run("heal --machine --forget unknown-0a").expect(0, &[]);
+    home.run("heal --machine").expect(0, &["nothing to heal"]);
+}
+
+/// There, the process group of the job has no number.
+#[test]
+fn drill_runs_in_a_pid_namespace() {
+    let options = ["--pid", "--fork", "--mount-proc"];
+    if !Command::new("unshare")
+        .args(options)
+        .arg("true")
+        .output()
+        .is_ok_and(|out| out.status.success())
+    {
+        println!("skipped: no PID namespace can be created here");
+        return;
+    }
+    let home = Home::new();
+    home.write("s.yaml", SHORT);
+    let mut command = Command::new("unshare");
+    command
+        .args(options)
+        .args(["sh", "-c", "\"$0\" run s.yaml; true"])
+        .arg(firedrill_testkit::binary());
+    command
+        .current_dir(home.path(""))
+        .env("FIREDRILL_STATE_DIR", home.path("state"))
+        .env("TMPDIR", home.path("tmp"));
+    home.start_command(command).end().expect(0, &["nodes are ready"]);
 }

@@ -82,6 +82,7 @@ fn prune_spares_a_mount_in_a_run() {
     }
     let script = "for run in reports/*/; do mkdir $run/share; mount --bind disk $run/share; done; firedrill prune --keep 1";
     let Some(output) = run_with_disk(&home, script) else { return };
+    home.run("prune --keep 1").expect(0, &["deleted 1 of 2"]);
     assert!(
         output.code != Some(0) && output.err.contains("share, because it is a mount"),
         "{output:?}"

@@ -27,9 +27,7 @@ duration: 3s
 
 /// Runs `heal` without access to the machine's Docker engine, which may have runs of other tests.
 fn heal(home: &Home, arguments: &str) -> RunOutput {
-    let mut command = home.command(&format!("heal {arguments}"));
-    command.env("DOCKER_HOST", "unix:///dev/null");
-    home.start_command(command).end()
+    home.run(&format!("heal --machine {arguments}"))
 }
 
 /// The processes whose working directory is in this home. Does not rely on the marks that firedrill sets.
@@ -142,6 +140,11 @@ fn heal_reports_where_it_found_no_runs() {
     heal(&home, "--out nowhere").expect(2, &["the folder nowhere does not exist", "--out DIR"]);
     fs::create_dir(home.path("reports")).unwrap();
     heal(&home, "").expect(0, &["no runs in reports"]);
+    let mut command = home.command("heal");
+    command.env("DOCKER_HOST", "unix:///dev/null");
+    home.start_command(command)
+        .end()
+        .expect(4, &["cannot look for dead drills in the Docker engine"]);
 }
 
 /// Starts a fake API server with one Kubernetes node that a run has cordoned, and writes a kubeconfig for it.

@@ -46,10 +46,11 @@ pub struct CommandEnv {
     /// Working directory. `None`: firedrill's own.
     pub folder: Option<PathBuf>,
     /// ID of the run. It is set in the command's environment, so that the drill's cleanup also ends processes that
-    /// the command started.
+    /// the command started. `RUN/ID` marks only this command.
     pub run: Option<String>,
-    /// The firedrill binary, which starts the command and kills it when firedrill dies for any reason. Without `run`,
-    /// the processes of an unfinished command end with it. `None`: the command outlives firedrill.
+    /// The firedrill binary, which starts the command and kills it when firedrill dies for any reason. Unless `run`
+    /// is that of the whole run, the processes of an unfinished command end with it. `None`: the command
+    /// outlives firedrill.
     pub guard: Option<PathBuf>,
 }
 
@@ -122,9 +123,11 @@ fn output_blocking(
     let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(system_error);
     let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
-    let reaper = env.guard.as_deref().filter(|_| env.run.is_none()).map(Reaper::start);
-    let reaper = reaper.transpose().map_err(system_error)?;
-    let mark = env.run.as_deref().or(reaper.as_ref().map(Reaper::mark));
+    let own_mark = || format!("command/{:016x}", rand::random::<u64>());
+    let mark = env.run.clone().or_else(|| env.guard.as_ref().map(|_| own_mark()));
+    let reaper = env.guard.as_deref().zip(mark.as_deref().filter(|mark| mark.contains('/')));
+    let reaper =
+        reaper.map(|(guard, mark)| Reaper::start(guard, mark)).transpose().map_err(system_error)?;
     mark.map(|mark| child.env(process::RUN, mark));
     env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.

@@ -43,6 +43,19 @@ pub fn is_mount(path: &Path) -> io::Result<bool> {
     Ok(mount_id(&open(&parent, name)?)? != mount_id(&parent)?)
 }
 
+/// Fails if something is mounted at this path or below it, for callers that must delete all or nothing.
+pub fn check_no_mounts(path: &Path) -> Result<(), TreeError> {
+    let (mut paths, mut left) = (vec![path.to_path_buf()], TreeError::default());
+    while let Some(path) = paths.pop() {
+        if is_mount(&path).unwrap_or_default() {
+            left.mounts.push(path);
+        } else if path.symlink_metadata().is_ok_and(|found| found.is_dir()) {
+            paths.extend(path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()));
+        }
+    }
+    left.into_result()
+}
+
 fn remove_entry(parent: &OwnedFd, name: &OsStr, path: &Path, left: &mut TreeError) {
     let mut remove = || {
         let entry = open(parent, name)?;

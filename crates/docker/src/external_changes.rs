@@ -19,6 +19,8 @@ use firedrill_target::restore_docker::PROJECT;
 
 /// Paths that many containers mount without storing data there, such as devices and sockets.
 const NO_DATA: [&str; 5] = ["/dev", "/proc", "/run", "/sys", "/var/run"];
+/// A run pauses a container within this time after it has recorded that, and holds its lock for longer.
+pub(super) const LONG_PAUSE_MS: i64 = 25_000;
 /// How long an engine may take to list its past events.
 const EVENTS_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -52,8 +54,8 @@ pub(super) async fn restarted(
     Ok(current.map(|started_at| ExternalChange::Restarted { started_at }))
 }
 
-/// Whether a container was unpaused or started after this time of the engine. An engine keeps only its latest events,
-/// so `false` may be wrong.
+/// Whether a container was unpaused or started after a run paused it at this time of the engine. An engine keeps only
+/// its latest events, so a later pause counts too, and `false` may be wrong.
 pub(super) async fn was_resumed(api: &Api, container: &str, since_ms: Option<i64>) -> bool {
     let Some((since, now)) = since_ms.zip(engine::time(api).await) else { return false };
     let is_later = |time: jiff::Timestamp| time.as_millisecond() > since;
@@ -61,12 +63,15 @@ pub(super) async fn was_resumed(api: &Api, container: &str, since_ms: Option<i64
     if start.and_then(|time| time.parse().ok()).is_some_and(is_later) {
         return true;
     }
-    let filters = HashMap::from([("container", vec![container]), ("event", vec!["unpause"])]);
-    let [since, until] =
-        [since, now.as_millisecond()].map(|ms| format!("{}.{:03}", ms / 1_000, ms % 1_000));
-    let options = EventsOptionsBuilder::default().filters(&filters).since(&since).until(&until);
-    let mut events = std::pin::pin!(api.events(Some(options.build())));
-    matches!(tokio::time::timeout(EVENTS_TIMEOUT, events.next()).await, Ok(Some(Ok(_))))
+    let has_event = async |event, since: i64| {
+        let filters = HashMap::from([("container", vec![container]), ("event", vec![event])]);
+        let range = [since.min(now.as_millisecond()), now.as_millisecond()];
+        let [since, until] = range.map(|ms| format!("{}.{:03}", ms / 1_000, ms % 1_000));
+        let options = EventsOptionsBuilder::default().filters(&filters).since(&since).until(&until);
+        let mut events = std::pin::pin!(api.events(Some(options.build())));
+        matches!(tokio::time::timeout(EVENTS_TIMEOUT, events.next()).await, Ok(Some(Ok(_))))
+    };
+    has_event("unpause", since).await || has_event("pause", since + LONG_PAUSE_MS).await
 }
 
 /// Checks whether another container has replaced a stopped one.

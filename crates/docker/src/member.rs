@@ -19,7 +19,7 @@ use super::agent_container::AgentSpec;
 use super::bypass::Counter;
 use super::discover::{self, ContainerState, DiscoveredNode};
 use super::engine::is_already_done;
-use super::external_changes::Left;
+use super::external_changes::{self, LONG_PAUSE_MS, Left};
 use super::ports::Ports;
 use super::restore;
 use super::route::Route;
@@ -115,12 +115,21 @@ impl NodeState {
         if life == self.life {
             return (self.left_container == container).then(|| self.left.clone());
         }
-        self.left = super::external_changes::snapshot(api, &container, life == Life::Crashed)
-            .await
-            .ok()
-            .flatten();
+        self.left =
+            external_changes::snapshot(api, &container, life == Life::Crashed).await.ok().flatten();
         self.left_container = container;
         Some(self.left.clone())
+    }
+
+    /// Whether its pause is no longer that of this run. Another drill can take over only after the lock has expired, so
+    /// shorter pauses heal without the delay of asking.
+    async fn is_paused_by_others(&self, context: &Context) -> bool {
+        let (container, since) = (&self.observed.container, self.paused_at_ms);
+        let is_long =
+            since.zip(context.now_ms()).is_some_and(|(since, now)| now - since > LONG_PAUSE_MS);
+        is_long
+            && self.observed.paused
+            && external_changes::was_resumed(&context.api, container, since).await
     }
 
     /// Whether its container is gone, or was stopped or replaced by something other than the drill.
@@ -165,6 +174,15 @@ pub(super) struct Context {
     pub notices: mpsc::UnboundedSender<Notice>,
     /// Receives each new agent, so that the node is reconciled when the agent is gone.
     pub agents: mpsc::UnboundedSender<NewAgent>,
+    /// How far the engine's clock is ahead, at most, if it is known.
+    pub clock_offset_ms: Option<i64>,
+}
+
+impl Context {
+    /// The engine's time, in milliseconds since 1970.
+    pub fn now_ms(&self) -> Option<i64> {
+        Some(jiff::Timestamp::now().as_millisecond() + self.clock_offset_ms?)
+    }
 }
 
 impl Member {
@@ -258,6 +276,10 @@ impl Member {
             if is_refreshed && state.observed.running && !state.observed.paused {
                 state.lapses.push("the fault ended early: its container was running again".into());
             }
+        }
+        if before == Life::Paused && state.is_paused_by_others(context).await {
+            state.life = Life::Running;
+            return Err(self.error(NodeError::PausedByOthers));
         }
         if life > Life::Paused || life == Life::Crashed {
             self.refuse_auto_remove(context, state).await?;

@@ -53,8 +53,6 @@ pub(super) struct RunningTarget {
     pub(super) agents_started: AtomicBool,
     /// When the drill began, by the engine's clock, in seconds since 1970.
     pub(super) started_at: i32,
-    /// The engine's clock, and a moment just before it had this time.
-    pub(super) clock: Option<(jiff::Timestamp, std::time::Instant)>,
     pub(super) shutdown: CancellationToken,
     /// Measures the clients' links from this machine, where the clients run.
     pub(super) prober: Prober,

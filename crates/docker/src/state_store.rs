@@ -140,10 +140,13 @@ impl StateStore for EngineStore {
         Scope::Engine(engine::find(self.engine.as_deref()).ok().map(|address| address.host))
     }
 
-    fn entries(&self) -> Stored<'_, Vec<String>> {
-        Box::pin(async {
-            Ok(self.find(|key| key.starts_with(DRILL)).await?.into_iter().map(text).collect())
-        })
+    fn entries(&self) -> Stored<'_, Vec<(String, String)>> {
+        let entry = |volume: Volume| {
+            Some((volume.labels.get(KEY_LABEL)?.strip_prefix(DRILL)?.to_string(), text(volume)))
+        };
+        Box::pin(
+            async move { Ok(self.find(|_| true).await?.into_iter().filter_map(entry).collect()) },
+        )
     }
 
     fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()> {

@@ -53,9 +53,9 @@ impl Docker {
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
         let options = &self.options;
         let api = engine::connect(options.engine.as_deref()).await?;
-        let asked_at = std::time::Instant::now();
-        let clock = engine::time(&api).await.map(|time| (time, asked_at));
-        let started_at = clock.and_then(|(time, _)| time.as_second().try_into().ok()).unwrap_or(0);
+        let (asked_at, time) = (jiff::Timestamp::now(), engine::time(&api).await);
+        let clock_offset_ms = time.map(|time| time.as_millisecond() - asked_at.as_millisecond());
+        let started_at = time.and_then(|time| time.as_second().try_into().ok()).unwrap_or(0);
         let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
         if let (Some((compose, _)), Selector::Project { project, .. }) =
             (&options.compose, &options.selector)
@@ -91,6 +91,7 @@ impl Docker {
                 route: Route::new(options.engine.as_deref()),
                 notices: self.handle.notices.clone(),
                 agents,
+                clock_offset_ms,
             },
             members: found.into_iter().map(member).collect(),
             ports,
@@ -100,7 +101,6 @@ impl Docker {
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,
-            clock,
             prober,
             shutdown: CancellationToken::new(),
         });
@@ -281,9 +281,8 @@ impl Target for Docker {
             let left = state.snapshot_before(&target.context.api, condition.life).await;
             if state.life != Life::Paused {
                 // A container that is down starts first, so its pause begins at an unknown time.
-                let clock = target.clock.filter(|_| state.life == Life::Running);
                 state.paused_at_ms =
-                    clock.map(|(time, at)| time.as_millisecond() + at.elapsed().as_millis() as i64);
+                    target.context.now_ms().filter(|_| state.life == Life::Running);
             }
             let life = left.and_then(|left| self.life_change(condition.life, &state, left));
             let devices = self.device_change(&target, condition, &state);

@@ -96,17 +96,12 @@ impl Cluster {
     pub fn secrets(&self) -> Api<DynamicObject> {
         self.dynamic_api("v1", "Secret", "secrets")
     }
+    pub fn namespaces(&self) -> Api<DynamicObject> {
+        Api::all_with(self.client.clone(), &resource("v1", "Namespace", "namespaces"))
+    }
     /// For objects without a type in `objects`.
     pub fn dynamic_api(&self, version: &str, kind: &str, plural: &str) -> Api<DynamicObject> {
-        let (group, release) = version.split_once('/').unwrap_or(("", version));
-        let resource = ApiResource {
-            group: group.into(),
-            version: release.into(),
-            api_version: version.into(),
-            kind: kind.into(),
-            plural: plural.into(),
-        };
-        Api::namespaced_with(self.client.clone(), &self.namespace, &resource)
+        Api::namespaced_with(self.client.clone(), &self.namespace, &resource(version, kind, plural))
     }
     pub fn accounts(&self) -> Api<ServiceAccount> {
         Api::namespaced(self.client.clone(), &self.namespace)
@@ -119,6 +114,17 @@ impl Cluster {
     }
     pub fn machines(&self) -> Api<Node> {
         Api::all(self.client.clone())
+    }
+}
+
+fn resource(version: &str, kind: &str, plural: &str) -> ApiResource {
+    let (group, release) = version.split_once('/').unwrap_or(("", version));
+    ApiResource {
+        group: group.into(),
+        version: release.into(),
+        api_version: version.into(),
+        kind: kind.into(),
+        plural: plural.into(),
     }
 }
 

@@ -127,6 +127,13 @@ impl Mark {
     }
 }
 
+/// A patch that removes this run's mark, and leaves the settings as they are. `None`: the object has no such mark.
+pub(super) fn unmark_patch(metadata: &ObjectMeta, run: &str) -> Option<Value> {
+    let mark = Mark::read(metadata.annotations.as_ref()?.get(MARK_ANNOTATION)?).ok()?;
+    let metadata = Mark::default().metadata(metadata.resource_version.as_deref());
+    (mark.run == run).then(|| json!({"metadata": metadata}))
+}
+
 /// Shortens a run's id to the length of a label value. Keeps its end, which is unique.
 fn label_value(run: &str) -> &str {
     let from =
@@ -385,9 +392,7 @@ mod tests {
         let changed = after(&node(json!({})), "other-run", &settings_with(true, &[]));
         let error =
             machine_patch(&changed, RUN, &settings_with(true, &[])).unwrap_err().to_string();
-        for command in ["firedrill heal other-run", "firedrill heal --cluster-of"] {
-            assert!(error.contains(command), "{error}");
-        }
+        assert!(error.contains("firedrill heal other-run --cluster-of"), "{error}");
         let existing =
             node(json!({"taints": [{"key": "k", "value": "w", "effect": "NoSchedule"}]}));
         let error =

@@ -82,6 +82,11 @@ impl Provider for KubernetesProvider {
         crate::restore::await_pods(restore).map_err(TargetError::platform)
     }
 
+    fn forget(&self, change: &PlatformChange) -> Result<(), TargetError> {
+        let PlatformChange::Kubernetes(restore) = change else { return Ok(()) };
+        crate::restore::unmark(restore).map_err(TargetError::platform)
+    }
+
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
         let restores = changes.iter().map_while(|change| match change {
             PlatformChange::Kubernetes(restore) => Some(restore),

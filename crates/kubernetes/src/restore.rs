@@ -8,14 +8,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use kube::Api;
+use kube::api::{Patch, PatchParams};
 use tokio::time::sleep;
 use tower::BoxError;
 
 use super::cluster::{self, Cluster, Which};
-use super::controller::{self, ControllerStatus};
-use super::error::{ChangeError, RestoreError, SetupError};
+use super::controller::{self, ControllerStatus, Kind};
+use super::error::{ChangeError, RestoreError, SetupError, Subject};
 use super::machines;
-use super::ownership::MachineSettings;
+use super::ownership::{self, MachineSettings};
 use firedrill_target::api;
 pub use firedrill_target::restore_kubernetes::{Restore, What};
 
@@ -77,15 +79,56 @@ pub(super) async fn revert(
     }
 }
 
+/// Removes the run's mark from an object without reverting its change, so that other drills may change it. Blocks.
+pub(super) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
+    async fn remove_mark<K>(api: Api<K>, name: &str, run: &str) -> Result<(), kube::Error>
+    where
+        K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
+    {
+        let found = api.get_opt(name).await?;
+        match found.and_then(|object| ownership::unmark_patch(object.meta(), run)) {
+            Some(patch) => {
+                api.patch(name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop)
+            }
+            None => Ok(()),
+        }
+    }
+    let run = &restore.run;
+    block_on(restore, async |cluster| {
+        let (subject, removed) = match &restore.what {
+            What::Machine(name) => {
+                (Subject::Machine(name.clone()), remove_mark(cluster.machines(), name, run).await)
+            }
+            What::Replicas { kind, name } => (
+                Subject::Controller(name.clone()),
+                match kind {
+                    Kind::Deployment => remove_mark(cluster.deployments(), name, run).await,
+                    Kind::StatefulSet => remove_mark(cluster.stateful_sets(), name, run).await,
+                },
+            ),
+        };
+        removed.map_err(|error| ChangeError::Api(subject, error.into()))
+    })
+}
+
 /// Waits until a controller that was scaled back has all its pods. Blocks.
 pub(super) fn await_pods(restore: &Restore) -> Result<(), RestoreError> {
     let What::Replicas { kind, name } = &restore.what else { return Ok(()) };
-    let waited = api::block_on(async || {
+    block_on(restore, async |cluster| {
+        controller::wait_for_rollout(cluster, *kind, name, PODS_TIMEOUT).await
+    })
+}
+
+/// Works in the cluster of an entry.
+fn block_on(
+    restore: &Restore,
+    work: impl AsyncFnOnce(&Cluster) -> Result<(), ChangeError> + Send,
+) -> Result<(), RestoreError> {
+    let result = api::block_on(|| async {
         let cluster = cluster::connect(&restore.cluster).await;
-        let cluster = cluster.map_err(|error| RestoreError::Connect(Arc::new(error)))?;
-        Ok(controller::wait_for_rollout(&cluster, *kind, name, PODS_TIMEOUT).await?)
+        Ok(work(&cluster.map_err(|error| RestoreError::Connect(Arc::new(error)))?).await?)
     });
-    waited.map_err(|error| RestoreError::Runtime(BoxError::from(error).into()))?
+    result.map_err(|error| RestoreError::Runtime(BoxError::from(error).into()))?
 }
 
 async fn restore_all(all: &[&Restore]) -> Vec<Result<Option<String>, RestoreError>> {

@@ -116,13 +116,20 @@ impl StateStore for NamespaceStore {
         Scope::Namespace(cluster::pinned(&self.which))
     }
 
-    fn entries(&self) -> Stored<'_, Vec<String>> {
+    fn check_exists(&self) -> Stored<'_, ()> {
         Box::pin(async {
-            let all = self.annotations(DRILLS_LEASE).await?.into_iter();
-            Ok(all
-                .filter(|(key, _)| key.starts_with(DRILL_ANNOTATION))
-                .map(|(_, text)| text)
-                .collect())
+            match self.cluster().await?.namespaces().get(&self.which.namespace).await {
+                Err(error) if is_missing(&error) => Err(store_error(error)),
+                _ => Ok(()), // an account that may not look has no role in a mistyped namespace
+            }
+        })
+    }
+
+    fn entries(&self) -> Stored<'_, Vec<(String, String)>> {
+        let entry =
+            |(key, text): (String, _)| Some((key.strip_prefix(DRILL_ANNOTATION)?.into(), text));
+        Box::pin(async move {
+            Ok(self.annotations(DRILLS_LEASE).await?.into_iter().filter_map(entry).collect())
         })
     }
 

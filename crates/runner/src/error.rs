@@ -137,8 +137,8 @@ pub(crate) enum Refusal {
     #[error("another drill holds {nodes}: {holder}; to wait for it, give --wait DURATION")]
     Locked { nodes: String, holder: String },
     #[error(
-        "the dead drill {run} has left behind: {left}; restore that with `firedrill heal{option}`, \
-         or by hand and then run `firedrill heal --forget {run}{option}`"
+        "the dead drill {run} has left behind: {left}; restore that by hand, and then run \
+         `firedrill heal --forget {run}{option}`"
     )]
     LeftBehind { run: String, left: String, option: String },
     #[error("cannot read the stop switch and the locks of {scope}: {source}")]

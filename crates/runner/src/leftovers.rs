@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Cause, CopyError};
-use crate::journal::{self, Undo};
+use crate::journal::Undo;
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
@@ -63,7 +63,7 @@ impl Leftover {
                 Leftover::Credentials(_) => "the drill's credentials, named firedrill_*".into(),
                 Leftover::Copy(_, argv) => format!(
                     "a restored copy; if it is separate from the source, this removes it: {}",
-                    journal::quote_redacted(argv)
+                    crate::public_text::command(argv)
                 ),
             }),
         })

@@ -53,6 +53,7 @@ mod other_target;
 mod prepare;
 pub mod programs;
 mod providers;
+mod public_text;
 pub mod record;
 pub mod reports;
 mod restore_nodes;

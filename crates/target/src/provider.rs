@@ -33,6 +33,10 @@ pub trait Provider: Debug + Send + Sync {
     fn await_nodes(&self, _change: &PlatformChange) -> Result<(), TargetError> {
         Ok(())
     }
+    /// Removes what the platform itself records about a change, and keeps the change. Blocks.
+    fn forget(&self, _change: &PlatformChange) -> Result<(), TargetError> {
+        Ok(())
+    }
 
     /// Reverts changes that a target of this kind has journaled, and describes each, in the same order. `Ok(None)`:
     /// there was nothing to revert. Blocks.

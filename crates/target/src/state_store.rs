@@ -57,8 +57,12 @@ pub trait StateStore: Debug + Send + Sync {
     }
     /// Its scope, in a form that does not depend on the environment.
     fn pinned(&self) -> Scope;
-    /// The texts of all entries. One that is being replaced may appear twice.
-    fn entries(&self) -> Stored<'_, Vec<String>>;
+    /// Fails if the scope is known not to exist.
+    fn check_exists(&self) -> Stored<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+    /// The ID and the text of each entry. One that is being replaced may appear twice.
+    fn entries(&self) -> Stored<'_, Vec<(String, String)>>;
     /// The text of an entry, if it is certain that this user wrote it on this machine.
     fn own_entry(&self, _id: &str) -> Option<String> {
         None

@@ -56,12 +56,19 @@ pub fn resume(args: &ScopeArgs) -> Result<Exit, CliError> {
 pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
     let shown = Vec::from_iter(Scopes::open(&args.scopes)?.stores.iter().map(Store::pinned));
     for_each_store(&args.scopes, args.json, async |store| {
+        store.check_exists().await?;
         let (halt, entries) = (store.halt().await?, store.entries().await?);
         let mut lines = vec![halt.as_ref().map_or("not halted".into(), ToString::to_string)];
         let (running, dead): (Vec<_>, Vec<_>) =
             entries.into_iter().partition(|(_, state)| *state == State::Running);
         for (drill, _) in &running {
             lines.push(format!("running: {drill}"));
+            if !drill.is_in_sight() {
+                let left = drill.expires.saturating_sub(jiff::Timestamp::now().as_second()).max(0);
+                lines.push(format!(
+                    "  it is elsewhere, and dead unless it renews its lock within {left} s"
+                ));
+            }
             lines.extend(drill.faults.iter().map(|fault| format!("  active: {fault}")));
         }
         lines.extend(running.is_empty().then(|| "no drill is running".into()));

@@ -7,6 +7,7 @@ use crate::cli::args::runs::PruneArgs;
 use crate::cli::error::worst;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
+use firedrill_agent::tree;
 use firedrill_report::{plain, plural};
 use firedrill_runner::runs::{self, Protection, Retention};
 
@@ -34,7 +35,9 @@ pub fn prune(args: PruneArgs) -> Result<Exit, CliError> {
             terminal::say(&format!("kept {name}: {reason}"));
             continue;
         }
-        match if args.dry_run { Ok(()) } else { firedrill_agent::tree::remove(&folder).map(drop) } {
+        // A part of a run would no longer count as one, and so stay for good.
+        let delete = |()| if args.dry_run { Ok(()) } else { tree::remove(&folder).map(drop) };
+        match tree::check_no_mounts(&folder).and_then(delete) {
             Ok(()) => {
                 terminal::data(&format!("{verb} {name}\n"))?;
                 deleted += 1;

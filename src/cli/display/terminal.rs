@@ -43,6 +43,12 @@ pub(crate) fn is_attended() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal() && !in_ci()
 }
 
+/// Whether this process may read from its terminal. `None`: the input is none, or its process group is outside this PID
+/// namespace. `getpgrp` comes last, because rustix must not get the 0 of such a group.
+pub(crate) fn is_in_foreground() -> Option<bool> {
+    rustix::termios::tcgetpgrp(io::stdin()).ok().map(|group| group == rustix::process::getpgrp())
+}
+
 /// Whether this is a CI job, whose output goes to a log.
 pub(crate) fn in_ci() -> bool {
     is_set("CI")

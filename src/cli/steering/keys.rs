@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 
 use super::session::{RequestError, Session};
 use super::state::FaultState;
+use crate::cli::terminal;
 use firedrill_check::history::action::ActionKind;
 use firedrill_runner::operator;
 use firedrill_scenario::FaultRequest;
@@ -61,7 +62,7 @@ impl Keys {
     /// Handles the keys that were pressed. Never waits.
     pub fn poll(&mut self) {
         // The kernel stops a background process that reads from its terminal.
-        if termios::tcgetpgrp(io::stdin()) != Ok(rustix::process::getpgrp()) {
+        if terminal::is_in_foreground() != Some(true) {
             return;
         }
         // A shell resets the modes when the process is suspended. Ctrl-C still sends its signal.
@@ -250,7 +251,7 @@ impl Keys {
 impl Drop for Keys {
     fn drop(&mut self) {
         if let Some(modes) = &self.original
-            && termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpgrp())
+            && terminal::is_in_foreground() == Some(true)
         {
             let _ = termios::tcsetattr(io::stdin(), OptionalActions::Flush, modes);
             let _ = execute!(io::stderr(), event::DisableBracketedPaste);

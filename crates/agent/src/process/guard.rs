@@ -16,7 +16,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use rustix::process::{Signal, getpgrp, getpid, getppid, set_parent_process_death_signal, setsid};
+use rustix::process::{Signal, getppid, set_parent_process_death_signal, setsid};
 
 use super::{NODE, RUN, RUNNER, mark};
 use crate::LaunchError;
@@ -90,8 +90,8 @@ fn prepare() -> io::Result<()> {
         }
     }
     // A process group leader cannot start a session. It does not need one, because Ctrl-C signals process groups.
-    if getpgrp() != getpid() && std::env::var_os(KEEPS_TERMINAL).is_none() {
-        setsid()?;
+    if std::env::var_os(KEEPS_TERMINAL).is_none() {
+        let _ = setsid();
     }
     if let Ok(run) = std::env::var(RUN) {
         // If the mark cannot be set, the environment still identifies the process.

@@ -16,35 +16,26 @@ const TIME_LIMIT: Duration = Duration::from_secs(5);
 
 /// A running reaper. Dropping it kills the marked processes.
 #[derive(Debug)]
-pub struct Reaper {
-    child: Child,
-    mark: String,
-}
+pub struct Reaper(Child);
 
 impl Reaper {
-    /// Starts a reaper for a new mark. `binary` is the firedrill executable.
-    pub fn start(binary: &Path) -> io::Result<Reaper> {
-        let mark = format!("command-{:016x}", rand::random::<u64>());
+    /// Starts a reaper for the processes with this mark. `binary` is the firedrill executable.
+    pub fn start(binary: &Path, mark: &str) -> io::Result<Reaper> {
         let mut command = Command::new(binary);
-        command.args(["reaper", &mark]).process_group(0);
+        command.args(["reaper", "--", mark]).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-        Ok(Reaper { child: command.spawn()?, mark })
-    }
-
-    /// The value of [`super::RUN`] for the command.
-    pub fn mark(&self) -> &str {
-        &self.mark
+        command.spawn().map(Reaper)
     }
 
     /// Ends the reaper, and leaves the marked processes running.
     pub fn dismiss(mut self) {
-        let _ = self.child.kill();
+        let _ = self.0.kill();
     }
 }
 
 impl Drop for Reaper {
     fn drop(&mut self) {
-        let _ = self.child.wait(); // closes the pipe first
+        let _ = self.0.wait(); // closes the pipe first
     }
 }
 

@@ -44,6 +44,10 @@ pub(crate) enum NodeError {
          or select other nodes"
     )]
     Paused { container: String },
+    #[error(
+        "its pause ended early, and a user or another drill has paused it again; it stays paused"
+    )]
+    PausedByOthers,
     #[error("not ready after {timeout:?}: {source}")]
     NotReady { timeout: Duration, source: NotReady },
     #[error(

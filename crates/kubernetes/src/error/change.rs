@@ -62,7 +62,7 @@ pub enum MarkError {
     Unreadable { message: String },
     #[error(
         "run {run} changed it, and has not given it back: if that drill is over, `firedrill heal \
-         {run}` does where its folder is, and anywhere `firedrill heal --cluster-of SCENARIO`"
+         {run} --cluster-of SCENARIO` does"
     )]
     OtherRun { run: String },
     #[error("it has taint {key}={value}:{effect} already, of another value")]

@@ -54,8 +54,6 @@ pub struct Reconciler {
     journal: Option<Arc<Journal>>,
     /// Environment of the user's `inject` commands: their processes are marked as part of the run.
     marked: CommandEnv,
-    /// Environment of the `prove` and `heal` commands: their processes are not marked.
-    unmarked: CommandEnv,
     active: Mutex<BTreeMap<u32, Effect>>,
     pub command_targets: CommandTargets,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
@@ -97,20 +95,9 @@ impl Reconciler {
     ) -> Reconciler {
         let nodes = inventory.ids().map(|id| (id.clone(), Default::default())).collect();
         let (active, generation) = (Mutex::default(), AtomicU64::new(0));
-        let unmarked = CommandEnv { guard, ..Default::default() };
-        let marked = CommandEnv { run: Some(run), ..unmarked.clone() };
+        let marked = CommandEnv { guard, run: Some(run), folder: None };
         let command_targets = CommandTargets::default();
-        Reconciler {
-            target,
-            clock,
-            journal,
-            marked,
-            unmarked,
-            active,
-            command_targets,
-            generation,
-            nodes,
-        }
+        Reconciler { target, clock, journal, marked, active, command_targets, generation, nodes }
     }
 
     fn command_targets(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Vec<NodeId>>> {
@@ -256,15 +243,14 @@ impl Reconciler {
             applied.commands.keys().filter(|c| !desired.commands.contains(*c)).cloned().collect();
         for removed in removed {
             if applied.proven.remove(&removed) {
-                let last =
-                    command::run(removed.prove.clone(), LAST_PROOF_LIMIT, self.unmarked.clone());
+                let last = self.run_apart(&removed.prove, LAST_PROOF_LIMIT);
                 if let Err(e @ CommandError::Failed { .. }) = last.await {
                     applied
                         .ended_early
                         .push(format!("the fault ended early: before its heal, {e}"));
                 }
             }
-            match self.unmarked(&removed.heal).await {
+            match self.run_apart(&removed.heal, command::HEAL_LIMIT).await {
                 Ok(()) => {
                     if let Some(id) = applied.commands.remove(&removed).flatten() {
                         self.done(id)?;
@@ -287,8 +273,19 @@ impl Reconciler {
         if failures.is_empty() { Ok(()) } else { Err(ApplyError::Commands(failures)) }
     }
 
-    async fn unmarked(&self, argv: &[String]) -> Result<(), CommandError> {
-        command::run(argv.to_vec(), command::HEAL_LIMIT, self.unmarked.clone()).await
+    /// Runs a `prove` or `heal` command. Its processes belong to the user once it has ended.
+    async fn run_apart(&self, argv: &[String], limit: Duration) -> Result<(), CommandError> {
+        let run = self.marked.run.as_deref().unwrap_or_default();
+        let mark = format!("{run}/{:016x}", rand::random::<u64>());
+        // A full disk must not prevent a heal.
+        let entry = self
+            .journal
+            .as_ref()
+            .and_then(|journal| journal.before(Undo::ReapProcesses { run: mark.clone() }).ok());
+        let env = CommandEnv { run: Some(mark), ..self.marked.clone() };
+        let result = command::run(argv.to_vec(), limit, env).await;
+        entry.into_iter().for_each(|id| _ = self.done(id));
+        result
     }
 
     /// Returns the IDs of the changes in the journal, if there is one.
@@ -348,7 +345,7 @@ impl Reconciler {
         measured.extend(ended_early);
         for custom in healed {
             let line = command::quote(&custom.prove);
-            match self.unmarked(&custom.prove).await {
+            match self.run_apart(&custom.prove, command::HEAL_LIMIT).await {
                 Ok(()) => {
                     why = why.or(Some(format!("`{line}` reports that the fault is still active")))
                 }
@@ -363,7 +360,7 @@ impl Reconciler {
                 .extend(reason.filter(|reason| !measured.iter().any(|text| reason.contains(text))));
         }
         for custom in active {
-            match self.unmarked(&custom.prove).await {
+            match self.run_apart(&custom.prove, command::HEAL_LIMIT).await {
                 Ok(()) => {
                     let line = command::quote(&custom.prove);
                     measured.insert(0, format!("`{line}` reports that the fault is active"));

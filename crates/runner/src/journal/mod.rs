@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::error::JournalError;
 use firedrill_agent::command;
-use firedrill_core::secret::{files, scrub};
+use firedrill_core::secret::files;
 use firedrill_target::{PlatformChange, Restore};
 use origin::Origin;
 
@@ -66,11 +66,6 @@ pub enum Undo {
     /// Revert a change on the target's platform. Only the target knows which one; its entries have names of their own.
     #[serde(untagged)]
     Platform(PlatformChange),
-}
-
-/// Formats a command for other users. Redacts first, because quotes can split a secret.
-pub(crate) fn quote_redacted(argv: &[String]) -> String {
-    command::quote(&Vec::from_iter(argv.iter().map(|text| scrub(text).into())))
 }
 
 fn run_of_mark(mark: &str) -> &str {

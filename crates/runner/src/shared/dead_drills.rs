@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::entry::{Change, DrillEntry, State};
 use super::registration::RunEntries;
 use super::store::Store;
-use crate::journal::{self, REPLAY_LIMIT, Undo};
+use crate::journal::{self, Contents, REPLAY_LIMIT, Undo};
 use crate::providers::Providers;
 use firedrill_report::plain;
 use firedrill_target::state_store::{Scope, StoreError};
@@ -20,7 +20,6 @@ use firedrill_target::state_store::{Scope, StoreError};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for a watchdog, or for the renewal of a lock.
 const WAIT_LIMIT: Duration = Duration::from_secs(120);
-const FOREIGN: &str = "it belongs to another user";
 
 /// Heals dead drills.
 #[derive(Debug)]
@@ -41,6 +40,8 @@ pub struct Healed {
     pub undone: Vec<String>,
     /// Descriptions of the changes that remain, each with its reason.
     pub left: Vec<String>,
+    /// The faults that needed no revert: they were never injected, or a person has restored or replaced their objects.
+    pub absent: Vec<String>,
     /// The clients' data, which stays.
     pub kept: Vec<String>,
     /// The run's folder, if its journal was replayed.
@@ -93,53 +94,53 @@ impl Healer {
     }
 
     /// Reverts the changes of a dead drill in one store, and leaves the others in its entry.
-    pub async fn heal(&self, store: &Store, entry: &DrillEntry) -> Healed {
-        let mut healed = Healed::default();
-        if store.scope == Scope::Machine && store.own_entry(&entry.id).is_none() {
-            // Writing the entry would make it this user's own.
-            let changes = entry.changes.iter();
-            healed.left = changes.map(|change| format!("{change} ({FOREIGN})")).collect();
-            healed.blocks_drills = entry.changes.iter().any(Change::blocks_drills);
-            return healed;
+    pub async fn heal(&self, store: &Store, listed: &DrillEntry) -> Healed {
+        let (mut healed, mut entry) = (Healed::default(), listed.clone());
+        if store.scope == Scope::Machine {
+            let Some(own) = store.own_entry(&entry.id) else {
+                // Writing the entry would make it this user's own.
+                if !matches!(store.entry(&entry.id).await, Ok(None)) {
+                    let describe = |change| format!("{change} (it belongs to another user)");
+                    healed.left = entry.changes.iter().map(describe).collect();
+                    healed.blocks_drills = entry.changes.iter().any(Change::blocks_drills);
+                }
+                return healed;
+            };
+            entry = DrillEntry { watchdog: listed.watchdog, ..own };
+            entry.drop_healed();
         }
         let has_commands = entry.changes.iter().any(|change| matches!(change, Change::Manual(_)));
         let own = entry.journal().filter(|(_, found)| found.why_untrusted().is_none());
         let has_own_journal = own.is_some();
-        let mut entry = entry.clone();
-        if let Some((folder, _)) =
-            own.filter(|(_, found)| !found.is_restored() && (self.runs_commands || !has_commands))
-        {
+        let is_replayed =
+            |found: &Contents| !found.is_restored() && (self.runs_commands || !has_commands);
+        if let Some((folder, _)) = own.filter(|(_, found)| is_replayed(found)) {
             self.replay(folder, &mut healed).await;
-            // Without a link in the folder, the entry is as before.
-            if healed.replayed.is_some() && healed.left.is_empty() {
-                entry.changes.retain(|change| {
-                    matches!(
-                        change,
-                        Change::ClientData(_) | Change::Elsewhere(_) | Change::Unknown(_)
-                    )
-                });
-            } else if healed.replayed.is_some() {
+            if !healed.left.is_empty() {
                 let now = store.entry(&entry.id).await.unwrap_or(Some(entry));
                 healed.blocks_drills =
                     now.iter().flat_map(|now| &now.changes).any(Change::blocks_drills);
                 return healed;
             }
+            entry.drop_healed();
         }
         let mut remaining = vec![];
         // Processes could write to the folder again.
         entry.changes.sort_by_key(|change| !matches!(change, Change::Processes(_)));
         for change in &entry.changes {
-            match self.revert(store, &entry, change, &mut healed).await {
-                Ok(true) => continue,
-                Ok(false) => {}
-                Err(why) => healed.left.push(format!("{change} ({why})")),
-            }
-            remaining.push(change.clone());
+            remaining.extend(match change {
+                Change::Elsewhere(scope, copy) if store.scope == Scope::Machine => {
+                    self.revert_copy(scope, &entry, copy, &mut healed).await
+                }
+                change => self.revert(&store.scope, &entry, change, &mut healed).await,
+            });
         }
         healed.blocks_drills = remaining.iter().any(Change::blocks_drills);
-        if remaining.is_empty() && !has_own_journal && store.scope != Scope::Machine {
+        if store.scope != Scope::Machine {
+            self.update_copy(&entry.id, &remaining).await;
             // The folder may be shared with the container in which the drill ran.
-            entry.folder.iter().for_each(|folder| journal::forget(folder));
+            let folder = entry.folder.iter().filter(|_| remaining.is_empty() && !has_own_journal);
+            folder.for_each(|folder| journal::forget(folder));
         }
         if let Err(why) = store.end(DrillEntry { changes: remaining, ..entry }).await {
             healed.left.push(format!("its entry in {} ({why})", store.scope));
@@ -147,8 +148,15 @@ impl Healer {
         healed
     }
 
-    /// Removes a dead drill's entry without reverting anything.
+    /// Removes a dead drill's entry and its marks, without reverting anything.
     pub async fn forget(&self, store: &Store, entry: &DrillEntry) -> Result<(), StoreError> {
+        for change in entry.changes.iter().filter_map(|c| c.on_platform(&store.scope, entry.run()))
+        {
+            let forget = move |providers: &Providers| providers.get(change.kind())?.forget(&change);
+            if let Ok(Err(why)) = self.blocking(forget).await {
+                tracing::warn!("its mark stays: {why}");
+            }
+        }
         store.remove(&entry.id).await?;
         entry.journal().iter().for_each(|(folder, _)| journal::forget(folder));
         Ok(())
@@ -182,45 +190,88 @@ impl Healer {
             (replayed.undone, replayed.left, Some(folder));
     }
 
-    /// Returns whether the entry no longer needs the change.
+    /// Reverts a change of an entry in this scope. Returns it if the entry has to keep it.
     async fn revert(
         &self,
-        store: &Store,
+        scope: &Scope,
         entry: &DrillEntry,
         change: &Change,
         healed: &mut Healed,
-    ) -> Result<bool, String> {
-        let is_own = || store.own_entry(&entry.id).is_some_and(|own| own.changes.contains(change));
-        let undo = match change {
-            Change::ClientData(data) => {
+    ) -> Option<Change> {
+        let undo = match (change, scope) {
+            (Change::ClientData(data), _) => {
                 healed.kept.push(data.clone());
-                return Ok(self.has_reader);
+                return (!self.has_reader).then(|| change.clone());
             }
-            Change::Manual(_) => {
-                return Err("without the run's folder, only a person may do that".into());
+            (Change::Folder(path), Scope::Machine) => Some(Undo::RemoveFolder(path.clone())),
+            (Change::Processes(mark), Scope::Machine) => {
+                Some(Undo::ReapProcesses { run: mark.clone() })
             }
-            Change::Folder(_) | Change::Processes(_) | Change::Elsewhere(_) if !is_own() => {
-                return Err(FOREIGN.into());
-            }
-            Change::Elsewhere(scope) => {
-                let other = Store::open(&self.providers, scope.clone());
-                let other = other.ok_or("this firedrill was built without that target")?;
-                let found = other.entry(&entry.id).await.map_err(|why| why.to_string())?;
-                return Ok(found.is_none());
-            }
-            Change::Folder(path) => Undo::RemoveFolder(path.clone()),
-            Change::Processes(mark) => Undo::ReapProcesses { run: mark.clone() },
-            _ => Undo::Platform(
-                change
-                    .on_platform(&store.scope, entry.run())
-                    .ok_or("firedrill cannot revert it")?,
-            ),
+            _ => change.on_platform(scope, entry.run()).map(Undo::Platform),
         };
         let run = entry.run().to_string();
-        let revert =
-            move |providers: &Providers| journal::revert_without_journal(providers, &run, &undo);
-        healed.undone.extend(self.blocking(revert).await??);
-        Ok(true)
+        let revert = move |providers: &Providers| match undo {
+            Some(undo) => journal::revert_without_journal(providers, &run, &undo),
+            None => Err("without the run's folder, only a person may revert it".into()),
+        };
+        match self.blocking(revert).await.flatten() {
+            Ok(Some(what)) => healed.undone.push(what),
+            Ok(None) => healed.absent.extend(change.is_fault().then(|| change.to_string())),
+            Err(why) => {
+                healed.left.push(format!("{change} ({why})"));
+                return Some(change.clone());
+            }
+        }
+        None
+    }
+
+    /// Reverts this machine's copy of the changes at a target, if the entry there is gone. Pruning may have removed it.
+    /// Returns what this machine has to keep.
+    async fn revert_copy(
+        &self,
+        scope: &Scope,
+        entry: &DrillEntry,
+        copy: &[Change],
+        healed: &mut Healed,
+    ) -> Option<Change> {
+        let whole = Change::Elsewhere(scope.clone(), copy.to_vec());
+        let others = match Store::open(&self.providers, scope.clone()) {
+            Some(store) => store.entries().await.map_err(|why| why.to_string()),
+            None => Err("this firedrill was built without that target".into()),
+        };
+        // The faults of a drill that runs on the same nodes look like these.
+        let is_in_the_way = |(other, state): &(DrillEntry, State)| {
+            other.id == entry.id
+                || *state == State::Running
+                    && !other.members.is_disjoint(&entry.members)
+                    && !copy.is_empty()
+        };
+        match others {
+            Ok(others) if others.iter().any(is_in_the_way) => return Some(whole),
+            Ok(_) => {}
+            Err(why) => {
+                healed.left.push(format!("{whole} ({why})"));
+                return Some(whole);
+            }
+        }
+        let (mut remaining, known) = (vec![], healed.absent.len());
+        for change in copy {
+            remaining.extend(self.revert(scope, entry, change, healed).await);
+        }
+        healed.absent.truncate(known); // another machine has healed them
+        (!remaining.is_empty()).then(|| Change::Elsewhere(scope.clone(), remaining))
+    }
+
+    /// Removes all but these changes from the copy on this machine, if it has one.
+    async fn update_copy(&self, id: &str, remaining: &[Change]) {
+        let Some(store) = Store::open(&self.providers, Scope::Machine) else { return };
+        let Some(mut entry) = store.own_entry(id) else { return };
+        for change in &mut entry.changes {
+            if let Change::Elsewhere(_, copy) = change {
+                copy.retain(|change| remaining.contains(change));
+            }
+        }
+        let _ = store.end(entry).await;
     }
 
     async fn blocking<T: Send + 'static>(

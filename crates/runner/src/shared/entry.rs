@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::journal::origin::Origin;
 use crate::journal::{self, Contents, Runner, Undo};
-use crate::operator;
+use crate::{operator, public_text};
 use firedrill_agent::process;
 use firedrill_core::secret::scrub;
 use firedrill_target::PlatformChange;
@@ -60,6 +60,9 @@ pub struct DrillEntry {
     pub(super) started: u64,
     /// The PID and the start time of its watchdog.
     pub(super) watchdog: Option<(u32, u64)>,
+    /// Whether it replaces an entry that cannot be read.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_damaged: bool,
 }
 
 /// A change that does not revert by itself.
@@ -78,8 +81,8 @@ pub enum Change {
     Folder(PathBuf),
     /// The processes with this mark on the drill's machine.
     Processes(String),
-    /// The drill has another entry with changes in this scope.
-    Elsewhere(Scope),
+    /// The drill has another entry in this scope. Also has a copy of its changes, in case that entry is deleted.
+    Elsewhere(Scope, Vec<Change>),
     /// A change of a later release.
     #[serde(untagged)]
     Unknown(serde_json::Value),
@@ -99,6 +102,9 @@ pub enum State {
 impl fmt::Display for DrillEntry {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         let DrillEntry { scenario, user, host, pid, began, .. } = self;
+        if self.is_damaged {
+            return f.write_str(scenario);
+        }
         let began = format_time(*began);
         write!(f, "{scenario}, run by {user} on {host} (process {pid}) since {began}")
     }
@@ -146,9 +152,27 @@ impl DrillEntry {
         }
     }
 
+    /// Removes the changes of a dead drill that are known to be gone.
+    pub(super) fn drop_healed(&mut self) {
+        // The heal of its journal may not have reached this entry.
+        let is_restored = self.journal().is_some_and(|(_, found)| found.is_restored());
+        self.changes.retain_mut(|change| match change {
+            Change::Elsewhere(_, copy) if is_restored => {
+                copy.clear();
+                true
+            }
+            Change::ClientData(_) => true,
+            _ if is_restored => false,
+            Change::Folder(path) => path.try_exists().unwrap_or(true),
+            Change::Processes(mark) => !process::marked(mark).is_empty(),
+            _ => true,
+        });
+    }
+
     /// Whether it shares a node with a drill of these nodes. Drills that create their nodes share only their scenario.
     pub(super) fn overlaps(&self, scenario: &str, members: &BTreeSet<String>) -> bool {
         match self.members.is_empty() && members.is_empty() {
+            _ if self.is_damaged => true,
             true => self.scenario == scenario,
             false => !self.members.is_disjoint(members),
         }
@@ -168,12 +192,24 @@ impl DrillEntry {
         object.to_string()
     }
 
-    pub(super) fn decode(text: &str) -> Option<DrillEntry> {
-        let object: serde_json::Value = serde_json::from_str(text).ok()?;
+    /// An entry that cannot be read counts as that of a dead drill of all nodes.
+    pub(super) fn decode(id: &str, text: &str) -> DrillEntry {
+        let object: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
         let expires = object.get("lock_expires").and_then(serde_json::Value::as_i64);
-        let entry: DrillEntry = serde_json::from_value(object).ok()?;
-        let is_valid = entry.id.bytes().all(|byte| byte.is_ascii_alphanumeric());
-        is_valid.then(|| DrillEntry { expires: expires.unwrap_or(entry.expires), ..entry })
+        match serde_json::from_value::<DrillEntry>(object) {
+            Ok(entry) if entry.id == id => {
+                DrillEntry { expires: expires.unwrap_or(entry.expires), ..entry }
+            }
+            _ => DrillEntry {
+                id: id.into(),
+                scenario: format!("unknown-{id}"),
+                changes: vec![Change::Manual(
+                    "unknown changes, because its entry is damaged".into(),
+                )],
+                is_damaged: true,
+                ..DrillEntry::default()
+            },
+        }
     }
 }
 
@@ -187,10 +223,19 @@ impl Change {
     ) -> (Vec<Change>, Vec<Change>) {
         let all = open.iter().map(|undo| Change::of(undo, target));
         let all = all.chain(data.iter().map(|text| Change::ClientData(scrub(text).into())));
-        let (mut local, shared): (Vec<_>, Vec<_>) = all.partition(|change| {
-            target.is_none() || matches!(change, Change::Folder(_) | Change::Processes(_))
-        });
-        local.extend(target.filter(|_| !shared.is_empty()).cloned().map(Change::Elsewhere));
+        let (mut local, mut shared) = (vec![], vec![]);
+        for change in all {
+            let is_local = matches!(change, Change::Folder(_) | Change::Processes(_));
+            let list = if is_local || target.is_none() { &mut local } else { &mut shared };
+            // Several nodes may have the same controller or command.
+            if !list.contains(&change) {
+                list.push(change);
+            }
+        }
+        if let Some(scope) = target.filter(|_| !shared.is_empty()) {
+            let copy = shared.iter().filter(|change| !matches!(change, Change::ClientData(_)));
+            local.push(Change::Elsewhere(scope.clone(), copy.cloned().collect()));
+        }
         (local, shared)
     }
 
@@ -203,7 +248,7 @@ impl Change {
             (Undo::RemoveFolder(path), _) => Change::Folder(path.clone()),
             (Undo::Teardown { removes: Some(text), .. }, _) => manual(text),
             (Undo::Command(argv) | Undo::Teardown { argv, .. }, _) => {
-                named(&journal::quote_redacted(argv))
+                named(&public_text::command(argv))
             }
             (Undo::Platform(PlatformChange::Docker(restore)), Some(Scope::Engine(host)))
                 if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref() =>
@@ -235,16 +280,7 @@ impl Change {
 
     /// The scope of the entry to which it leads.
     pub fn scope(&self) -> Option<&Scope> {
-        if let Change::Elsewhere(scope) = self { Some(scope) } else { None }
-    }
-
-    /// `false` for a folder or processes that are gone.
-    pub(super) fn may_exist(&self) -> bool {
-        match self {
-            Change::Folder(path) => path.try_exists().unwrap_or(true),
-            Change::Processes(mark) => !process::marked(mark).is_empty(),
-            _ => true,
-        }
+        if let Change::Elsewhere(scope, _) = self { Some(scope) } else { None }
     }
 
     /// Whether another drill of the same nodes must not run while it remains.
@@ -255,7 +291,16 @@ impl Change {
                 | Change::ClientData(_)
                 | Change::Folder(_)
                 | Change::Processes(_)
-                | Change::Elsewhere(_)
+                | Change::Elsewhere(..)
+        )
+    }
+
+    /// Whether it is a fault that a platform reverts.
+    pub(super) fn is_fault(&self) -> bool {
+        use OfEngine::{Limits, Start, Unpause};
+        matches!(
+            self,
+            Change::Cluster(_) | Change::Engine(Start { .. } | Unpause { .. } | Limits { .. })
         )
     }
 
@@ -277,7 +322,7 @@ impl fmt::Display for Change {
             Change::ClientData(text) => write!(f, "the clients' data: {text}"),
             Change::Folder(path) => write!(f, "the folder {}", path.display()),
             Change::Processes(_) => write!(f, "processes"),
-            Change::Elsewhere(scope) => {
+            Change::Elsewhere(scope, _) => {
                 write!(f, "changes in {scope}, unless they were healed there")
             }
             Change::Unknown(text) => write!(f, "a change of a later release of firedrill: {text}"),
@@ -325,7 +370,7 @@ mod tests {
         let written = DrillEntry { changes, ..entry(-5) };
         let text = written.encode();
         assert_eq!(serde_json::from_str::<DrillEntry>(&text).unwrap().expires, i64::MAX);
-        assert_eq!(DrillEntry::decode(&text), Some(written));
+        assert_eq!(DrillEntry::decode("", &text), written);
     }
 
     #[test]
@@ -341,7 +386,10 @@ mod tests {
         let open = [scale("own"), scale("other"), command, Undo::RemoveFolder("/data".into())];
         let scope = Scope::Namespace(which("own"));
         let (local, shared) = Change::split(&open, &BTreeSet::new(), Some(&scope));
-        assert_eq!(local, [Change::Folder("/data".into()), Change::Elsewhere(scope)]);
+        assert_eq!(
+            local,
+            [Change::Folder("/data".into()), Change::Elsewhere(scope, shared.clone())]
+        );
         let [Change::Cluster(_), Change::Manual(other), Change::Manual(heal)] = &shared[..] else {
             panic!("{shared:?}")
         };

@@ -57,18 +57,11 @@ impl Handover {
             let all = self.entries(store).await?;
             self.heal_all(store, &all).await?;
         }
-        // An entry that leads to the target is healed when the one there is gone.
-        let mut dead = vec![];
-        for (entry, state) in machine.entries().await.unwrap_or_default() {
-            let is_related = match entry.elsewhere().zip(target) {
-                _ if state != State::Dead => false,
-                Some((scope, store)) if Some(scope) == pinned.as_ref() => {
-                    matches!(store.entry(&entry.id).await, Ok(None))
-                }
-                _ => entry.elsewhere().is_none() && self.overlaps(&entry),
-            };
-            dead.extend(is_related.then_some((entry, state)));
-        }
+        let mut dead = machine.entries().await.unwrap_or_default();
+        dead.retain(|(entry, _)| {
+            self.overlaps(entry)
+                && entry.elsewhere().is_none_or(|scope| Some(scope) == pinned.as_ref())
+        });
         self.heal_all(machine, &dead).await
     }
 
@@ -120,6 +113,9 @@ impl Handover {
         let (healed, run) = (self.healer.heal(store, entry).await, plain(entry.run()));
         for what in &healed.undone {
             tracing::warn!("healing the dead drill {run}: {}", plain(what));
+        }
+        for what in &healed.absent {
+            tracing::warn!("the dead drill {run} needs no revert of: {}", plain(what));
         }
         for data in &healed.kept {
             tracing::warn!("the clients' data of the dead drill {run} stays: {}", plain(data));

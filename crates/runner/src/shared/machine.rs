@@ -56,7 +56,8 @@ impl MachineStore {
         };
         let new = self.0.join(format!(".{:016x}", rand::random::<u64>()));
         let mut file = File::create_new(&new)?;
-        let written = file.write_all(text.as_bytes());
+        // Without the sync, a power failure would leave an empty file.
+        let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
         let written = written.and_then(|()| file.set_permissions(Permissions::from_mode(0o644)));
         written
             .and_then(|()| fs::rename(&new, self.0.join(name)))
@@ -96,11 +97,18 @@ impl StateStore for MachineStore {
         (owner == rustix::process::geteuid().as_raw()).then_some(text)
     }
 
-    fn entries(&self) -> Stored<'_, Vec<String>> {
-        let files = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let names = files.filter_map(|file| file.file_name().into_string().ok());
-        let names = names.filter(|name| name.starts_with(ENTRY_PREFIX));
-        self.answer(Ok(names.filter_map(|name| self.read(&name).ok()?).collect()))
+    fn entries(&self) -> Stored<'_, Vec<(String, String)>> {
+        let files = match fs::read_dir(&self.0) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return self.answer(Ok(vec![])),
+            files => files,
+        };
+        let entry = |file: fs::DirEntry| {
+            let name = file.file_name().into_string().ok()?;
+            let id = name.strip_prefix(ENTRY_PREFIX)?.strip_suffix(".json")?;
+            // A file that cannot be read counts as damaged.
+            Some((id.into(), self.read(&name).unwrap_or(Some(String::new()))?))
+        };
+        self.answer(files.map(|files| files.flatten().filter_map(entry).collect()))
     }
 
     fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()> {

@@ -22,9 +22,8 @@ use super::store::Store;
 use crate::control::Stop;
 use crate::error::Refusal;
 use crate::journal::{self, origin::Origin};
-use crate::{Runner, operator};
+use crate::{Runner, operator, public_text};
 use firedrill_core::event::{Event, EventKind};
-use firedrill_core::secret::scrub;
 use firedrill_target::provider::Prepared;
 use firedrill_target::state_store::{Scope, StoreError};
 
@@ -132,7 +131,7 @@ impl Permit {
             while let Some(event) = events.recv().await {
                 self.registration.edit(|draft| match event.kind {
                     EventKind::Injecting { id, what } if !self.is_blind => {
-                        draft.faults.insert(id, scrub(&what).into_owned());
+                        draft.faults.insert(id, public_text::line(&what));
                     }
                     EventKind::Healed(fault) => drop(draft.faults.remove(&fault.id)),
                     _ => {}

@@ -238,10 +238,13 @@ impl RunEntries {
                     _ => store.entry(&self.id).await?,
                 };
                 let Some(mut entry) = entry else { return Ok(false) };
-                entry.changes.retain(|change| match change {
+                entry.changes.retain_mut(|change| match change {
                     Change::ClientData(_) | Change::Unknown(_) => true,
                     Change::Manual(_) => has_commands,
-                    Change::Elsewhere(_) => is_any_left,
+                    Change::Elsewhere(_, copy) => {
+                        copy.retain(|change| shared.contains(change));
+                        is_any_left
+                    }
                     change => open.contains(change),
                 });
                 let is_left = !entry.changes.is_empty();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::entry::{Change, DrillEntry, State, format_time};
+use super::entry::{DrillEntry, State, format_time};
 use super::machine::MachineStore;
 use crate::{Providers, operator};
 use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
@@ -30,7 +30,10 @@ pub struct Halt {
 
 impl fmt::Display for Halt {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        write!(f, "halted by {} at {}: {}", self.by, format_time(self.at), self.reason)
+        match self.at {
+            0 => write!(f, "halted: {}", self.reason),
+            at => write!(f, "halted by {} at {}: {}", self.by, format_time(at), self.reason),
+        }
     }
 }
 
@@ -54,7 +57,7 @@ impl Store {
 
     /// The switch, if it is set. A switch that cannot be understood counts as set.
     pub async fn halt(&self) -> Result<Option<Halt>, StoreError> {
-        let unknown = || Halt { reason: "unknown reason".into(), by: "somebody".into(), at: 0 };
+        let unknown = || Halt { reason: "the switch cannot be read".into(), ..Halt::default() };
         let text = limited(self.store.halt()).await?;
         Ok(text.map(|text| serde_json::from_str(&text).unwrap_or_else(|_| unknown())))
     }
@@ -75,10 +78,16 @@ impl Store {
         limited_to(PROTECTION_TIMEOUT, self.store.protect_halt()).await
     }
 
+    /// Fails if the scope is known not to exist, which would otherwise look like one without drills.
+    pub async fn check_exists(&self) -> Result<(), StoreError> {
+        limited(self.store.check_exists()).await
+    }
+
     /// The latest revision of each entry, the oldest drill first.
     async fn read(&self) -> Result<Vec<DrillEntry>, StoreError> {
         let texts = limited(self.store.entries()).await?;
-        let mut all = Vec::from_iter(texts.iter().filter_map(|text| DrillEntry::decode(text)));
+        let valid = texts.iter().filter(|(id, _)| id.bytes().all(|b| b.is_ascii_alphanumeric()));
+        let mut all = Vec::from_iter(valid.map(|(id, text)| DrillEntry::decode(id, text)));
         all.sort_by_key(|entry| {
             (entry.began, entry.id.clone(), std::cmp::Reverse((entry.revision, entry.expires)))
         });
@@ -92,7 +101,7 @@ impl Store {
 
     /// An entry that this user wrote on this machine.
     pub(super) fn own_entry(&self, id: &str) -> Option<DrillEntry> {
-        DrillEntry::decode(&self.store.own_entry(id)?)
+        Some(DrillEntry::decode(id, &self.store.own_entry(id)?))
     }
 
     /// The drills that run or have left something, the oldest first. Removes the other entries if it may.
@@ -101,12 +110,7 @@ impl Store {
         for mut entry in self.read().await? {
             let state = entry.state();
             if state == State::Dead {
-                // The heal of its journal may not have reached this store.
-                let is_healed = entry.journal().is_some_and(|(_, found)| found.is_restored());
-                entry.changes.retain(|change| match change {
-                    Change::ClientData(_) | Change::Elsewhere(_) => true,
-                    change => !is_healed && change.may_exist(),
-                });
+                entry.drop_healed();
             }
             match state == State::Dead && entry.changes.is_empty() {
                 true => _ = self.remove(&entry.id).await,

@@ -18,6 +18,12 @@ pub struct Found {
     pub is_running: bool,
 }
 
+impl Found {
+    fn is_at_target_of(&self, run: &str) -> bool {
+        self.store.scope != Scope::Machine && self.entry.run() == run
+    }
+}
+
 /// The entries in the scopes of a command.
 pub struct Entries {
     scopes: Scopes,
@@ -52,6 +58,10 @@ impl Entries {
             .map(|store| self.survey(&store, |entry| !machine.is_empty() || leads_there(entry)));
         for store in &targets {
             let found = self.survey(store, |_| true);
+            if found.is_empty() && self.errors.iter().all(|(scope, _)| *scope != store.scope) {
+                let missing = self.runtime.block_on(store.check_exists()).err();
+                self.errors.extend(missing.map(|error| (store.scope.clone(), error)));
+            }
             self.found.extend(found);
         }
         let local = local.unwrap_or_default();
@@ -85,10 +95,14 @@ impl Entries {
         .collect()
     }
 
+    /// Whether a target has the entry of this run, and the run continues.
+    pub fn is_running_at_target(&self, run: &str) -> bool {
+        self.found.iter().any(|found| found.is_running && found.is_at_target_of(run))
+    }
+
     /// Whether a target has the entry of this run, and the run is dead.
     pub fn is_dead_at_target(&self, run: &str) -> bool {
-        let mut dead = self.found.iter().filter(|found| !found.is_running);
-        dead.any(|found| found.store.scope != Scope::Machine && found.entry.run() == run)
+        self.found.iter().any(|found| !found.is_running && found.is_at_target_of(run))
     }
 
     /// Heals the dead drills except for these runs, and prints the results. Returns the runs that were healed, and
@@ -111,6 +125,12 @@ impl Entries {
             replayed.extend(result.replayed);
             for what in &result.undone {
                 terminal::data(&format!("{name}: {}\n", printable(what)))?;
+            }
+            for what in &result.absent {
+                terminal::data(&format!(
+                    "{name}: found it restored, replaced or gone, and changed nothing: {}\n",
+                    printable(what)
+                ))?;
             }
             for data in &result.kept {
                 let data = printable(data);
@@ -177,7 +197,7 @@ impl Entries {
         for (scope, error) in self.errors.iter().filter(|(scope, _)| !self.scopes.is_absent(scope))
         {
             terminal::say(&format!("cannot look for dead drills in {scope}: {error}"));
-            if !self.scopes.is_implied(scope) && !is_optional(scope, error) {
+            if !self.scopes.is_out_of_reach(scope) && !is_optional(scope, error) {
                 exit = Exit::NotRestored;
             }
         }

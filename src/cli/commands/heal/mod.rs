@@ -54,14 +54,16 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     let cluster = args.cluster_of.as_ref().map(|file| kubernetes::Cluster::read(file, &args));
     #[cfg(feature = "kubernetes")]
     scopes.stores.extend(cluster.iter().flatten().flatten().filter_map(kubernetes::Cluster::store));
-    let is_default = scopes.is_default && args.cluster_of.is_none();
+    let has_target = args.cluster_of.is_some()
+        || args.scopes.engine.is_some()
+        || !args.scopes.namespace.is_empty();
     let out = args.out.clone().unwrap_or(DEFAULT_OUT.into());
     let folders = match run {
         Some(run) => Some(Vec::from_iter(folder_of(run, &out))),
         None => runs(&out)?,
     };
     let mut exit = Exit::Pass;
-    if folders.is_none() && args.out.is_some() && is_default {
+    if folders.is_none() && args.out.is_some() && !has_target {
         terminal::say(&format!(
             "error: the folder {} does not exist: name the folder that contains the runs \
              (firedrill heal --out DIR), or a single run (firedrill heal DIR/RUN)",
@@ -75,7 +77,10 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     // The roles of earlier releases do not allow reading the entries.
     let is_optional = |scope: &Scope, error: &StoreError| {
         let is_of_scenario = matches!(scope, Scope::Namespace(_)) && args.cluster_of.is_some();
+        // The journal of a named run has its engine.
+        let is_replaced = run.is_some() && !folders.is_empty() || args.cluster_of.is_some();
         is_of_scenario && matches!(error, StoreError::Forbidden(_))
+            || is_replaced && *scope == Scope::Engine(None) && args.scopes.engine.is_none()
     };
     let is_unknown = folders.is_empty() && entries.found.is_empty();
     // A cluster may still have the marks of a run.
@@ -118,7 +123,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     }
     write_reports(&replayed, "`firedrill heal`");
     if healed == 0 && exit == Exit::Pass {
-        say_nothing_to_heal(&entries, folders.is_empty().then_some(&out).filter(|_| is_default));
+        say_nothing_to_heal(&entries, folders.is_empty().then_some(&out).filter(|_| !has_target));
     }
     Ok(exit)
 }
@@ -141,6 +146,9 @@ fn heal_runs(
         let runner = before.as_ref().map(Contents::runner);
         if args.force && args.cluster_of.is_some() && runner == Some(Runner::Alive) {
             continue; // `kubernetes::Cluster::heal` stops this drill, or reports its changes
+        }
+        if !named && entries.is_running_at_target(&run_of(folder)) {
+            continue;
         }
         // The next step of a job may run in another container, and have the same folder.
         let is_refused = before.as_ref().is_none_or(|found| {

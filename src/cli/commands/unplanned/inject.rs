@@ -101,8 +101,7 @@ async fn hold(session: &Session) {
     let (sender, line) = oneshot::channel();
     std::thread::spawn(move || {
         // The kernel stops a background process that reads from its terminal.
-        let is_in_background = |group| group != rustix::process::getpgrp();
-        let may_read = !rustix::termios::tcgetpgrp(std::io::stdin()).is_ok_and(is_in_background);
+        let may_read = terminal::is_in_foreground() != Some(false);
         if may_read && std::io::stdin().read_line(&mut String::new()).is_ok_and(|bytes| bytes > 0) {
             let _ = sender.send(());
         }
