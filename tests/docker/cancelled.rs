@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use firedrill_testkit::containers::private_engine::Engine;
-use firedrill_testkit::containers::{Nodes, docker};
+use firedrill_testkit::containers::{IMAGE, Nodes, docker};
 use firedrill_testkit::{Home, RunOutput, eventually};
 use rustix::process::Signal;
 
@@ -189,6 +189,15 @@ fn project_of_a_dead_drill_is_removed_unless_it_is_kept() {
     nodes.home.cancel_job(drill);
     in_next_job(&engine, "heal").expect(0, &["unpaused"]);
     assert_eq!(docker("ps --format {{.State}}"), ["running"; 3].join("\n"));
+}
+
+#[test]
+fn heal_removes_the_helper_of_a_killed_plan() {
+    let Some(engine) = Engine::start(&[]) else { return };
+    let before = objects();
+    docker(&format!("create --label firedrill.run=planning-0a1b2c3d {IMAGE} agent-idle"));
+    in_next_job(&engine, "heal").expect(0, &[]);
+    assert_eq!(objects(), before);
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Finds what earlier runs left on an engine. It searches by label, so it does not need the run's folder.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use bollard::query_parameters::ListContainersOptionsBuilder;
+use tokio::time::{Instant, sleep};
 
 use super::agent_image;
 use super::engine::{self, force_remove_options, is_already_done, is_not_found};
@@ -16,6 +18,10 @@ pub const PROJECT_PREFIX: &str = "firedrill-";
 
 /// The key of the stop switch, and the run label of the container that holds it.
 pub(super) const HALT: &str = "halt";
+
+const PLANNING: &str = "planning-";
+/// How long the helper of a plan may exist.
+const PLANNING_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long a container may take from its creation to its start, in seconds.
 const START_TIMEOUT_SECS: i64 = 60;
@@ -50,7 +56,41 @@ pub fn sweep(engine: Option<&str>) -> Option<Result<Leftover, Error>> {
     result.ok().flatten()
 }
 
+/// Waits until the helpers of plans have ended, and removes those of killed plans. No entry lists them.
+async fn end_planning(api: &bollard::Docker) -> Result<(), Error> {
+    let filters = HashMap::from([("label", vec![RUN_LABEL])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let list = async || {
+        let all = engine::containers(api, Some(options.clone())).await?.into_iter();
+        let runs = all.filter_map(|container| container.labels?.remove(RUN_LABEL));
+        Ok::<_, Error>(BTreeSet::from_iter(runs.filter(|run| is_planning(run))))
+    };
+    let (mut runs, deadline) = (list().await?, Instant::now() + PLANNING_TIMEOUT);
+    while !runs.is_empty() && Instant::now() < deadline {
+        sleep(Duration::from_millis(200)).await;
+        runs = &runs & &list().await?;
+    }
+    for container in engine::containers(api, Some(options.clone())).await? {
+        let run = container.labels.unwrap_or_default().remove(RUN_LABEL).unwrap_or_default();
+        if let Some(id) = container.id.filter(|_| runs.contains(&run)) {
+            let _ = api.remove_container(&id, Some(force_remove_options())).await; // it may have ended
+        }
+    }
+    Ok(())
+}
+
+/// A name for the helper of a plan, in place of that of a run.
+pub(super) fn planning_name() -> String {
+    format!("{PLANNING}{:08x}", rand::random::<u32>())
+}
+
+/// A scenario's name may have the same prefix, but the name of its run is longer.
+fn is_planning(run: &str) -> bool {
+    run.strip_prefix(PLANNING).is_some_and(|id| id.len() == 8)
+}
+
 async fn sweep_engine(api: &bollard::Docker) -> Result<Leftover, Error> {
+    end_planning(api).await?;
     let (mut leftover, mut active_runs) = (Leftover::default(), BTreeSet::new());
     let now = i64::from(engine::now(api).await);
     for label in [RUN_LABEL, PROJECT] {

@@ -39,7 +39,7 @@ fn check_memory_stress(condition: &Condition) -> Option<String> {
 /// `binary`: the firedrill binary for the agent's image.
 pub async fn shaping(engine: Option<&str>, binary: &Path) -> Result<Shaping, Error> {
     let api = engine::connect(engine).await?;
-    let run = format!("planning-{:08x}", rand::random::<u32>());
+    let run = super::leftover::planning_name();
     let shaping = async {
         let spec = AgentSpec {
             run: run.clone(),
