@@ -168,10 +168,24 @@ fn machine_of_the_job_heals_after_its_entry_was_pruned() {
     let Some(engine) = Engine::start(&[]) else { return };
     let nodes = Nodes::running("");
     let before = objects();
-    cancel(&engine, &nodes, &["pause: {nodes: n1}"]);
+    let here =
+        |arguments: &str| nodes.home.start_command(engine.firedrill(&nodes.home, arguments)).end();
+    let command = "command: {inject: ['true'], prove: ['true'], heal: [touch, ran]}";
+    let run = cancel(&engine, &nodes, &["pause: {nodes: n1}", command]);
     docker(&format!("volume rm {}", docker("volume ls --quiet --filter label=firedrill.state")));
-    nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end().expect(0, &["unpaused"]);
+    here("status").expect(0, &["left: paused container", "touch ran"]);
+    here("run s.yaml").expect(3, &["unpaused", "not run: the dead drill", "touch ran"]);
+    here(&format!("heal --forget {run}")).expect(0, &[]);
     assert_eq!(objects(), before);
+}
+
+#[test]
+fn container_that_was_pruned_while_it_was_down_is_named() {
+    let Some(engine) = Engine::start(&[]) else { return };
+    let nodes = Nodes::running("");
+    cancel(&engine, &nodes, &["kill: {nodes: n1}"]);
+    docker("container prune --force");
+    in_next_job(&engine, "heal").expect(0, &["it was removed, and has no replacement"]);
 }
 
 #[test]
@@ -256,6 +270,15 @@ fn cancel_at_random_times(is_running: bool, faults: &[&str]) {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn heal_gives_no_all_clear_while_the_lock_of_a_silent_drill_lasts() {
+        let home = Home::new();
+        let entry = r#"{"id": "0a", "scenario": "far", "revision": 1, "expires": 9999999999, "changes": [{"manual": "x"}]}"#;
+        home.write("state/drill-0a.json", entry);
+        home.run("heal --machine")
+            .expect(4, &["it has not renewed its lock", "firedrill heal far --force"]);
+    }
 
     #[test]
     fn job_cancelled_during_kill_stop_and_pause() {

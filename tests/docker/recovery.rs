@@ -1,5 +1,7 @@
 //! Drills of disaster recovery in containers.
 
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use firedrill_testkit::containers::{docker, engine, try_docker};
@@ -68,6 +70,47 @@ fn watchdog_removes_the_project_during_a_restore_step() {
     drill.signal(Signal::KILL);
     assert_no_volume(&home);
     assert!(!docker("network ls").contains(&run));
+}
+
+#[test]
+fn watchdog_of_another_user_than_root_removes_the_backups_of_containers() {
+    let Some(home) = home() else { return };
+    if !rustix::process::geteuid().is_root() || std::env::var_os("DOCKER_HOST").is_some() {
+        println!("skipped: needs root and the standard engine");
+        return;
+    }
+    // That user may not be allowed to enter the repository.
+    std::fs::copy(firedrill_testkit::binary(), home.path("firedrill")).unwrap();
+    home.write(
+        "compose.yaml",
+        "services: {db: {image: 'debian:bookworm', command: [sleep, '600'], stop_signal: SIGKILL}}",
+    );
+    home.write(
+        "s.yaml",
+        "name: backups\ntarget: {docker: {compose: compose.yaml}}\ninject_only: true\nfaults: [{at: 5m, for: 1s, inject: {pause: {nodes: db}}}]\n\
+         backup: {run: [sh, -c, 'mkdir -p {backups}/d; touch {backups}/d/f'], in: all, every: 1s}\n",
+    );
+    let group = std::fs::metadata("/var/run/docker.sock").unwrap().gid();
+    for folder in ["", "tmp"] {
+        std::os::unix::fs::chown(home.path(folder), Some(65534), None).unwrap();
+    }
+    let mut command = Command::new(home.path("firedrill"));
+    command.args(["run", "s.yaml", "--yes"]).uid(65534).gid(group).current_dir(home.path(""));
+    command
+        .env("TMPDIR", home.path("tmp"))
+        .env("HOME", home.path(""))
+        .env("FIREDRILL_STATE_DIR", home.path("state"));
+    let mut drill = home.start_command(command);
+    drill.wait_for("backup: sh");
+    let data =
+        home.path(&format!("tmp/firedrill-{}", home.run_folder().file_name().unwrap().display()));
+    eventually("the backup exists", || firedrill_testkit::exists(&data.join(".backups/d/f")));
+    // A folder of the user that a program has made read-only.
+    std::fs::create_dir_all(data.join("cache/module")).unwrap();
+    std::os::unix::fs::chown(data.join("cache"), Some(65534), None).unwrap();
+    std::fs::set_permissions(data.join("cache"), std::fs::Permissions::from_mode(0o555)).unwrap();
+    drill.signal(Signal::KILL);
+    assert_no_volume(&home);
 }
 
 /// A Redis server with a volume, which belongs to the user.

@@ -10,7 +10,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, StatxFlags};
+use rustix::fs::{Access, AtFlags, CWD, Dir, FileType, Mode, OFlags, StatxFlags};
+use rustix::io::Errno;
 
 pub use crate::error::TreeError;
 
@@ -20,6 +21,10 @@ pub fn remove(path: &Path) -> Result<bool, TreeError> {
     match open_parent(path) {
         Ok((parent, name)) if open(&parent, name).is_err_and(|e| is_missing(&e)) => {
             return Ok(false);
+        }
+        // A user may have protected the whole tree.
+        Ok((parent, name)) if is_read_only_folder(&parent, name) => {
+            left.failures.push((path.into(), io::ErrorKind::PermissionDenied.into()));
         }
         Ok((parent, name)) => remove_entry(&parent, name, path, &mut left),
         Err(error) if is_missing(&error) => return Ok(false),
@@ -63,8 +68,13 @@ fn remove_entry(parent: &OwnedFd, name: &OsStr, path: &Path, left: &mut TreeErro
             left.mounts.push(PathBuf::from(path));
             return Ok(());
         }
-        if FileType::from_raw_mode(rustix::fs::fstat(&entry)?.st_mode) != FileType::Directory {
+        let mode = rustix::fs::fstat(&entry)?.st_mode;
+        if FileType::from_raw_mode(mode) != FileType::Directory {
             return Ok(rustix::fs::unlinkat(parent, name, AtFlags::empty())?);
+        }
+        if !Mode::from_raw_mode(mode).contains(Mode::RWXU) {
+            // Programs make folders read-only, such as Go's cache. `fchmod` does not take this descriptor.
+            let _ = rustix::fs::chmod(format!("/proc/self/fd/{}", entry.as_raw_fd()), Mode::RWXU);
         }
         let before = left.len();
         remove_entries(&entry, path, left)?;
@@ -87,6 +97,13 @@ fn remove_entries(folder: &OwnedFd, path: &Path, left: &mut TreeError) -> io::Re
         }
     }
     Ok(())
+}
+
+fn is_read_only_folder(parent: &OwnedFd, name: &OsStr) -> bool {
+    let found = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW);
+    found.is_ok_and(|found| FileType::from_raw_mode(found.st_mode) == FileType::Directory)
+        && rustix::fs::accessat(parent, name, Access::WRITE_OK, AtFlags::empty())
+            == Err(Errno::ACCESS)
 }
 
 fn open_parent(path: &Path) -> io::Result<(OwnedFd, &OsStr)> {

@@ -26,7 +26,7 @@ use super::external_changes::Left;
 use super::helper_container::Helper;
 use super::leftover::{PROJECT_PREFIX, project_of};
 use super::resource_agents::Access;
-use super::{agent_image, external_changes};
+use super::{agent_image, external_changes, storage};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
@@ -65,7 +65,11 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
             let timeout = PENDING_TIMEOUT + Duration::from_millis(*grace_ms);
             let is_down = |(runs, _): (bool, bool)| !runs;
             if !wait_for_state(&api, container, timeout, is_down).await? {
-                return Ok(None);
+                let is_lost = engine::inspect(&api, container).await?.is_none()
+                    && engine::inspect(&api, name).await?.is_none();
+                return Ok(is_lost.then(|| {
+                    format!("could not start {name}: it was removed, and has no replacement")
+                }));
             }
             if let Some(reason) = external_change(&api, container, name, left.as_ref()).await? {
                 return Ok(Some(format!("left {name} unchanged: {reason}")));
@@ -98,6 +102,9 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
         What::Helpers { run, runner } => {
             let timeout = pending_timeout(*runner);
             remove_helpers(&api, run, timeout).await
+        }
+        What::Backups { folder, run } => {
+            storage::remove_backups(&api, run, folder).await.map(|()| None)
         }
         What::Project { project, runner } => {
             remove_project(&api, project, pending_timeout(*runner)).await

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bollard::Docker as Api;
 use bollard::models::{ContainerCreateBody, HealthConfig, HostConfig};
 use bollard::query_parameters::{ListContainersOptionsBuilder, UploadToContainerOptionsBuilder};
 use futures::future::{BoxFuture, join_all};
@@ -20,7 +21,7 @@ use crate::error::{Error, NodeError};
 use crate::helper_container::{self, Helper};
 use crate::member::{Context, Member};
 use crate::running::RunningTarget;
-use crate::{Options, Selector, engine};
+use crate::{Options, Selector, agent_image, engine};
 use firedrill_agent::folders::{Examined, refuse_mount};
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
@@ -44,7 +45,7 @@ struct Volume {
 
 impl Options {
     /// The backup folder, if the containers have it.
-    fn shared_backups(&self) -> Option<PathBuf> {
+    pub(super) fn shared_backups(&self) -> Option<PathBuf> {
         let is_shared =
             self.has_backups && self.compose.is_some() && engine::is_local(self.engine.as_deref());
         is_shared.then(|| backups_in(&self.data))
@@ -75,7 +76,7 @@ impl Options {
 
 /// Searches or empties volumes and folders in a helper container. `mounts` are their names and sources.
 async fn examine(
-    context: &Context,
+    (api, run, image): (&Api, &str, &str),
     mounts: &[(String, String)],
     marks: &Marks,
     destroys: bool,
@@ -92,23 +93,26 @@ async fn examine(
         ..AgentSpec::bare()
     };
     let command = vec!["agent-data".into(), json!([folders, marks, destroys]).to_string()];
-    let helper =
-        Helper { run: &context.options.run, image: &context.image, name: "data", command, host };
-    let output = helper.run(&context.api).await?;
+    let helper = Helper { run, image, name: "data", command, host };
+    let output = helper.run(api).await?;
     serde_json::from_str(&output).map_err(|_| Error::HelperExited { code: 0, output })
 }
 
-/// Empties the backup folder, because the runner may not be allowed to remove the files of containers.
-pub(super) async fn remove_backups(target: &RunningTarget) {
-    let Some(folder) = target.context.options.shared_backups() else { return };
-    // In the helper, the folder is a mount in any case.
-    if folder.ancestors().take(2).try_for_each(refuse_mount).is_err() {
-        return;
+/// Empties a run's backup folder, with a helper if this user may not remove the files of containers. The removal of the
+/// run's data reports mounts.
+pub(super) async fn remove_backups(api: &Api, run: &str, folder: &Path) -> Result<(), Error> {
+    let is_of_run = folder.ends_with(backups_in(Path::new(&format!("firedrill-{run}"))));
+    // In the helper, the folder is a mount in any case, and a link is resolved.
+    let is_plain = |path: &Path| !path.is_symlink() && refuse_mount(path).is_ok();
+    if !is_of_run || !folder.ancestors().take(2).all(is_plain) {
+        return Ok(());
     }
-    let mounts = [("backups".into(), folder.display().to_string())];
-    if let Err(error) = examine(&target.context, &mounts, &Marks::default(), true).await {
-        tracing::warn!("{error}"); // the journal tries again
+    if tree::remove_contents(folder).is_err_and(|left| left.mounts.is_empty()) {
+        let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
+        let mounts = [("backups".into(), folder.display().to_string())];
+        examine((api, run, &image), &mounts, &Marks::default(), true).await?;
     }
+    Ok(())
 }
 
 impl Member {
@@ -153,7 +157,13 @@ impl Member {
         let mounts = Vec::from_iter(
             volumes.into_iter().map(|v| (format!("{}:{}", self.id, v.path), v.name)),
         );
-        Ok(examine(context, &mounts, marks, keep.is_some()).await?)
+        Ok(examine(
+            (&context.api, &context.options.run, &context.image),
+            &mounts,
+            marks,
+            keep.is_some(),
+        )
+        .await?)
     }
 
     async fn load_data(&self, context: &Context, folder: PathBuf) -> Result<(), NodeError> {

@@ -166,7 +166,6 @@ impl Docker {
         // Only the removal of the drill's own containers has to wait for the logs.
         logs::save(&target).await;
         remaining.extend(self.compose_down().await);
-        crate::storage::remove_backups(&target).await;
         remaining
     }
 
@@ -261,6 +260,10 @@ impl Target for Docker {
 
     fn restores_start(&self) -> Vec<Restore> {
         let mut restores = vec![Restore::from(self.helpers_restore())];
+        let backups = |folder| What::Backups { folder, run: self.options.run.clone() };
+        restores.extend(
+            self.options.shared_backups().map(|folder| self.restore(backups(folder)).into()),
+        );
         if let (Some((_, false)), Selector::Project { project, .. }) =
             (&self.options.compose, &self.options.selector)
         {

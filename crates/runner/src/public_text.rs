@@ -23,7 +23,7 @@ pub(crate) fn line(text: &str) -> String {
     let takes_a = has_any(&["redis-cli", "valkey-cli"]);
     let (mut redacted, mut previous) = (String::new(), "");
     for part in text.split_inclusive(char::is_whitespace) {
-        let word = part.trim_end().trim_matches(['"', '\'', '\\', '`']);
+        let word = part.trim_end().trim_matches(['"', '\'', '\\', '`', ';', ',', ')', '}']);
         let is_scheme = |word| ["Bearer", "Basic", "Token", "bearer", "token"].contains(&word);
         let secret = match (previous, word.split_once(':')) {
             _ if is_scheme(word) => "",
@@ -64,6 +64,7 @@ mod tests {
         ] {
             assert!(!line(text).contains("hunter2"), "{}", line(text));
         }
+        assert!(line("mysql -phunter2; true").ends_with("; true"));
         for text in ["sh -c 'mkdir -p a:b && cp -a x y'", "curl -X DELETE http://a:80/faults/1"] {
             assert_eq!(line(text), text);
         }

@@ -90,6 +90,13 @@ pub enum What {
         #[serde(default)]
         runner: u32,
     },
+    /// Empty the folder `{backups}`, in which containers may have left files that the runner's user cannot remove.
+    Backups {
+        /// The folder, on the engine's machine.
+        folder: PathBuf,
+        /// The run's ID.
+        run: String,
+    },
     /// Remove the Compose project that the drill created: the containers, networks, volumes and images that Compose
     /// created for it. All of them carry the project's name, which is unique. Volumes and networks that existed
     /// before the drill carry a different name or none, and remain.
@@ -109,6 +116,7 @@ impl std::fmt::Display for What {
             What::Limits { name, .. } => write!(f, "limits of container {name}"),
             What::Devices { name, .. } => write!(f, "network devices in container {name}"),
             What::Helpers { .. } => write!(f, "helper containers and their image"),
+            What::Backups { folder, .. } => write!(f, "backups in {}", folder.display()),
             What::Project { project, .. } => write!(f, "Compose project {project}"),
         }
     }
@@ -178,6 +186,9 @@ impl Restore {
             What::Helpers { run, .. } => {
                 let theirs = format!("label={RUN_LABEL}={run}");
                 format!("{docker} rm --force $({docker} ps --all --quiet --filter {theirs})")
+            }
+            What::Backups { folder, .. } => {
+                format!("as root, delete the run's own backups in {}", folder.display())
             }
             What::Project { project, .. } => {
                 let label = format!("label={PROJECT}={project}");

@@ -10,7 +10,7 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::plain;
-use firedrill_runner::shared::{DrillEntry, State, Store};
+use firedrill_runner::shared::{Change, DrillEntry, State, Store};
 use firedrill_target::state_store::StoreError;
 
 /// The result for one store: lines of text, and the same as JSON.
@@ -54,7 +54,7 @@ pub fn resume(args: &ScopeArgs) -> Result<Exit, CliError> {
 }
 
 pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
-    let shown = Vec::from_iter(Scopes::open(&args.scopes)?.stores.iter().map(Store::pinned));
+    let shown = Scopes::open(&args.scopes)?.stores;
     for_each_store(&args.scopes, args.json, async |store| {
         store.check_exists().await?;
         let (halt, entries) = (store.halt().await?, store.entries().await?);
@@ -64,7 +64,7 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
         for (drill, _) in &running {
             lines.push(format!("running: {drill}"));
             if !drill.is_in_sight() {
-                let left = drill.expires.saturating_sub(jiff::Timestamp::now().as_second()).max(0);
+                let left = drill.seconds_left();
                 lines.push(format!(
                     "  it is elsewhere, and dead unless it renews its lock within {left} s"
                 ));
@@ -75,9 +75,7 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
         let drills = Vec::from_iter(running.iter().map(|(drill, _)| document(drill)));
         let mut documents = vec![];
         for (drill, state) in &dead {
-            let left =
-                drill.changes.iter().filter(|c| c.scope().is_none_or(|s| !shown.contains(s)));
-            let left = Vec::from_iter(left.map(ToString::to_string));
+            let left = describe_changes(drill, &shown).await;
             if left.is_empty() {
                 continue;
             }
@@ -93,6 +91,25 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
         }
         Ok((lines, json!({"halt": halt, "drills": drills, "dead": documents})))
     })
+}
+
+/// Describes what a dead drill has left, except for what another entry in the stores `shown` lists.
+async fn describe_changes(drill: &DrillEntry, shown: &[Store]) -> Vec<String> {
+    let mut all = vec![];
+    for change in &drill.changes {
+        let store = shown.iter().find(|store| Some(&store.pinned()) == change.scope());
+        let (Change::Elsewhere(scope, copy), Some(store)) = (change, store) else {
+            all.push(change.to_string());
+            continue;
+        };
+        if !store.entries().await.iter().flatten().any(|(other, _)| other.id == drill.id) {
+            all.extend(
+                copy.iter()
+                    .map(|change| format!("{change} (in {scope}, unless it was healed there)")),
+            );
+        }
+    }
+    all
 }
 
 /// A drill in the JSON of `status`. Its changes would give away the faults of a blind drill.

@@ -2,16 +2,12 @@
 
 use std::path::Path;
 
-use rustix::fs::Access;
-
 use crate::cli::args::steering::ScopeArgs;
 use crate::cli::{CliError, not_built};
 use firedrill_runner::shared::Store;
 use firedrill_scenario::TargetKind;
 use firedrill_target::restore_kubernetes::Which;
 use firedrill_target::state_store::Scope;
-
-const SOCKET: &str = "/var/run/docker.sock";
 
 /// The selected stores.
 pub struct Scopes {
@@ -51,23 +47,16 @@ impl Scopes {
         })
     }
 
-    /// Whether this is the engine of the standard socket, and neither an option nor a setting names an engine.
-    fn is_standard_engine(&self, scope: &Scope) -> bool {
+    /// Whether this is the Docker engine, the user has not named it, and nothing says that there is one.
+    pub fn is_absent(&self, scope: &Scope) -> bool {
         let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
         let contexts = variable("HOME").map(|home| Path::new(&home).join(".docker/contexts"));
         self.is_default
             && *scope == Scope::Engine(None)
             && variable("DOCKER_HOST").or(variable("DOCKER_CONTEXT")).is_none()
-            && !contexts.is_some_and(|path| path.exists())
-    }
-
-    /// Whether this is the default engine, and nothing says that there is one.
-    pub fn is_absent(&self, scope: &Scope) -> bool {
-        self.is_standard_engine(scope) && !Path::new(SOCKET).exists()
-    }
-
-    /// Whether this is the default engine, and the user may not use it, and so has not drilled it.
-    pub fn is_out_of_reach(&self, scope: &Scope) -> bool {
-        self.is_standard_engine(scope) && rustix::fs::access(SOCKET, Access::WRITE_OK).is_err()
+            && !contexts
+                .into_iter()
+                .chain(["/var/run/docker.sock".into()])
+                .any(|path| path.exists())
     }
 }

@@ -76,6 +76,11 @@ impl Healer {
         }
     }
 
+    /// Whether a drill elsewhere has changes, and has not renewed its lock during a survey.
+    pub fn is_silent(&self, entry: &DrillEntry) -> bool {
+        self.first_seen.get(&entry.id).is_some_and(|first| entry.revision <= *first)
+    }
+
     /// Also announces the wait for an entry.
     fn is_uncertain(&mut self, entry: &DrillEntry, state: State) -> bool {
         let why = match state {
@@ -86,11 +91,11 @@ impl Healer {
             }
             State::Running | State::Dead => return false,
         };
-        let first = *self.first_seen.entry(entry.id.clone()).or_insert_with(|| {
+        self.first_seen.entry(entry.id.clone()).or_insert_with(|| {
             tracing::warn!("{why}: {}", plain(&entry.to_string()));
             entry.revision
         });
-        state == State::Healing || entry.revision <= first
+        state == State::Healing || self.is_silent(entry)
     }
 
     /// Reverts the changes of a dead drill in one store, and leaves the others in its entry.
@@ -135,7 +140,7 @@ impl Healer {
                 change => self.revert(&store.scope, &entry, change, &mut healed).await,
             });
         }
-        healed.blocks_drills = remaining.iter().any(Change::blocks_drills);
+        healed.blocks_drills |= remaining.iter().any(Change::blocks_drills);
         if store.scope != Scope::Machine {
             self.update_copy(&entry.id, &remaining).await;
             // The folder may be shared with the container in which the drill ran.
@@ -258,6 +263,7 @@ impl Healer {
         for change in copy {
             remaining.extend(self.revert(scope, entry, change, healed).await);
         }
+        healed.blocks_drills |= remaining.iter().any(Change::blocks_drills);
         healed.absent.truncate(known); // another machine has healed them
         (!remaining.is_empty()).then(|| Change::Elsewhere(scope.clone(), remaining))
     }

@@ -117,6 +117,11 @@ impl DrillEntry {
         name.unwrap_or(&self.scenario)
     }
 
+    /// The seconds until its lock expires.
+    pub fn seconds_left(&self) -> i64 {
+        self.expires.saturating_sub(Timestamp::now().as_second()).max(0)
+    }
+
     /// Whether its processes can be seen from here. Clones of a virtual machine may differ only in their names.
     pub fn is_in_sight(&self) -> bool {
         self.host == operator::host() && self.origin.shares_processes() == Some(true)
@@ -287,7 +292,7 @@ impl Change {
     pub(super) fn blocks_drills(&self) -> bool {
         !matches!(
             self,
-            Change::Engine(OfEngine::Project { .. })
+            Change::Engine(OfEngine::Project { .. } | OfEngine::Backups { .. })
                 | Change::ClientData(_)
                 | Change::Folder(_)
                 | Change::Processes(_)

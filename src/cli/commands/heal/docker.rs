@@ -10,7 +10,7 @@ use firedrill_target::state_store::Scope;
 
 /// Removes the ended helpers of earlier runs at the command's Docker engine. Returns the number of runs cleaned up,
 /// which is 0 if no engine answers.
-pub fn heal(folders: &[PathBuf], entries: &Entries) -> Result<usize, CliError> {
+pub fn heal(folders: &[PathBuf], entries: &mut Entries) -> Result<usize, CliError> {
     let swept = entries.stores().iter().find_map(|store| match &store.scope {
         Scope::Engine(engine) => docker::sweep(engine.as_deref()),
         _ => None,
@@ -19,6 +19,9 @@ pub fn heal(folders: &[PathBuf], entries: &Entries) -> Result<usize, CliError> {
     let swept = swept.map_err(|why| CliError::of("cannot clean up in the Docker engine", why))?;
     for (run, count) in &swept.removed {
         terminal::data(&format!("{run}: removed {count} helper containers\n"))?;
+    }
+    if !swept.projects.is_empty() {
+        entries.refresh(); // a drill may have started meanwhile
     }
     let run_of = |folder: &PathBuf| folder.file_name()?.to_str().map(project_of);
     let listed = entries.found.iter().map(|found| project_of(found.entry.run()));

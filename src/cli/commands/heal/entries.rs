@@ -191,13 +191,34 @@ impl Entries {
             .is_some()
     }
 
+    /// Names the drills that may be dead although their locks have not expired.
+    pub fn report_silent(&self) -> Exit {
+        let silent = self
+            .found
+            .iter()
+            .filter(|found| found.is_running && self.healer.is_silent(&found.entry));
+        let mut exit = Exit::Pass;
+        for Found { store, entry, .. } in silent {
+            let (name, option, seconds) =
+                (printable(entry.run()), store.option(), entry.seconds_left());
+            terminal::say(&format!(
+                "{name}: not healed: it has not renewed its lock, which lasts for {seconds} s more. \
+                 Heal again then, or if it has certainly ended: firedrill heal {name}{option} --force"
+            ));
+            exit = Exit::NotRestored;
+        }
+        exit
+    }
+
     /// Prints why stores could not be read. `is_optional`: whether a store is not needed for a result.
     pub fn report_errors(&self, is_optional: impl Fn(&Scope, &StoreError) -> bool) -> Exit {
         let mut exit = Exit::Pass;
         for (scope, error) in self.errors.iter().filter(|(scope, _)| !self.scopes.is_absent(scope))
         {
-            terminal::say(&format!("cannot look for dead drills in {scope}: {error}"));
-            if !self.scopes.is_out_of_reach(scope) && !is_optional(scope, error) {
+            let is_implied = self.scopes.is_default && *scope == Scope::Engine(None);
+            let hint = if is_implied { "; to heal only this machine, add --machine" } else { "" };
+            terminal::say(&format!("cannot look for dead drills in {scope}: {error}{hint}"));
+            if !is_optional(scope, error) {
                 exit = Exit::NotRestored;
             }
         }

@@ -106,10 +106,10 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     let mut replayed = BTreeSet::new();
     #[cfg_attr(not(feature = "agents"), expect(unused_mut))]
     let (mut healed, left) = heal_runs(&args, &folders, &mut entries, &mut replayed)?;
-    exit = exit.max(left).max(entries.report_errors(is_optional));
+    exit = exit.max(left).max(entries.report_errors(is_optional)).max(entries.report_silent());
     #[cfg(feature = "docker")]
     if run.is_none() {
-        healed += docker::heal(&folders, &entries)?;
+        healed += docker::heal(&folders, &mut entries)?;
     }
     #[cfg(feature = "kubernetes")]
     {
