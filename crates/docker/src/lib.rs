@@ -16,7 +16,7 @@
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
 //! | containers that are added and removed | `scaling`, `added` |
-//! | the nodes' data, for disasters | `storage` |
+//! | the nodes' data, for disasters | `storage`, `data_helper` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
 //! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
@@ -31,6 +31,7 @@ mod components;
 mod compose;
 mod compose_output;
 mod crash;
+mod data_helper;
 mod discover;
 mod engine;
 mod engine_info;

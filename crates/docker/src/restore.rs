@@ -26,7 +26,7 @@ use super::external_changes::Left;
 use super::helper_container::Helper;
 use super::leftover::{PROJECT_PREFIX, project_of};
 use super::resource_agents::Access;
-use super::{agent_image, external_changes, storage};
+use super::{agent_image, data_helper, external_changes};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
@@ -104,7 +104,7 @@ async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
             remove_helpers(&api, run, timeout).await
         }
         What::Backups { folder, run } => {
-            storage::remove_backups(&api, run, folder).await.map(|()| None)
+            data_helper::remove_backups(&api, run, folder).await.map(|()| None)
         }
         What::Project { project, runner } => {
             remove_project(&api, project, pending_timeout(*runner)).await

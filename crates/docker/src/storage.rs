@@ -9,20 +9,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bollard::Docker as Api;
 use bollard::models::{ContainerCreateBody, HealthConfig, HostConfig};
 use bollard::query_parameters::{ListContainersOptionsBuilder, UploadToContainerOptionsBuilder};
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
 
-use crate::agent_container::AgentSpec;
+use crate::data_helper::examine;
 use crate::discover::PROJECT;
 use crate::error::{Error, NodeError};
-use crate::helper_container::{self, Helper};
+use crate::helper_container;
 use crate::member::{Context, Member};
 use crate::running::RunningTarget;
-use crate::{Options, Selector, agent_image, engine};
-use firedrill_agent::folders::{Examined, refuse_mount};
+use crate::{Options, Selector, engine};
+use firedrill_agent::folders::Examined;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_agent::tree;
@@ -72,47 +71,6 @@ impl Options {
     fn staging(&self, node: &NodeId) -> PathBuf {
         self.data.join(node.as_str())
     }
-}
-
-/// Searches or empties volumes and folders in a helper container. `mounts` are their names and sources.
-async fn examine(
-    (api, run, image): (&Api, &str, &str),
-    mounts: &[(String, String)],
-    marks: &Marks,
-    destroys: bool,
-) -> Result<Examined, Error> {
-    let path = |index| format!("/data/{index}");
-    let mode = if destroys { "rw" } else { "ro" };
-    let binds =
-        mounts.iter().zip(0..).map(|((_, source), i)| format!("{source}:{}:{mode}", path(i)));
-    let folders = Vec::from_iter(mounts.iter().zip(0..).map(|((name, _), i)| (name, path(i))));
-    let host = HostConfig {
-        binds: Some(binds.collect()),
-        cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
-        network_mode: Some("none".into()),
-        ..AgentSpec::bare()
-    };
-    let command = vec!["agent-data".into(), json!([folders, marks, destroys]).to_string()];
-    let helper = Helper { run, image, name: "data", command, host };
-    let output = helper.run(api).await?;
-    serde_json::from_str(&output).map_err(|_| Error::HelperExited { code: 0, output })
-}
-
-/// Empties a run's backup folder, with a helper if this user may not remove the files of containers. The removal of the
-/// run's data reports mounts.
-pub(super) async fn remove_backups(api: &Api, run: &str, folder: &Path) -> Result<(), Error> {
-    let is_of_run = folder.ends_with(backups_in(Path::new(&format!("firedrill-{run}"))));
-    // In the helper, the folder is a mount in any case, and a link is resolved.
-    let is_plain = |path: &Path| !path.is_symlink() && refuse_mount(path).is_ok();
-    if !is_of_run || !folder.ancestors().take(2).all(is_plain) {
-        return Ok(());
-    }
-    if tree::remove_contents(folder).is_err_and(|left| left.mounts.is_empty()) {
-        let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
-        let mounts = [("backups".into(), folder.display().to_string())];
-        examine((api, run, &image), &mounts, &Marks::default(), true).await?;
-    }
-    Ok(())
 }
 
 impl Member {

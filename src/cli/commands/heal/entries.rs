@@ -202,8 +202,9 @@ impl Entries {
             let (name, option, seconds) =
                 (printable(entry.run()), store.option(), entry.seconds_left());
             terminal::say(&format!(
-                "{name}: not healed: it has not renewed its lock, which lasts for {seconds} s more. \
-                 Heal again then, or if it has certainly ended: firedrill heal {name}{option} --force"
+                "{name}: not healed: it has not renewed its lock, which lasts for {seconds} s \
+                 more. Heal again then, or if it has certainly ended: \
+                 firedrill heal {name}{option} --force"
             ));
             exit = Exit::NotRestored;
         }
