@@ -112,12 +112,13 @@ fn scenario_may_be_called_firedrill_yaml() {
 #[test]
 fn unreadable_configuration_stops_drills() {
     type Damage = fn(&std::path::Path) -> std::io::Result<()>;
-    let damages: [(Damage, &str); 6] = [
+    let damages: [(Damage, &str); 7] = [
         (|path| symlink("gone/rules.yaml", path), ": link to gone/rules.yaml: No such file"),
         (|path| symlink(path, path), ": link to /"),
         (|path| fs::create_dir(path), ": not a regular file"),
         (|path| fs::write(path, b"\xff\xfe\x00\xd8"), ":"),
         (|path| fs::write(path, "blackouts:\n  - a: b: c\n"), ":2:"),
+        (|path| fs::write(path, "blackout: [2030-01-01]\n"), ":"),
         (
             |path| fs::File::create(path)?.set_permissions(PermissionsExt::from_mode(0o0)),
             ": Permission denied",

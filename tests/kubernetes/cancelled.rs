@@ -1,7 +1,10 @@
 //! A cancelled job loses its runner, its watchdog and its folder at once. The namespace still knows its changes.
 
+use std::process::Command;
+
 use firedrill_testkit::lab::{Members, cluster};
 use firedrill_testkit::{Home, RunOutput};
+use rustix::process::Signal;
 
 const WEB: &str = r#"
 apiVersion: apps/v1
@@ -109,4 +112,25 @@ fn lock_holds_however_a_drill_selects_the_pods() {
         }
         drill.interrupt();
     }
+}
+
+/// A pause of a pod ends by itself, so the dead drill's entry has only a lock.
+#[test]
+fn next_drill_waits_for_the_lock_of_a_dead_drill_elsewhere() {
+    let Some(members) = web() else { return };
+    write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "10m");
+    let plain = members.as_admin("run s.yaml");
+    // In its own PID namespace, a drill counts as one of another machine.
+    let mut command = Command::new("unshare");
+    command.args(["--pid", "--kill-child", "--mount-proc"]).arg(plain.get_program());
+    command.args(plain.get_args()).current_dir(members.home.path(""));
+    command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let mut drill = members.home.start_command(command);
+    drill.wait_for("fault 1: injected");
+    write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "100ms");
+    let next = || members.home.start_command(members.as_admin("run s.yaml --out next")).end();
+    next().expect(3, &["not run: another drill holds"]);
+    drill.signal(Signal::KILL);
+    drill.end();
+    next().expect(0, &["waiting to see whether this drill still runs", "fault 1: healed"]);
 }

@@ -47,6 +47,22 @@ fn command_of_a_dead_drill_is_named_and_blocks_the_next_drill() {
 }
 
 #[test]
+fn status_shows_a_fault_whose_heal_has_failed() {
+    let home = Home::new();
+    let fault = "  - {at: 0s, for: 100ms, inject: {command: {inject: ['true'], prove: ['true'], heal: ['true']}}}\n";
+    // The teardown keeps the drill running.
+    let teardown = "teardown: [{run: [sh, -c, 'until test -e seen; do sleep 0.1; done']}]\n";
+    home.write("s.yaml", &(with_faults(fault) + teardown));
+    let drill = home.start("run s.yaml");
+    eventually("status shows the fault", || {
+        let status = home.run("status --machine").out;
+        status.contains("(its heal is not proven)").then_some(()).ok_or(status)
+    });
+    home.write("seen", "");
+    drill.end();
+}
+
+#[test]
 fn next_drill_heals_with_the_journal_of_its_own_user() {
     let home = Home::new();
     home.kill_all(start_and_inject(&home));

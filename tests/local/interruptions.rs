@@ -79,7 +79,7 @@ fn second_ctrl_c_leaves_a_hanging_heal_command_to_the_watchdog() {
     });
     home.assert_nothing_left();
     let run = home.run_folder();
-    home.run(&format!("heal {}", run.display())).expect(0, &["nothing to heal"]);
+    home.run(&format!("heal {}", run.display())).expect(0, &[": nothing to heal"]);
 }
 
 #[test]

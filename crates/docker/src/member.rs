@@ -121,7 +121,7 @@ impl NodeState {
         Some(self.left.clone())
     }
 
-    /// Whether its pause is no longer that of this run. Another drill can take over only after the lock has expired, so
+    /// Whether this run's pause was replaced by another. A drill can take over only after the lock has expired, so
     /// shorter pauses heal without the delay of asking.
     async fn is_paused_by_others(&self, context: &Context) -> bool {
         let (container, since) = (&self.observed.container, self.paused_at_ms);

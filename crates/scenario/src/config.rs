@@ -66,9 +66,10 @@ impl ConfigFile {
         self.has("name") && self.has("target")
     }
 
-    /// Whether it is a configuration that can refuse drills.
+    /// Whether it is a configuration that can refuse drills, or is meant to.
     pub fn has_rules(&self) -> bool {
-        !self.is_scenario() && ["windows", "blackouts", "preflight"].iter().any(|key| self.has(key))
+        let keys = ["windows", "window", "blackouts", "blackout", "preflight", "preflights"];
+        !self.is_scenario() && keys.iter().any(|key| self.has(key))
     }
 
     /// The position and the message of its first error, if it is not valid YAML.

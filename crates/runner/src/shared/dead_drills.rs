@@ -19,7 +19,7 @@ use firedrill_target::state_store::{Scope, StoreError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for a watchdog, or for the renewal of a lock.
-const WAIT_LIMIT: Duration = Duration::from_secs(120);
+pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(120);
 
 /// Heals dead drills.
 #[derive(Debug)]
@@ -68,7 +68,8 @@ impl Healer {
         loop {
             let mut all = store.entries().await?;
             all.retain(|(entry, _)| is_wanted(entry));
-            let uncertain = all.iter().filter(|(entry, state)| self.is_uncertain(entry, *state));
+            let with_changes = all.iter().filter(|(entry, _)| !entry.changes.is_empty());
+            let uncertain = with_changes.filter(|(entry, state)| self.is_uncertain(entry, *state));
             if uncertain.count() == 0 || Instant::now() >= deadline {
                 return Ok(all);
             }
@@ -76,15 +77,15 @@ impl Healer {
         }
     }
 
-    /// Whether a drill elsewhere has changes, and has not renewed its lock during a survey.
+    /// Whether a drill elsewhere has not renewed its lock during a wait for it.
     pub fn is_silent(&self, entry: &DrillEntry) -> bool {
         self.first_seen.get(&entry.id).is_some_and(|first| entry.revision <= *first)
     }
 
-    /// Also announces the wait for an entry.
-    fn is_uncertain(&mut self, entry: &DrillEntry, state: State) -> bool {
+    /// Whether waiting may change the state of an entry to dead. Also announces the wait.
+    pub(super) fn is_uncertain(&mut self, entry: &DrillEntry, state: State) -> bool {
         let why = match state {
-            _ if entry.changes.is_empty() => return false,
+            _ if entry.revision == 0 => return false, // its renewals cannot be seen
             State::Healing => "waiting for the watchdog of a dead drill",
             State::Running if !entry.is_in_sight() => {
                 "waiting to see whether this drill still runs"
@@ -268,7 +269,7 @@ impl Healer {
         (!remaining.is_empty()).then(|| Change::Elsewhere(scope.clone(), remaining))
     }
 
-    /// Removes all but these changes from the copy on this machine, if it has one.
+    /// Keeps only these changes in this machine's copy, if it has one.
     async fn update_copy(&self, id: &str, remaining: &[Change]) {
         let Some(store) = Store::open(&self.providers, Scope::Machine) else { return };
         let Some(mut entry) = store.own_entry(id) else { return };

@@ -70,6 +70,11 @@ impl Handover {
         self.overlaps(entry) && entry.changes.iter().any(Change::blocks_drills)
     }
 
+    /// Whether the holder of a lock may be dead, so that waiting would free its nodes.
+    pub fn may_be_dead(&mut self, holder: &DrillEntry) -> bool {
+        self.healer.is_uncertain(holder, holder.state())
+    }
+
     fn overlaps(&self, entry: &DrillEntry) -> bool {
         entry.overlaps(&self.scenario, &self.members)
     }

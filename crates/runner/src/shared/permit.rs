@@ -14,6 +14,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use super::dead_drills::WAIT_LIMIT;
 use super::entry::{DrillEntry, State};
 use super::handover::Handover;
 use super::preflight;
@@ -133,7 +134,15 @@ impl Permit {
                     EventKind::Injecting { id, what } if !self.is_blind => {
                         draft.faults.insert(id, public_text::line(&what));
                     }
-                    EventKind::Healed(fault) => drop(draft.faults.remove(&fault.id)),
+                    EventKind::Healed(fault) => {
+                        match fault.healed.is_some_and(|heal| heal.unproven.is_some()) {
+                            true => {
+                                let mark = |what: &mut String| *what += " (its heal is not proven)";
+                                draft.faults.entry(fault.id).and_modify(mark);
+                            }
+                            false => drop(draft.faults.remove(&fault.id)),
+                        }
+                    }
                     _ => {}
                 });
             }
@@ -149,14 +158,17 @@ impl Applicant {
         prepared: &Prepared,
         rules: Rules<'_>,
     ) -> Result<(), Refusal> {
-        let (deadline, mut is_announced) = (Instant::now() + rules.wait, false);
+        let (began, mut is_announced) = (Instant::now(), false);
         let Some((machine, _)) = self.stores.first().cloned() else { return Ok(()) };
         loop {
             self.check_rules(prepared, rules).await?;
             self.handover.run(self.target().cloned().as_ref(), &machine).await?;
             let pause = match self.conflict().await? {
-                Some((nodes, holder)) if Instant::now() >= deadline => {
-                    return Err(Refusal::Locked { nodes, holder });
+                Some((nodes, holder)) if began.elapsed() >= rules.wait => {
+                    if began.elapsed() >= WAIT_LIMIT || !self.handover.may_be_dead(&holder) {
+                        return Err(Refusal::Locked { nodes, holder: holder.to_string() });
+                    }
+                    POLL
                 }
                 Some((nodes, holder)) => {
                     if !std::mem::replace(&mut is_announced, true) {
@@ -210,7 +222,7 @@ impl Applicant {
     }
 
     /// The common nodes with another drill, and that drill. Nodes are locked where their platform is.
-    async fn conflict(&self) -> Result<Option<(String, String)>, Refusal> {
+    async fn conflict(&self) -> Result<Option<(String, DrillEntry)>, Refusal> {
         let Some(store) = self.target() else { return Ok(None) };
         let drills = match store.entries().await {
             Err(StoreError::Forbidden(_)) => vec![],
@@ -229,7 +241,7 @@ impl Applicant {
                 State::Dead => return None,
             };
             let common = Vec::from_iter(common.map(String::as_str));
-            (!common.is_empty()).then(|| (common.join(", "), other.to_string()))
+            (!common.is_empty()).then(|| (common.join(", "), other.clone()))
         }))
     }
 

@@ -144,8 +144,8 @@ impl Entries {
             if !result.left.is_empty() {
                 let option = store.option();
                 terminal::say(&format!(
-                    "{name}: after you have restored that by hand: firedrill heal --forget \
-                     {name}{option}"
+                    "{name}: remove the cause and heal again, or restore that by hand, and then: \
+                     firedrill heal --forget {name}{option}"
                 ));
             }
             if result.left.is_empty() {

@@ -122,8 +122,13 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         (healed, exit) = (healed + count, exit.max(left));
     }
     write_reports(&replayed, "`firedrill heal`");
-    if healed == 0 && exit == Exit::Pass {
-        say_nothing_to_heal(&entries, folders.is_empty().then_some(&out).filter(|_| !has_target));
+    match run {
+        _ if healed > 0 || exit != Exit::Pass => {}
+        Some(run) => terminal::say(&format!("{}: nothing to heal", printable(&run_of(run)))),
+        None => {
+            let empty = folders.is_empty().then_some(&out).filter(|_| !has_target);
+            say_nothing_to_heal(&entries, empty);
+        }
     }
     Ok(exit)
 }
@@ -138,8 +143,8 @@ fn heal_runs(
 ) -> Result<(usize, Exit), CliError> {
     let named = args.run.is_some();
     let consent = Consent { named, is_over: args.force && named, commands: args.allow_commands };
-    let (mut count, mut exit, mut unfinished, mut foreign) =
-        (0, Exit::Pass, BTreeSet::new(), vec![]);
+    let (mut finished, mut unfinished) = (BTreeSet::new(), BTreeSet::new());
+    let (mut exit, mut foreign) = (Exit::Pass, vec![]);
     for folder in folders {
         let state = |found: &Contents| (found.closed, found.open.len());
         let before = journal::find(folder).ok();
@@ -161,7 +166,7 @@ fn heal_runs(
         }
         match heal_one(folder, consent)? {
             None => {}
-            Some(Exit::Pass) => count += 1,
+            Some(Exit::Pass) => drop(finished.insert(run_of(folder))),
             Some(other) => {
                 exit = exit.max(other);
                 unfinished.insert(run_of(folder));
@@ -176,17 +181,15 @@ fn heal_runs(
         entries.refresh();
     }
     let [healed, failed] = entries.heal(&unfinished, replayed)?;
-    for run in healed
-        .iter()
-        .filter(|run| !folders.iter().any(|f| run_of(f) == **run && !foreign.contains(&f)))
-    {
+    for run in healed.difference(&finished) {
         terminal::data(&format!("{}: healed\n", printable(run)))?;
     }
     for folder in foreign.into_iter().filter(|folder| healed.contains(&run_of(folder))) {
         journal::forget(folder);
         replayed.insert(folder.clone());
     }
-    Ok((count + healed.len(), if failed.is_empty() { exit } else { exit.max(Exit::NotRestored) }))
+    let count = finished.len() + healed.len();
+    Ok((count, if failed.is_empty() { exit } else { exit.max(Exit::NotRestored) }))
 }
 
 /// `empty`: the folder of runs, if it has none.
