@@ -13,4 +13,5 @@ mod delivery;
 mod explore;
 mod figures;
 mod matrix;
+mod simulator;
 mod witnesses;

@@ -7,7 +7,7 @@
 //! | module | content |
 //! |---|---|
 //! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
-//! | `assemble` | converts the scenario into the options of a drill; only this module knows both |
+//! | [`assemble`] | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
 //! | [`reports`], [`live`], `log_excerpts`, [`operator`] | the page and the result in a run's folder |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
@@ -31,7 +31,7 @@
 //! In the released binary and in `make drill`, a panic ends the process, and 1 and 2 apply as for any other death. In
 //! other builds, a client that panics is an unknown outcome.
 
-mod assemble;
+pub mod assemble;
 pub mod baseline;
 pub mod config;
 pub mod consent;

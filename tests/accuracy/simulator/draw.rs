@@ -1,0 +1,165 @@
+//! Draws a system and a scenario from a seed. Some scenarios are written with care for their system. The others have
+//! arbitrary timings, rates and limits.
+
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::Millis;
+use super::defects::Defect;
+use super::scenario::{Check, Fault, Scenario};
+use super::system::{Gateway, System};
+
+/// The time of the first fault, which leaves room for the steady state.
+const FIRST_FAULT: Millis = 3_500.0;
+
+/// Everything that a seed decides.
+#[derive(Debug, Clone)]
+pub struct Setup {
+    pub system: System,
+    pub scenario: Scenario,
+    pub interference: Option<Interference>,
+}
+
+/// Something that happens to the drill, and is not in its scenario.
+#[derive(Debug, Clone, Copy)]
+pub enum Interference {
+    /// A person heals a fault at this time.
+    EarlyHeal { fault: u32, at: Millis },
+    /// The runner does not run for a while, but the system does.
+    RunnerStall { at: Millis, length: Millis },
+}
+
+pub fn setup(seed: u64) -> Setup {
+    let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
+    let system = system(&mut dice);
+    let mut scenario = match dice.chance(0.4) {
+        true => careful_scenario(&mut dice, &system, seed),
+        false => arbitrary_scenario(&mut dice, &system, seed),
+    };
+    scenario.checks.extend([Check::Set, Check::Convergence]);
+    scenario.checks.extend(dice.chance(0.5).then_some(Check::Linearizable));
+    let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
+    Setup { system, scenario, interference }
+}
+
+struct Dice(ChaCha8Rng);
+
+impl Dice {
+    fn chance(&mut self, probability: f64) -> bool {
+        self.0.random_bool(probability)
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.0.random_range(0..choices.len())]
+    }
+
+    /// Returns a whole number whose logarithm is uniformly distributed.
+    fn between(&mut self, low: f64, high: f64) -> f64 {
+        self.0.random_range(low.ln()..high.ln()).exp().round()
+    }
+}
+
+fn system(dice: &mut Dice) -> System {
+    let defect = dice.chance(0.6).then(|| dice.pick(&Defect::ALL));
+    System {
+        nodes: dice.pick(&[1, 3, 3, 3, 3, 5, 5]),
+        latency: dice.between(1.0, 40.0),
+        failover: match defect {
+            Some(Defect::SlowFailover) => dice.between(4_000.0, 20_000.0),
+            _ => dice.between(100.0, 2_000.0),
+        },
+        startup: dice.between(50.0, 2_000.0),
+        catch_up: dice.between(50.0, 2_000.0),
+        gateway: dice.pick(&[Gateway::Refuses, Gateway::Discards, Gateway::Queues]),
+        defect,
+        defect_size: dice.between(500.0, 6_000.0),
+    }
+}
+
+fn fault(dice: &mut Dice, system: &System, at: Millis, length: Millis) -> Fault {
+    let nodes = match system.nodes {
+        1 => "all",
+        _ => dice.pick(&["leader", "leader", "leader", "follower", "follower", "all"]),
+    };
+    let kinds = ["kill", "pause", "restart", "partition"];
+    let kind = dice.pick(if nodes == "all" { &kinds[..3] } else { &kinds });
+    Fault { kind, nodes, at, length }
+}
+
+/// Draws a scenario whose limits the system would meet without its defect.
+fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
+    let within = system.failover.min(2_000.0) + dice.between(1_200.0, 2_000.0);
+    let after_heal = within + system.startup;
+    let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
+    for _ in 0..dice.pick(&[1, 1, 2]) {
+        let length = within + dice.between(500.0, 2_000.0);
+        faults.push(fault(dice, system, at, length));
+        at += length + after_heal + system.catch_up + 2_000.0;
+    }
+    let is_survivable = faults.iter().all(|fault| fault.nodes != "all");
+    let mut checks = vec![
+        Check::Recovery { within: after_heal, from_heal: true },
+        Check::Availability { percent: if is_survivable { 70.0 } else { 25.0 } },
+        Check::LostWrites { max: 0 },
+        Check::Redundancy { within: within + system.catch_up },
+    ];
+    if is_survivable {
+        let spares_leader = faults.iter().all(|fault| fault.nodes == "follower");
+        let is_prompt = spares_leader || system.gateway == Gateway::Refuses;
+        checks.push(Check::Recovery { within, from_heal: false });
+        checks.push(Check::Latency { percentile: if is_prompt { 99 } else { 50 }, limit: 300.0 });
+    }
+    Scenario {
+        seed,
+        nodes: system.nodes,
+        rate: dice.between(15.0, 50.0),
+        timeout: dice.between(500.0, 2_000.0),
+        workers: None,
+        recover: after_heal + 2_000.0,
+        faults,
+        checks,
+    }
+}
+
+fn arbitrary_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
+    let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
+    for _ in 0..dice.pick(&[1, 1, 2, 2, 3]) {
+        let length = dice.between(200.0, 10_000.0);
+        faults.push(fault(dice, system, at, length));
+        at += match dice.chance(0.4) {
+            true => dice.between(length / 10.0, length),
+            false => length + dice.between(300.0, 8_000.0),
+        };
+    }
+    let checks = vec![
+        Check::Recovery { within: dice.between(300.0, 15_000.0), from_heal: false },
+        Check::Recovery { within: dice.between(300.0, 8_000.0), from_heal: true },
+        Check::Availability { percent: dice.pick(&[50.0, 70.0, 80.0, 90.0, 95.0, 99.0, 99.9]) },
+        Check::Latency {
+            percentile: dice.pick(&[50, 90, 99, 100]),
+            limit: dice.between(20.0, 5_000.0),
+        },
+        Check::LostWrites { max: dice.pick(&[0, 0, 3]) },
+        Check::Redundancy { within: dice.between(300.0, 10_000.0) },
+    ];
+    Scenario {
+        seed,
+        nodes: system.nodes,
+        rate: dice.between(1.0, 100.0),
+        timeout: dice.between(100.0, 5_000.0),
+        workers: dice.chance(0.2).then(|| dice.between(1.0, 20.0) as u32),
+        recover: dice.between(1_000.0, 10_000.0),
+        faults,
+        checks,
+    }
+}
+
+fn interference(dice: &mut Dice, scenario: &Scenario) -> Interference {
+    let index = dice.0.random_range(0..scenario.faults.len());
+    let Fault { at, length, .. } = scenario.faults[index];
+    let at = at + dice.between(50.0, length);
+    match dice.chance(0.5) {
+        true => Interference::EarlyHeal { fault: index as u32, at },
+        false => Interference::RunnerStall { at, length: dice.between(200.0, 4_000.0) },
+    }
+}

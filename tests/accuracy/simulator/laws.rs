@@ -1,0 +1,181 @@
+//! The laws of verdicts, applied to one drill.
+
+use firedrill::check::{Case, CaseKind, Finding, Judgement, RunCheck, Verdict};
+use firedrill::history::run::Run;
+use firedrill::history::{Outcome, Stage};
+
+use super::defects;
+use super::draw::Setup;
+use super::drill::{self, Drill};
+use super::platform::{duration, timed_out};
+use super::scenario::{Check, Scenario};
+use super::truth::{Facts, Figure, Truth};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Law {
+    /// 1. A system that broke a requirement never passes, nor does one whose defect the fault should have exposed.
+    NoWrongPass,
+    /// 2. A system that met its requirements never fails.
+    NoWrongFailure,
+    /// 3. A healthy system passes a well-designed drill.
+    HealthySystemPasses,
+    /// 4. A stricter limit, more failed operations or a blind observer never turn another verdict into a pass.
+    WorseNeverPasses,
+    /// 5. The range of each figure contains the true value.
+    FiguresContainTruth,
+}
+
+pub struct Violation {
+    pub law: Law,
+    pub check: &'static str,
+    pub message: String,
+}
+
+/// The result of applying the laws to a drill.
+#[derive(Default)]
+pub struct Review {
+    pub violations: Vec<Violation>,
+    /// The verdict, if the system is healthy and the drill is well designed for all its checks.
+    pub healthy_verdict: Option<Verdict>,
+    /// The checks that failed because of a defect that they exist to find.
+    pub detections: Vec<&'static str>,
+    /// What really happened.
+    pub facts: String,
+}
+
+/// A judgement, split into the checks and the validity of the drill.
+struct Verdicts {
+    checks: Vec<Finding>,
+    /// The first other case that did not pass. With one, no pass of a check reaches the user as a passed drill.
+    objection: Option<Case>,
+}
+
+impl Verdicts {
+    fn new(judgement: Judgement) -> Verdicts {
+        let (checks, others): (Vec<_>, Vec<_>) =
+            judgement.cases.into_iter().partition(|case| case.kind == CaseKind::Check);
+        Verdicts {
+            checks: checks.into_iter().map(|case| case.finding).collect(),
+            objection: others.into_iter().find(|case| case.finding.verdict != Verdict::Pass),
+        }
+    }
+
+    fn passes(&self, index: usize) -> bool {
+        self.objection.is_none() && self.checks[index].verdict == Verdict::Pass
+    }
+}
+
+pub fn review(setup: &Setup, mut drill: Drill) -> Review {
+    let judgement = drill::judge(&drill.run, &drill.checks);
+    let (verdict, verdicts) = (judgement.verdict, Verdicts::new(judgement));
+    let facts = Facts::new(setup, &drill);
+    let mut review = Review { facts: facts.describe(), ..Review::default() };
+    let must_pass = setup.system.defect.is_none() && facts.is_well_designed();
+    let mut are_all_clear = true;
+    for (index, check) in setup.scenario.checks.iter().enumerate() {
+        let (truth, finding) = (facts.truth(*check), &verdicts.checks[index]);
+        review.compare(*check, &truth, finding, verdicts.passes(index), must_pass);
+        are_all_clear &= truth.is_clear;
+        let expected = defects::found_by(&drill.checks[index].as_record().unwrap().spec);
+        let has_defect = setup.system.defect.is_some_and(|defect| expected.contains(&defect));
+        if has_defect && truth.is_broken() && finding.verdict == Verdict::Fail {
+            review.detections.push(check.name());
+        }
+    }
+    if let Some(case) = verdicts.objection.as_ref().filter(|_| must_pass) {
+        let message = format!("{}: {}", case.name, case.finding.summary);
+        review.add(Law::HealthySystemPasses, "validity", message);
+    }
+    review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
+    review.judge_worse_drills(&setup.scenario, &mut drill, &verdicts);
+    review
+}
+
+impl Review {
+    fn add(&mut self, law: Law, check: &'static str, message: String) {
+        self.violations.push(Violation { law, check, message });
+    }
+
+    /// Applies laws 1, 2, 3 and 5.
+    fn compare(
+        &mut self,
+        check: Check,
+        truth: &Truth,
+        finding: &Finding,
+        passes: bool,
+        must_pass: bool,
+    ) {
+        let Truth { best, worst, limit, .. } = truth;
+        let Finding { verdict, code, summary, .. } = finding;
+        let law = match verdict {
+            Verdict::Pass if passes && truth.is_broken() => Some(Law::NoWrongPass),
+            Verdict::Fail if truth.is_met() => Some(Law::NoWrongFailure),
+            Verdict::Inconclusive if must_pass && truth.is_clear => Some(Law::HealthySystemPasses),
+            _ => None,
+        };
+        if let Some(law) = law {
+            let truth = format!("the truth is {best:.1} to {worst:.1}, limit {limit:.1}");
+            self.add(law, check.name(), format!("{verdict:?} ({code:?}): {summary}; {truth}"));
+        }
+        for message in truth.figures.iter().filter_map(|figure| figure_error(figure, finding)) {
+            self.add(Law::FiguresContainTruth, check.name(), message);
+        }
+    }
+
+    /// Applies law 4. Changes the record.
+    fn judge_worse_drills(&mut self, scenario: &Scenario, drill: &mut Drill, before: &Verdicts) {
+        let open = (0..before.checks.len()).filter(|i| before.checks[*i].verdict != Verdict::Pass);
+        let open: Vec<usize> = open.collect();
+        if open.is_empty() {
+            return;
+        }
+        let mut expect_no_pass = |change: &str, run: &Run, checks: &[RunCheck]| {
+            let checks: Vec<_> = open.iter().map(|index| checks[*index].clone()).collect();
+            let after = Verdicts::new(drill::judge(run, &checks));
+            for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
+                let (was, is) = (&before.checks[*index].summary, &after.checks[position].summary);
+                let message = format!("passes with {change}: {is}; before: {was}");
+                self.add(Law::WorseNeverPasses, scenario.checks[*index].name(), message);
+            }
+        };
+        let checks = scenario.checks.iter().map(|check| check.stricter()).collect();
+        let stricter = drill::checks(&Scenario { checks, ..scenario.clone() });
+        expect_no_pass("a stricter limit", &drill.run, &stricter);
+        if open.iter().all(|index| scenario.checks[*index].judges_service()) {
+            time_out_operations(&mut drill.run, scenario);
+            expect_no_pass("more time-outs", &drill.run, &drill.checks);
+        } else {
+            fail_final_reads(&mut drill.run);
+            expect_no_pass("failed final reads", &drill.run, &drill.checks);
+        }
+    }
+}
+
+fn figure_error(figure: &Figure, finding: &Finding) -> Option<String> {
+    let Figure { name, value, tolerance, .. } = figure;
+    let reported = finding.figures.get(name)?;
+    let resolution = figure.resolution.as_ref().and_then(|name| finding.figures.get(name));
+    let resolution = resolution.copied().unwrap_or_default();
+    ((reported - value).abs() > resolution + tolerance)
+        .then(|| format!("{name} is {reported:.1} ± {resolution:.1}, the truth is {value:.1}"))
+}
+
+/// Turns the successes of the first second after each injection into time-outs.
+fn time_out_operations(run: &mut Run, scenario: &Scenario) {
+    let injections = run.record.faults.iter().filter_map(|fault| fault.injected.as_ref());
+    let periods: Vec<_> = injections.map(|at| at.issued..at.issued + duration(1_000.0)).collect();
+    for operation in &mut run.record.operations {
+        let is_selected = periods.iter().any(|period| period.contains(&operation.invoked));
+        if is_selected && operation.stage == Stage::Load && operation.outcome.is_ok() {
+            operation.outcome = timed_out(scenario.timeout);
+            let gave_up_at = operation.invoked + duration(scenario.timeout);
+            operation.returned = operation.returned.max(Some(gave_up_at));
+        }
+    }
+}
+
+fn fail_final_reads(run: &mut Run) {
+    for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+        read.outcome = Outcome::Fail("no route to host".into());
+    }
+}

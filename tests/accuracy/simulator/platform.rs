@@ -1,0 +1,258 @@
+//! Connects the simulated cluster to a drill: as its target, and as the driver of its clients.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use firedrill::condition::{Condition, Life, Peer};
+use firedrill::history::{Call, MemberStatus, Outcome, Process, Reply};
+use firedrill::inventory::{Inventory, NodeId};
+use firedrill::target::{Notice, Proof, Target, TargetError};
+use firedrill::workload::client::{Client, ClientError, Driver};
+use futures::future::BoxFuture;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::Millis;
+use super::cluster::Cluster;
+use super::draw::Setup;
+use super::system::Gateway;
+
+/// The time that an order needs to reach a node.
+const ORDER_DELAY: Millis = 2.0;
+
+/// A request of a client, as the gateways saw it.
+#[derive(Debug, Clone, Copy)]
+pub struct Request {
+    pub sent_at: Millis,
+    /// Its duration if the store is serving.
+    pub service_time: Millis,
+    pub result: RequestResult,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestResult {
+    Answered,
+    Refused,
+    /// No answer would ever have come.
+    Discarded,
+    /// The client gave up before the answer.
+    Abandoned,
+}
+
+#[derive(Clone)]
+pub struct Platform(Arc<State>);
+
+struct State {
+    started_at: Instant,
+    inventory: Inventory,
+    timeout: Millis,
+    cluster: Mutex<Cluster>,
+    changed: Notify,
+    conditions: Mutex<Vec<Condition>>,
+    requests: Mutex<Vec<Request>>,
+}
+
+pub fn duration(millis: Millis) -> Duration {
+    Duration::from_millis(millis as u64)
+}
+
+/// The reason with which a client reports a time-out.
+pub fn timed_out(limit: Millis) -> Outcome {
+    Outcome::Unknown(format!("time-out after {:?}", duration(limit)).into())
+}
+
+fn node_id(index: usize) -> NodeId {
+    NodeId::new(format!("n{}", index + 1))
+}
+
+fn node_index(node: &NodeId) -> usize {
+    node.as_str()[1..].parse::<usize>().unwrap() - 1
+}
+
+impl Platform {
+    /// Its clock starts now, as that of the drill must.
+    pub fn new(setup: &Setup, inventory: Inventory) -> Platform {
+        Platform(Arc::new(State {
+            started_at: Instant::now(),
+            inventory,
+            timeout: setup.scenario.timeout,
+            cluster: Mutex::new(Cluster::new(setup.system.clone())),
+            changed: Notify::new(),
+            conditions: Mutex::new(vec![Condition::default(); setup.system.nodes]),
+            requests: Mutex::default(),
+        }))
+    }
+
+    /// Lets the cluster come to rest, and returns it with all requests.
+    pub fn finish(&self) -> (Cluster, Vec<Request>) {
+        let mut cluster = self.cluster();
+        cluster.advance(f64::MAX);
+        let unused = Cluster::new(cluster.system.clone());
+        (std::mem::replace(&mut cluster, unused), self.0.requests.lock().unwrap().clone())
+    }
+
+    fn now(&self) -> Millis {
+        self.0.started_at.elapsed().as_millis() as Millis
+    }
+
+    fn cluster(&self) -> MutexGuard<'_, Cluster> {
+        let mut cluster = self.0.cluster.lock().unwrap();
+        cluster.advance(self.now());
+        cluster
+    }
+
+    /// Passes a request through a gateway. `request.result` is up to date whenever the client may give up.
+    async fn serve(&self, call: &Call, request: &mut Request) -> Outcome {
+        sleep(duration(request.service_time)).await;
+        loop {
+            let next_transition = {
+                let mut cluster = self.cluster();
+                if cluster.is_serving() {
+                    request.result = RequestResult::Answered;
+                    return Outcome::Ok(self.execute(&mut cluster, call, request.sent_at));
+                }
+                match (cluster.leader(), cluster.system.gateway) {
+                    (None, Gateway::Refuses) => {
+                        request.result = RequestResult::Refused;
+                        return Outcome::Fail("no leader".into());
+                    }
+                    (None, Gateway::Discards) => break,
+                    _ => cluster.next_transition(),
+                }
+            };
+            let wait = (next_transition - self.now()).min(self.0.timeout);
+            let _ = timeout(duration(wait), self.0.changed.notified()).await;
+        }
+        request.result = RequestResult::Discarded;
+        std::future::pending().await
+    }
+
+    fn execute(&self, cluster: &mut Cluster, call: &Call, sent_at: Millis) -> Reply {
+        match *call {
+            Call::Insert { key, element } => {
+                cluster.data.insert(key, element, self.now());
+                Reply::Done
+            }
+            Call::Elements { key } => {
+                let snapshot = cluster.snapshot();
+                Reply::Values(cluster.data.read_snapshot(key, snapshot, sent_at))
+            }
+            _ => panic!("the simulated store has only sets, but got {call:?}"),
+        }
+    }
+}
+
+impl Target for Platform {
+    fn inventory(&self) -> Inventory {
+        self.0.inventory.clone()
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        Box::pin(async { Ok(self.inventory()) })
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        mpsc::unbounded_channel().1
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        Box::pin(async move {
+            let (index, life) = (node_index(node), condition.life);
+            let before =
+                std::mem::replace(&mut self.0.conditions.lock().unwrap()[index], condition.clone());
+            let links = &condition.links.to;
+            if life == Life::Stopped {
+                self.cluster().members[index].is_restarting = true;
+            }
+            if life < before.life || links.len() < before.links.to.len() {
+                self.cluster().note_heal();
+            }
+            let must_start = life.has_process() && !before.life.has_process();
+            let delay = if must_start { self.cluster().system.startup } else { ORDER_DELAY };
+            sleep(duration(delay)).await;
+            let cut_from = links.keys().filter_map(|peer| match peer {
+                Peer::Node(peer) => Some(node_index(peer)),
+                Peer::Clients | Peer::Outside(_) => None,
+            });
+            self.cluster().change(index, self.now(), |member| {
+                member.is_down = life != Life::Running;
+                member.is_restarting = life == Life::Stopped;
+                member.cut_from = cut_from.collect();
+            });
+            self.0.changed.notify_waiters();
+            Ok(())
+        })
+    }
+
+    fn prove<'a>(&'a self, _: &'a NodeId) -> BoxFuture<'a, Proof> {
+        Box::pin(async {
+            sleep(duration(ORDER_DELAY)).await;
+            Proof { measured: vec!["simulated".into()], unproven: None, lapses: vec![] }
+        })
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async { vec![] })
+    }
+}
+
+impl Client for Platform {
+    fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
+        Box::pin(async move {
+            let (sent_at, latency) = (self.now(), self.cluster().system.latency);
+            // Varies the duration without a random generator, so that the order of tasks does not matter.
+            let service_time = latency + (sent_at * 7.0) % (latency + 1.0);
+            let mut request = Request { sent_at, service_time, result: RequestResult::Abandoned };
+            let outcome = timeout(duration(self.0.timeout), self.serve(call, &mut request)).await;
+            self.0.requests.lock().unwrap().push(request);
+            outcome.unwrap_or_else(|_| timed_out(self.0.timeout))
+        })
+    }
+
+    fn node(&self, _: &Call) -> Option<NodeId> {
+        None
+    }
+}
+
+impl Driver for Platform {
+    fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async { self.cluster().leader().map(node_id) })
+    }
+
+    fn read_replica<'a>(
+        &'a self,
+        node: &'a NodeId,
+        call: &'a Call,
+    ) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async move {
+            let Call::Elements { key } = call else { return None };
+            let cluster = self.cluster();
+            let gaps = &cluster.members[node_index(node)].gaps;
+            Some(Outcome::Ok(Reply::Values(cluster.data.elements(*key, gaps))))
+        })
+    }
+
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
+        Box::pin(async {
+            let cluster = self.cluster();
+            let status = |index: usize| match cluster.is_caught_up(index) {
+                true => MemberStatus::Full,
+                false if cluster.members[index].is_down => MemberStatus::Absent("no answer".into()),
+                false => MemberStatus::Behind("not caught up".into()),
+            };
+            Some((0..cluster.members.len()).map(|index| (node_id(index), status(index))).collect())
+        })
+    }
+}

@@ -1,0 +1,37 @@
+//! The properties of a simulated system: gateways in front of a replicated store with one leader.
+
+use super::Millis;
+use super::defects::Defect;
+
+#[derive(Debug, Clone)]
+pub struct System {
+    pub nodes: usize,
+    /// The usual duration of a request. Some take up to twice as long.
+    pub latency: Millis,
+    /// The time from the loss of the leader until a majority has a new one.
+    pub failover: Millis,
+    /// The time that a process needs to start.
+    pub startup: Millis,
+    /// The time that a returning member needs to catch up.
+    pub catch_up: Millis,
+    pub gateway: Gateway,
+    pub defect: Option<Defect>,
+    /// The length of a stall, or the age of the oldest write that a failover loses.
+    pub defect_size: Millis,
+}
+
+/// What the gateways do with a request while the store has no leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Gateway {
+    Refuses,
+    /// They never answer it.
+    Discards,
+    /// They forward it when there is a leader again.
+    Queues,
+}
+
+impl System {
+    pub fn has(&self, defect: Defect) -> bool {
+        self.defect == Some(defect)
+    }
+}

@@ -1,0 +1,198 @@
+//! Decides from the simulated system's own records whether it met a requirement. This code shares nothing with the
+//! checks. From firedrill's record it takes only what the runner did: the times of the load and of the faults, and the
+//! operations that it never sent.
+
+mod recovery;
+mod requests;
+
+use std::ops::Range;
+
+use firedrill::history::Time;
+
+use super::cluster::{Cluster, Outage};
+use super::draw::{Interference, Setup};
+use super::drill::Drill;
+use super::platform::Request;
+use super::scenario::Check;
+use super::{Millis, NEVER};
+
+/// The truth about one requirement. Lower values are better.
+#[derive(Debug, Clone)]
+pub struct Truth {
+    /// The lowest and the highest value that the definition of the figure allows. They differ, for example, by the
+    /// duration of a request.
+    pub best: f64,
+    pub worst: f64,
+    pub limit: f64,
+    /// Whether the limit leaves room, and the scenario gives the check what it needs.
+    pub is_clear: bool,
+    pub figures: Vec<Figure>,
+}
+
+/// The true value of a figure that the check may report.
+#[derive(Debug, Clone)]
+pub struct Figure {
+    pub name: String,
+    /// The name of the figure that has its resolution. Without one, it must be exact.
+    pub resolution: Option<String>,
+    pub value: f64,
+    pub tolerance: f64,
+}
+
+impl Truth {
+    pub fn is_broken(&self) -> bool {
+        self.best > self.limit
+    }
+
+    pub fn is_met(&self) -> bool {
+        self.worst <= self.limit
+    }
+
+    fn of_count(best: usize, worst: usize, limit: u32) -> Truth {
+        let (best, worst, limit) = (best as f64, worst as f64, f64::from(limit));
+        Truth { best, worst, limit, is_clear: worst == 0.0, figures: vec![] }
+    }
+}
+
+/// A fault that was injected and healed.
+#[derive(Debug, Clone)]
+struct Fault {
+    number: u64,
+    is_restart: bool,
+    injection: Range<Millis>,
+    heal: Range<Millis>,
+}
+
+impl Fault {
+    fn period(&self) -> Range<Millis> {
+        self.injection.start..self.heal.end
+    }
+
+    fn has_caused(&self, outage: &Outage) -> bool {
+        (self.injection.start..=self.injection.end).contains(&outage.period.start)
+    }
+}
+
+/// What happened in a drill.
+pub struct Facts<'a> {
+    setup: &'a Setup,
+    cluster: &'a Cluster,
+    load: Range<Millis>,
+    faults: Vec<Fault>,
+    /// The requests of the load.
+    requests: Vec<Request>,
+    /// When operations were due that found no free worker.
+    dropped: Vec<Millis>,
+}
+
+fn millis(time: Time) -> Millis {
+    time.0 as f64 / 1e6
+}
+
+impl<'a> Facts<'a> {
+    pub fn new(setup: &'a Setup, drill: &'a Drill) -> Facts<'a> {
+        let record = &drill.run.record;
+        let load = record.load.unwrap();
+        let load = millis(load.began)..millis(load.ended.unwrap());
+        let faults = record.faults.iter().filter_map(|fault| {
+            let (injected, healed) = (fault.injected.as_ref()?, fault.healed.as_ref()?);
+            Some(Fault {
+                number: fault.number(),
+                is_restart: fault.fault == "restart",
+                injection: millis(injected.issued)..millis(injected.effective),
+                heal: millis(healed.issued)..millis(healed.effective),
+            })
+        });
+        let is_in_load = |at: &Millis| (load.start..=load.end).contains(at);
+        let requests = drill.requests.iter().filter(|request| is_in_load(&request.sent_at));
+        Facts {
+            setup,
+            cluster: &drill.cluster,
+            faults: faults.collect(),
+            requests: requests.copied().collect(),
+            dropped: record.dropped.iter().map(|due| millis(*due)).filter(is_in_load).collect(),
+            load,
+        }
+    }
+
+    pub fn truth(&self, check: Check) -> Truth {
+        let data = &self.cluster.data;
+        match check {
+            Check::Recovery { within, from_heal } => self.recovery(within, from_heal),
+            Check::Redundancy { within } => self.redundancy(within),
+            Check::Availability { percent } => self.unavailability(percent),
+            Check::Latency { percentile, limit } => self.latency(percentile, limit),
+            Check::LostWrites { max } => {
+                let (name, value) = ("lost_writes".into(), data.lost_writes as f64);
+                let figures = vec![Figure { name, resolution: None, value, tolerance: 0.0 }];
+                Truth { figures, ..Truth::of_count(data.lost_writes, data.lost_writes, max) }
+            }
+            Check::Set | Check::Linearizable => {
+                let lost = data.lost_writes;
+                Truth::of_count(lost + data.stale_reads, lost + data.incomplete_reads, 0)
+            }
+            Check::Convergence => {
+                let gaps = self.cluster.members.iter().flat_map(|member| &member.gaps);
+                let gaps = gaps.filter(|gap| data.has_write_in(gap)).count();
+                Truth::of_count(gaps, gaps, 0)
+            }
+        }
+    }
+
+    /// Whether nothing interfered, and the scenario has enough operations and time for any check.
+    pub fn is_well_designed(&self) -> bool {
+        let scenario = &self.setup.scenario;
+        let has_room = |fault: &Fault| {
+            let is_isolated = self.overlapping(fault).next().is_none();
+            let back_at = self.outage_at(fault.heal.end).map_or(fault.heal.end, |o| o.period.end);
+            fault.heal.start - fault.injection.end >= 2_000.0
+                && (is_isolated || self.cluster.outages.is_empty())
+                && self.next_injection(fault.heal.start).min(self.load.end) - back_at >= 2_500.0
+        };
+        self.setup.interference.is_none()
+            && scenario.rate >= 10.0
+            && scenario.workers.is_none()
+            && scenario.timeout >= 300.0
+            && self.faults.len() == scenario.faults.len()
+            && self.faults.iter().all(has_room)
+    }
+
+    /// Describes the faults and their effects, for a failure message.
+    pub fn describe(&self) -> String {
+        let Cluster { outages, degraded, .. } = self.cluster;
+        let Facts { load, faults, .. } = self;
+        format!("load: {load:?}\nfaults: {faults:?}\noutages: {outages:?}\ndegraded: {degraded:?}")
+    }
+
+    fn outage_at(&self, time: Millis) -> Option<&Outage> {
+        self.cluster.outages.iter().find(|outage| outage.period.contains(&time))
+    }
+
+    fn next_injection(&self, after: Millis) -> Millis {
+        let starts = self.faults.iter().map(|fault| fault.injection.start);
+        starts.filter(|start| *start > after).fold(NEVER, f64::min)
+    }
+
+    fn others(&self, fault: &Fault) -> impl Iterator<Item = &Fault> {
+        self.faults.iter().filter(|other| other.number != fault.number)
+    }
+
+    fn overlapping(&self, fault: &Fault) -> impl Iterator<Item = &Fault> {
+        self.others(fault).filter(|other| {
+            other.injection.start <= fault.heal.end && fault.injection.start <= other.heal.end
+        })
+    }
+
+    /// The period in which the runner did not run.
+    fn runner_stall(&self) -> Option<Range<Millis>> {
+        match self.setup.interference {
+            Some(Interference::RunnerStall { at, length }) => Some(at..at + length),
+            _ => None,
+        }
+    }
+
+    /// The longest duration of a request while the store is serving.
+    fn slowest_answer(&self) -> Millis {
+        2.0 * self.setup.system.latency
+    }
+}

@@ -1,0 +1,102 @@
+//! The true times until service and redundancy are back.
+
+use super::super::defects::Defect;
+use super::super::system::Gateway;
+use super::super::{Millis, NEVER};
+use super::{Facts, Fault, Figure, Truth};
+
+/// The delay of timers and orders.
+const JITTER: Millis = 5.0;
+/// The first window of a recovery needs only 90 % of the rate, so it may begin with this much of a stall.
+const TOLERATED_STALL: Millis = 100.0;
+
+impl Facts<'_> {
+    pub(super) fn recovery(&self, limit: Millis, from_heal: bool) -> Truth {
+        let early = self.slowest_answer() + JITTER + self.tolerated_stall();
+        // Requests without an answer keep their workers busy after the outage, until they time out.
+        let blocked = if self.dropped.is_empty() { 0.0 } else { self.setup.scenario.timeout };
+        let late = self.slowest_answer() + JITTER + blocked;
+        let margin = 500.0 + 8_000.0 / self.setup.scenario.rate;
+        let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear: true, figures: vec![] };
+        for fault in &self.faults {
+            let (best, worst) = match from_heal {
+                true => self.time_from_heal(fault),
+                false => self.time_from_injection(fault),
+            };
+            truth.best = truth.best.max(best - early);
+            truth.worst = truth.worst.max(worst + late);
+            let length = fault.heal.start - fault.injection.end;
+            let outlasts_outage = length > limit && length > worst + 1_000.0 + margin;
+            truth.is_clear &= worst + margin <= limit;
+            truth.is_clear &= from_heal || fault.is_restart || outlasts_outage;
+            truth.figures.extend(self.recovery_figure(fault, from_heal, early.max(late)));
+        }
+        if self.has_too_few_workers() {
+            truth.worst = NEVER;
+        }
+        truth
+    }
+
+    pub(super) fn redundancy(&self, limit: Millis) -> Truth {
+        let last_heals = self.faults.iter().filter(|fault| {
+            !self.others(fault).any(|other| other.period().contains(&fault.heal.end))
+        });
+        let times = last_heals.map(|fault| {
+            let origin = fault.heal.end;
+            let period = self.cluster.degraded.iter().find(|period| period.contains(&origin));
+            period.map_or(0.0, |period| period.end - origin)
+        });
+        let time = times.fold(0.0, f64::max);
+        let is_clear = time + 1_000.0 <= limit;
+        Truth { best: time - JITTER, worst: time + JITTER, limit, is_clear, figures: vec![] }
+    }
+
+    /// A heal that cuts an outage short does not count for the system. The time is the one without that help.
+    fn time_from_injection(&self, fault: &Fault) -> (Millis, Millis) {
+        let origin = fault.injection.end;
+        let Some(outage) = self.outage_at(origin) else { return (0.0, 0.0) };
+        let time = outage.period.end.max(outage.unaided_end.unwrap_or_default()) - origin;
+        (time, time)
+    }
+
+    /// While another fault is active, an outage may be due to either.
+    fn time_from_heal(&self, fault: &Fault) -> (Millis, Millis) {
+        let origin = fault.heal.start;
+        let Some(outage) = self.outage_at(origin) else { return (0.0, 0.0) };
+        let end = outage.period.end;
+        let later = || self.others(fault).filter(|other| other.heal.end > origin);
+        let is_due_to_other = later().any(|other| {
+            other.has_caused(outage) && (fault.heal.end..end).contains(&other.heal.start)
+        });
+        let alone_until = later().map(|other| other.injection.start).fold(end, f64::min);
+        let best = (alone_until - origin).max(0.0);
+        (best, if is_due_to_other { best } else { end - origin })
+    }
+
+    /// Returns the time that the outage of a fault really took, if no other fault came near it.
+    fn recovery_figure(&self, fault: &Fault, from_heal: bool, tolerance: f64) -> Option<Figure> {
+        let origin = if from_heal { fault.heal.start } else { fault.injection.end };
+        let back_at = self.outage_at(origin).map_or(origin, |outage| outage.period.end);
+        let is_isolated = self.overlapping(fault).next().is_none()
+            && self.next_injection(origin) > back_at + 1_000.0;
+        (is_isolated && !self.has_too_few_workers()).then(|| Figure {
+            name: format!("fault{}_recovery_ms", fault.number),
+            resolution: Some(format!("fault{}_recovery_resolution_ms", fault.number)),
+            value: back_at - origin,
+            tolerance,
+        })
+    }
+
+    fn tolerated_stall(&self) -> Millis {
+        let system = &self.setup.system;
+        let queues = system.gateway == Gateway::Queues || system.has(Defect::Stalls);
+        if queues { TOLERATED_STALL } else { 0.0 }
+    }
+
+    /// Whether the workers cannot carry the load even while the store is serving.
+    fn has_too_few_workers(&self) -> bool {
+        let scenario = &self.setup.scenario;
+        let needed = scenario.rate * self.slowest_answer() / 1_000.0;
+        scenario.workers.is_some_and(|workers| f64::from(workers) < needed + 0.1)
+    }
+}

@@ -1,0 +1,101 @@
+//! The true availability and latency.
+
+use std::ops::Range;
+
+use super::super::defects::Defect;
+use super::super::platform::{Request, RequestResult};
+use super::super::system::Gateway;
+use super::super::{Millis, NEVER};
+use super::{Facts, Figure, Truth};
+
+impl Facts<'_> {
+    /// The value is the percentage of the operations that did not succeed.
+    pub(super) fn unavailability(&self, required: f64) -> Truth {
+        let all = (self.requests.len() + self.dropped.len()).max(1) as f64;
+        let answered = self.requests.iter().filter(|r| r.result == RequestResult::Answered).count();
+        let failed = 100.0 * (1.0 - answered as f64 / all);
+        // An operation at an end of the load may count or not.
+        let tolerance = if failed == 0.0 { 0.0 } else { 100.0 / all };
+        let limit = 100.0 - required;
+        let (mut best, mut worst) = (failed - tolerance, failed + tolerance);
+        if self.runner_stall().is_some() {
+            // The stall has moved operations into or out of an outage, or made the runner drop them.
+            let moved = self.runner_stall().map_or(0.0, |stall| self.percent_of_load(&stall));
+            (best, worst) = (best - moved, worst + moved);
+            if self.cluster.outages.is_empty() && self.setup.scenario.workers.is_none() {
+                worst = 0.0;
+            }
+        }
+        best = best.max(self.unnoticed_outages());
+        let figure = Figure {
+            name: "availability_percent".into(),
+            resolution: Some("availability_resolution_percent".into()),
+            value: 100.0 - failed,
+            tolerance: tolerance + 1e-9,
+        };
+        let is_clear = worst <= 0.8 * limit;
+        Truth { best, worst: worst.max(best), limit, is_clear, figures: vec![figure] }
+    }
+
+    pub(super) fn latency(&self, percentile: u32, limit: Millis) -> Truth {
+        let sent: Vec<_> = self.requests.iter().filter_map(|r| self.true_latency(r)).collect();
+        // A dropped operation would have met the system as it was at that time.
+        let hung = |due: &Millis| match self.setup.system.gateway {
+            Gateway::Refuses => 0.0,
+            _ => self.outage_at(*due).map_or(0.0, |outage| outage.period.end - due),
+        };
+        let best = sent.iter().copied().chain(self.dropped.iter().map(hung)).collect();
+        let worst = sent.iter().copied().chain(self.dropped.iter().map(|_| NEVER)).collect();
+        // Definitions of percentiles differ by one rank, and histograms and timers round.
+        let shift = isize::from(percentile < 100);
+        let best = quantile(best, percentile, -shift) * 0.99 - 2.0;
+        let mut worst = quantile(worst, percentile, shift) * 1.01 + 2.0;
+        if self.runner_stall().is_some() && !self.cluster.outages.is_empty() {
+            // The operations that were due during the stall might have met an outage.
+            worst = NEVER;
+        }
+        let is_clear = worst <= 0.8 * limit && limit < self.setup.scenario.timeout;
+        Truth { best, worst, limit, is_clear, figures: vec![] }
+    }
+
+    /// Returns how long the answer would have taken for a patient client. A refusal has no latency.
+    fn true_latency(&self, request: &Request) -> Option<Millis> {
+        let arrived_at = request.sent_at + request.service_time;
+        match request.result {
+            RequestResult::Refused => None,
+            RequestResult::Discarded => Some(NEVER),
+            RequestResult::Answered | RequestResult::Abandoned => {
+                let answered_at = self.outage_at(arrived_at).map_or(arrived_at, |o| o.period.end);
+                Some(answered_at - request.sent_at)
+            }
+        }
+    }
+
+    /// Returns the percentage of the load's time in which requests would have failed, during faults that no request met.
+    fn unnoticed_outages(&self) -> f64 {
+        let system = &self.setup.system;
+        if system.gateway == Gateway::Queues || system.has(Defect::Stalls) {
+            return 0.0;
+        }
+        let unmet = self.faults.iter().filter(|fault| {
+            let period = fault.injection.start - self.slowest_answer()..=fault.heal.end;
+            !self.requests.iter().any(|request| period.contains(&request.sent_at))
+        });
+        let periods = unmet.filter_map(|fault| {
+            let outage = self.cluster.outages.iter().find(|outage| fault.has_caused(outage))?;
+            Some(outage.period.start..outage.period.end.min(fault.heal.end))
+        });
+        periods.map(|period| self.percent_of_load(&period)).sum()
+    }
+
+    fn percent_of_load(&self, period: &Range<Millis>) -> f64 {
+        100.0 * (period.end - period.start) / (self.load.end - self.load.start)
+    }
+}
+
+/// Returns the value at a percentile's rank plus `shift`, or 0 without values.
+fn quantile(mut values: Vec<Millis>, percentile: u32, shift: isize) -> Millis {
+    values.sort_by(f64::total_cmp);
+    let rank = (values.len() * percentile as usize).div_ceil(100).saturating_add_signed(shift);
+    values.get(rank.min(values.len()).saturating_sub(1)).copied().unwrap_or_default()
+}
